@@ -78,8 +78,8 @@ pub struct Session {
     #[serde(default)]
     chapters: BTreeMap<String, BTreeMap<String, StepProgress>>,
     /// By chapter the step that its learner dealt with last.
-    #[serde(default)]
-    places: BTreeMap<String, String>,
+    #[serde(default, rename = "places")]
+    last_steps: BTreeMap<String, String>,
     /// By chapter the demo that was last seen to come true, until its learner hears of it.
     #[serde(default)]
     news: BTreeMap<String, String>,
@@ -213,7 +213,7 @@ impl Session {
                     open: None,
                     last: None,
                     chapters: BTreeMap::new(),
-                    places: BTreeMap::new(),
+                    last_steps: BTreeMap::new(),
                     news: BTreeMap::new(),
                     origins: BTreeMap::new(),
                     set_to: BTreeMap::new(),
@@ -354,7 +354,7 @@ impl Session {
     /// Forgets the progress of a chapter.
     pub fn forget(&mut self, chapter: &str) {
         self.chapters.remove(chapter);
-        self.places.remove(chapter);
+        self.last_steps.remove(chapter);
         self.news.remove(chapter);
         self.set_to.remove(chapter);
     }

@@ -64,7 +64,7 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     let (ready, mut readies) = mpsc::unbounded_channel();
     let mut members = Vec::new();
     for (number, node) in (0..).zip(&nodes) {
-        let member = Member::beside(node, number, network.parse()?)?;
+        let member = Gossiper::beside(node, number, network.parse()?)?;
         let (started, ready) = (started.clone(), ready.clone());
         members.push(std::thread::spawn(move || member.run(&ready, started)));
     }
@@ -132,14 +132,14 @@ fn missing(view: &View) -> Option<String> {
 }
 
 /// A member of the gossip beside a node.
-struct Member {
+struct Gossiper {
     number: u16,
     place: Place,
     facts: NetworkFacts,
     network: NetworkId,
 }
 
-impl Member {
+impl Gossiper {
     fn beside(node: &Node, number: u16, network: NetworkId) -> Outcome<Self> {
         let file = CheckedFile::new(node.path("/var/lib/swarmlab/swarm-networks"));
         let bytes = file.read()?.0.ok_or("a node that knows no networks")?;

@@ -59,8 +59,8 @@ fn next_chapter(lesson: &Lesson) -> Option<Lab> {
 
 /// Tells the next open step, or that there is none.
 pub fn tell_next(lesson: &Lesson) {
-    let place = lesson.session.place(&lesson.lab).map_or(0, |step| step.number);
-    if let Some(step) = lesson.current().filter(|step| step.number >= place) {
+    let last = lesson.session.last_step(&lesson.lab).map_or(0, |step| step.number);
+    if let Some(step) = lesson.current().filter(|step| step.number >= last) {
         return tell(lesson, step);
     }
     let of = |state: StepState| lesson.lab.steps.iter().filter(move |s| lesson.state(&s.id) == state);

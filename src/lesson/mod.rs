@@ -107,7 +107,7 @@ impl Lesson {
         if let Some(step) = self.session.is_set_to(&self.lab) {
             return Some(step);
         }
-        let last = self.session.place(&self.lab);
+        let last = self.session.last_step(&self.lab);
         let exercise = self.current().filter(|step| step.kind == StepKind::Exercise);
         match last {
             Some(last) if last.kind == StepKind::Exercise => Some(last),

@@ -89,7 +89,7 @@ fn forget_older(cache: &Path, copy: &Path) {
 fn copy_to(to: &Path) -> io::Result<()> {
     let mut copy = File::create_new(to)?;
     io::copy(&mut File::open("/proc/self/exe")?, &mut copy)?;
-    let book = place_in_file(carried::bytes())?;
+    let book = range_in_file(carried::bytes())?;
     copy.seek(SeekFrom::Start(book.start))?;
     io::copy(&mut io::repeat(0).take(book.end - book.start), &mut copy)?;
     copy.flush()?;
@@ -97,7 +97,7 @@ fn copy_to(to: &Path) -> io::Result<()> {
 }
 
 /// Where bytes of this program's memory are in its file.
-fn place_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
+fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
     let from = bytes.as_ptr() as u64;
     let maps = fs::read_to_string("/proc/self/maps")?;
     let hex = |text: &str| u64::from_str_radix(text, 16).ok();

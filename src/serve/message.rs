@@ -1,7 +1,7 @@
 //! What pages and the server say to each other on their WebSocket.
 //!
 //! Text is JSON: from a page a [`Word`], to it the parts of the [`Board`](lab_programs::Board) that have changed. Binary is a
-//! terminal's: a head of its number and a place, then bytes as they were typed or printed. Numbers have their lowest byte first.
+//! terminal's: a head of its number and an offset, then bytes as they were typed or printed. Numbers have their lowest byte first.
 
 use serde::Deserialize;
 
@@ -29,7 +29,7 @@ pub enum Word {
         open: Open,
         /// The step.
         step: String,
-        /// The command, by its place in the step.
+        /// The command, by its position in the step.
         command: usize,
     },
     /// End a command that runs.
@@ -38,7 +38,7 @@ pub enum Word {
         chapter: String,
         /// The step.
         step: String,
-        /// The command, by its place in the step.
+        /// The command, by its position in the step.
         command: usize,
     },
     /// Do a step, or take it back, in a terminal that shows how.
@@ -71,11 +71,11 @@ pub enum Word {
         /// Its width.
         columns: u16,
     },
-    /// A terminal's output was shown up to this place.
+    /// A terminal's output was shown up to this offset.
     Seen {
         /// Its number.
         terminal: u32,
-        /// The place.
+        /// The offset.
         at: u64,
     },
 }
@@ -125,7 +125,7 @@ pub fn typed(frame: &[u8]) -> Option<(u32, &[u8])> {
     Some((u32::from_le_bytes(*head), keys))
 }
 
-/// What a terminal has printed, from a place on; `old` if some page has shown it before.
+/// What a terminal has printed, from an offset on; `old` if some page has shown it before.
 pub fn printed(terminal: u32, at: u64, old: bool, bytes: &[u8]) -> Vec<u8> {
     let mut frame = Vec::with_capacity(13 + bytes.len());
     frame.extend(terminal.to_le_bytes());

@@ -1,4 +1,4 @@
-//! What a terminal has printed: its last part, for pages that come later or again, each byte with its place since the beginning.
+//! What a terminal has printed: its last part, for pages that come later or again, each byte with its offset since the beginning.
 //! Pure.
 
 use std::collections::VecDeque;
@@ -13,7 +13,7 @@ const UNSEEN: u64 = 128 * 1024;
 #[derive(Debug, Default)]
 pub struct Tape {
     bytes: VecDeque<u8>,
-    /// The place after the last byte.
+    /// The offset after the last byte.
     end: u64,
     /// Up to here some page has shown it.
     seen: u64,
@@ -33,9 +33,9 @@ impl Tape {
         self.bytes.drain(..over);
     }
 
-    /// A page has shown everything up to this place.
-    pub fn saw(&mut self, place: u64) {
-        self.seen = self.seen.max(place.min(self.end));
+    /// A page has shown everything up to this offset.
+    pub fn saw(&mut self, offset: u64) {
+        self.seen = self.seen.max(offset.min(self.end));
     }
 
     /// Up to here some page has shown it: what programs asked of the terminal before was answered.
@@ -43,15 +43,15 @@ impl Tape {
         self.seen
     }
 
-    /// The place after the last byte.
+    /// The offset after the last byte.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// What follows a place, at most so many bytes, and where that begins: later, if the place is no longer kept.
-    pub fn after(&self, place: u64, most: usize) -> (u64, Vec<u8>) {
+    /// What follows an offset, at most so many bytes, and where that begins: later, if the offset is no longer kept.
+    pub fn after(&self, offset: u64, most: usize) -> (u64, Vec<u8>) {
         let first = self.end - self.bytes.len() as u64;
-        let from = place.clamp(first, self.end);
+        let from = offset.clamp(first, self.end);
         // what is kept fits into memory
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
         (from, self.bytes.iter().skip(skipped).take(most).copied().collect())
@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_part_is_kept_with_its_place() {
+    fn the_last_part_is_kept_with_its_offset() {
         let mut tape = Tape::default();
         tape.print(b"first");
         assert_eq!(tape.after(0, 100), (0, b"first".to_vec()));

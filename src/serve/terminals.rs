@@ -36,12 +36,12 @@ struct One {
     ended: Option<Ended>,
 }
 
-/// What a page has of the terminals, by their number: the place up to which it was sent, and up to which it has shown them.
-pub type Sent = BTreeMap<u32, Place>;
+/// What a page has of the terminals, by their number: the offset up to which it was sent, and up to which it has shown them.
+pub type Sent = BTreeMap<u32, Cursor>;
 
 /// How far a page is with a terminal.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Place {
+pub struct Cursor {
     sent: u64,
     shown: u64,
     /// What lies before it was shown by some page already.
@@ -137,12 +137,12 @@ impl Terminals {
         }
     }
 
-    /// A page has shown one up to this place.
+    /// A page has shown one up to this offset.
     pub fn saw(&self, sent: &mut Sent, number: u32, at: u64) {
         let mut all = self.lock();
-        if let (Some(one), Some(place)) = (all.each.get_mut(&number), sent.get_mut(&number)) {
-            place.shown = place.shown.max(at.min(place.sent));
-            one.tape.saw(place.shown);
+        if let (Some(one), Some(cursor)) = (all.each.get_mut(&number), sent.get_mut(&number)) {
+            cursor.shown = cursor.shown.max(at.min(cursor.sent));
+            one.tape.saw(cursor.shown);
         }
         self.room.notify_all();
     }
@@ -167,19 +167,19 @@ impl Terminals {
         let all = self.lock();
         sent.retain(|number, _| all.each.contains_key(number));
         all.each.iter().find_map(|(number, one)| {
-            let place = sent.entry(*number).or_insert_with(|| Place { old: one.tape.seen(), ..Place::default() });
-            if place.sent >= one.tape.end() || place.sent - place.shown >= UNDER_WAY {
+            let cursor = sent.entry(*number).or_insert_with(|| Cursor { old: one.tape.seen(), ..Cursor::default() });
+            if cursor.sent >= one.tape.end() || cursor.sent - cursor.shown >= UNDER_WAY {
                 return None;
             }
-            let old = place.sent < place.old;
+            let old = cursor.sent < cursor.old;
             // what programs ask of a terminal is answered once: old and new never share a frame
-            let most = if old { usize::try_from(place.old - place.sent).unwrap_or(FRAME).min(FRAME) } else { FRAME };
-            let (from, bytes) = one.tape.after(place.sent, most);
-            if from > place.sent {
-                place.shown = place.shown.max(from);
+            let most = if old { usize::try_from(cursor.old - cursor.sent).unwrap_or(FRAME).min(FRAME) } else { FRAME };
+            let (from, bytes) = one.tape.after(cursor.sent, most);
+            if from > cursor.sent {
+                cursor.shown = cursor.shown.max(from);
             }
-            place.sent = from + bytes.len() as u64;
-            Some(super::message::printed(*number, from, from < place.old, &bytes))
+            cursor.sent = from + bytes.len() as u64;
+            Some(super::message::printed(*number, from, from < cursor.old, &bytes))
         })
     }
 }

@@ -7,7 +7,7 @@ use super::{Session, StepState};
 impl Session {
     /// Notes that the learner is at this step now.
     pub fn go_to(&mut self, lab: &Lab, step: &Step) {
-        self.places.insert(lab.id.clone(), step.id.clone());
+        self.last_steps.insert(lab.id.clone(), step.id.clone());
     }
 
     /// Notes that the lab was set to just before a step: whoever names none means this one until it has passed, whatever was
@@ -47,7 +47,7 @@ impl Session {
         let is_open = |step: &&Step| self.is_open(lab, step);
         lab.steps
             .iter()
-            .skip(self.place(lab).map_or(0, |step| step.number - 1))
+            .skip(self.last_step(lab).map_or(0, |step| step.number - 1))
             .find(is_open)
             .or_else(|| lab.steps.iter().find(is_open))
     }
@@ -87,7 +87,7 @@ impl Session {
         let same = |step: &&Step| {
             !self.step(&lab.id, &step.id).struck && step.faults().any(|fault| verb(fault) == verb(action))
         };
-        let Some(step) = lab.steps.iter().skip(self.place(lab).map_or(0, |step| step.number - 1)).find(same) else {
+        let Some(step) = lab.steps.iter().skip(self.last_step(lab).map_or(0, |step| step.number - 1)).find(same) else {
             return;
         };
         self.step_mut(&lab.id, &step.id).struck = true;
@@ -101,8 +101,8 @@ impl Session {
     }
 
     /// The step that the learner dealt with last.
-    pub fn place<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
-        lab.step(self.places.get(&lab.id)?)
+    pub fn last_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
+        lab.step(self.last_steps.get(&lab.id)?)
     }
 
     /// The open demos between a step and the last one before it that is through, or that the lab was set to.

@@ -87,7 +87,7 @@ fn put(options: &Options, to: &Path) -> Result<()> {
     };
     done.map_err(|error| {
         let data = if data.is_empty() { String::new() } else { format!(", data: {data}") };
-        let place = to.display();
+        let target = to.display();
         let hint = match error {
             Errno::EPERM => "; only root's machines mount this",
             Errno::ENODEV => "; of file systems there are tmpfs, nfs and cifs as far as the kernel has them, and folders with o=bind",
@@ -96,7 +96,7 @@ fn put(options: &Options, to: &Path) -> Result<()> {
         let why = error.desc().to_lowercase();
         Error::new(
             Kind::Internal,
-            format!("error while mounting volume '{place}': failed to mount local volume: mount {device}:{place}{data}: {why}{hint}"),
+            format!("error while mounting volume '{target}': failed to mount local volume: mount {device}:{target}{data}: {why}{hint}"),
         )
     })
 }

@@ -331,8 +331,8 @@ impl Client {
     }
 
     fn pick<'a, T>(&mut self, all: &[&'a Arc<T>]) -> Option<&'a Arc<T>> {
-        let place = usize::try_from(self.random.below(all.len() as u64)).unwrap_or(0);
-        all.get(place).copied()
+        let index = usize::try_from(self.random.below(all.len() as u64)).unwrap_or(0);
+        all.get(index).copied()
     }
 
     fn update(&mut self, store: &Store) -> Option<Ask> {

@@ -12,10 +12,10 @@ use crate::runtime::{Plugged, container_id};
 /// An endpoint: its network, and its id there.
 pub(crate) type Key = (NetworkId, String);
 
-/// A container that runs here, with its places on overlay networks.
+/// A container that runs here, with its attachments to overlay networks.
 pub(crate) struct Local {
     pub container: String,
-    pub places: Vec<(NetworkId, Vec<Cidr>)>,
+    pub attachments: Vec<(NetworkId, Vec<Cidr>)>,
 }
 
 /// All of a host's endpoints.
@@ -32,24 +32,24 @@ pub(crate) fn of(host: &Host) -> BTreeMap<Key, EndpointRecord> {
     });
     let containers = host.runtime.plugged().flat_map(|container| {
         let overlays = container.networks.iter().filter(|network| network.driver_name() == "overlay");
-        let places = overlays.filter_map(|network| {
-            let attachment = container.task.networks.iter().find(|place| place.network_id == network.id)?;
+        let attachments = overlays.filter_map(|network| {
+            let attachment = container.task.networks.iter().find(|one| one.network_id == network.id)?;
             Some(endpoint(&container, network, attachment))
         });
-        places.collect::<Vec<_>>()
+        attachments.collect::<Vec<_>>()
     });
     balancers.chain(containers).map(|record| ((record.network, record.id.clone()), record)).collect()
 }
 
-/// The containers that run, with their places on overlay networks.
-pub(crate) fn places(host: &Host) -> Vec<Local> {
-    let place = |container: &Plugged<'_>, attachment: &NetworkAttachment| {
+/// The containers that run, with their attachments to overlay networks.
+pub(crate) fn local(host: &Host) -> Vec<Local> {
+    let addressed = |container: &Plugged<'_>, attachment: &NetworkAttachment| {
         let network = container.networks.iter().find(|network| network.id == attachment.network_id)?;
         (network.driver_name() == "overlay").then(|| (network.id, attachment.addresses.clone()))
     };
     let local = |container: Plugged<'_>| Local {
         container: container_of(container.task),
-        places: container.task.networks.iter().filter_map(|one| place(&container, one)).collect(),
+        attachments: container.task.networks.iter().filter_map(|one| addressed(&container, one)).collect(),
     };
     host.runtime.plugged().map(local).collect()
 }

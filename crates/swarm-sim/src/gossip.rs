@@ -41,7 +41,7 @@ pub(crate) struct Told {
 }
 
 /// One host's gossip.
-pub(crate) struct Member {
+pub(crate) struct HostGossip {
     /// Who the host is, or last was: it changes when it comes back after it left the swarm.
     pub node: Option<NodeId>,
     /// `None` while the host's processes are down.
@@ -74,7 +74,7 @@ pub(crate) struct Member {
 /// All hosts' gossip, and the packets between them.
 pub(crate) struct Talk {
     pub now: Timestamp,
-    pub members: Vec<Member>,
+    pub members: Vec<HostGossip>,
     flying: BTreeMap<(Timestamp, u64), Packet>,
     serial: u64,
     random: IdSource,
@@ -91,7 +91,7 @@ pub(crate) fn address(host: usize) -> SocketAddr {
 
 impl Talk {
     pub fn new(seed: u64, hosts: usize, now: Timestamp) -> Self {
-        let member = || Member {
+        let member = || HostGossip {
             node: None,
             gossip: None,
             timeout: None,
@@ -374,7 +374,7 @@ impl Talk {
     }
 }
 
-impl Member {
+impl HostGossip {
     /// Says what has changed since it last spoke, or everything.
     fn say(&mut self, wanted: BTreeMap<Key, EndpointRecord>, anew: bool, now: Timestamp, inputs: &mut Vec<Input>) {
         let gone: Vec<Key> = self.told.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();

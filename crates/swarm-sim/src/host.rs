@@ -50,7 +50,7 @@ pub(crate) struct Host {
     /// The role that the last session's facts gave it.
     pub role_told: NodeRole,
     /// The raft id that the last session's facts gave it.
-    pub place_told: Option<u64>,
+    pub raft_id_told: Option<u64>,
     /// What the agent was last told to have of the swarm's networks.
     pub networks: BTreeSet<NetworkId>,
     /// The node's own addresses, as it was last told.
@@ -91,7 +91,7 @@ impl Host {
             managers: Vec::new(),
             role: NodeRole::Worker,
             role_told: NodeRole::Worker,
-            place_told: None,
+            raft_id_told: None,
             networks: BTreeSet::new(),
             attachments: BTreeMap::new(),
             facts: Facts::default(),
@@ -119,10 +119,10 @@ impl Host {
         self.manager_disk.is_some()
     }
 
-    /// Whether the managers have another place in the raft group for it than it knows, or none: it was demoted and
+    /// Whether the managers have another raft id for it than it knows, or none: it was demoted and
     /// promoted again while it was away.
     pub fn is_misplaced(&self) -> bool {
-        self.manager_disk.as_ref().is_some_and(|(config, _)| self.place_told != Some(config.raft_id))
+        self.manager_disk.as_ref().is_some_and(|(config, _)| self.raft_id_told != Some(config.raft_id))
     }
 
     /// Its state in the swarm is gone, and with it who it was.

@@ -40,12 +40,12 @@ pub(crate) fn is_linearizable(first: Option<u64>, calls: &[Call]) -> bool {
     let mut seen = BTreeSet::new();
     let mut open = vec![(vec![false; calls.len()], first)];
     while let Some((done, value)) = open.pop() {
-        let left = || calls.iter().enumerate().filter(|(place, _)| !done[*place]);
+        let left = || calls.iter().enumerate().filter(|(index, _)| !done[*index]);
         let Some(first_end) = left().filter_map(|(_, call)| call.answered).min() else { return true };
-        for (place, call) in left().filter(|(_, call)| call.asked <= first_end) {
+        for (index, call) in left().filter(|(_, call)| call.asked <= first_end) {
             let Some(next) = after(value, call.op) else { continue };
             let mut done = done.clone();
-            done[place] = true;
+            done[index] = true;
             let order = (done, Some(next));
             if seen.insert(order.clone()) {
                 open.push(order);

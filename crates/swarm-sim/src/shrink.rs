@@ -20,13 +20,13 @@ pub fn shrink(story: &Story, mut tries: usize, fails: &mut dyn FnMut(&Story) -> 
     };
     let mut size = best.acts.len().div_ceil(2).max(1);
     loop {
-        let (mut place, before) = (0, best.acts.len());
-        while place < best.acts.len() {
+        let (mut index, before) = (0, best.acts.len());
+        while index < best.acts.len() {
             let mut shorter = best.clone();
-            shorter.acts.drain(place..(place + size).min(best.acts.len()));
+            shorter.acts.drain(index..(index + size).min(best.acts.len()));
             match fails_with_some_seed(shorter) {
                 Some(failing) => best = failing,
-                None => place += size,
+                None => index += size,
             }
         }
         if size == 1 && best.acts.len() == before {

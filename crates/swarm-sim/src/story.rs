@@ -36,7 +36,7 @@ pub struct Violation {
     pub at: Duration,
     /// What.
     pub reason: String,
-    /// What there was to tell of the story's acts when they happened, by their places.
+    /// What there was to tell of the story's acts when they happened, by their positions.
     pub told: BTreeMap<usize, String>,
 }
 
@@ -257,8 +257,8 @@ impl fmt::Display for Told<'_> {
             f,
             "        seed: {seed},\n        managers: {managers},\n        workers: {workers},\n        acts: vec!["
         )?;
-        for (place, (at, act)) in acts.iter().enumerate() {
-            if let Some(told) = violation.told.get(&place) {
+        for (position, (at, act)) in acts.iter().enumerate() {
+            if let Some(told) = violation.told.get(&position) {
                 writeln!(f, "            // {told}")?;
             }
             writeln!(f, "            ({at}, Act::{act:?}),")?;

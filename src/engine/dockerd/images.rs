@@ -98,7 +98,7 @@ const PROGRAMS: &[&str] = &[
 ];
 
 /// Where the archive is kept, once it was made.
-pub fn place() -> Result<PathBuf, SandboxError> {
+pub fn archive_path() -> Result<PathBuf, SandboxError> {
     let failed = |source: io::Error| SandboxError::Io { what: "look at our own binary".into(), source };
     let binary = fs::metadata("/proc/self/exe").map_err(failed)?;
     // another build of swarmlab has another time and size; the machine's programs change rarely, and harmlessly
@@ -109,7 +109,7 @@ pub fn place() -> Result<PathBuf, SandboxError> {
 /// The archive, from the cache or newly made.
 pub fn archive() -> Result<Vec<u8>, SandboxError> {
     let failed = |what: String| move |source: io::Error| SandboxError::Io { what, source };
-    let (folder, path) = (cache_dir(), place()?);
+    let (folder, path) = (cache_dir(), archive_path()?);
     if let Ok(bytes) = fs::read(&path) {
         return Ok(bytes);
     }

@@ -122,10 +122,10 @@ async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool),
     if lent {
         let archive = images::archive().map_err(|error| error.to_string())?;
         if nodes.len() > 1 {
-            let place = images::place().map_err(|error| error.to_string())?;
+            let path = images::archive_path().map_err(|error| error.to_string())?;
             return Err(format!(
                 "its machines do not have the lab's images. Bring this file to each of them, and type `docker load -i` with it: {}",
-                place.display()
+                path.display()
             ));
         }
         swarm.load(Bytes::from(archive)).await.map_err(|why| format!("load the lab's images: {why}"))?;

@@ -125,7 +125,7 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
     if let Some(more) = &asked.read_on {
         out.push_str(&format!("\n**Read on:** {more}\n"));
     } else if asked.of_book && exercise.status != Status::Pass {
-        out.push_str(&format!("\n**Read on:** {}\n", place_in_book(assignment, asked)));
+        out.push_str(&format!("\n**Read on:** {}\n", section_of_book(assignment, asked)));
     }
     out
 }
@@ -181,7 +181,7 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
 }
 
 /// The section in which the exercise stands.
-fn place_in_book(assignment: &Assignment, asked: &Exercise) -> String {
+fn section_of_book(assignment: &Assignment, asked: &Exercise) -> String {
     let (lab, step) = (&asked.lab, asked.step());
     let section = if step.section.is_empty() { String::new() } else { format!(", “{}”", plain(&step.section)) };
     let location = format!("{}{section}", plain(&lab.title));

@@ -171,7 +171,7 @@ mod tests {
 
     fn opens(by: &mut Associations, from: u8, packet: &[u8]) -> bool {
         let mut packet = packet.to_vec();
-        by.open(ip(from), &mut packet).is_some_and(|(protocol, place)| protocol == 17 && &packet[place] == b"xxxxx")
+        by.open(ip(from), &mut packet).is_some_and(|(protocol, range)| protocol == 17 && &packet[range] == b"xxxxx")
     }
 
     #[test]

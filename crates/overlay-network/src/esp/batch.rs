@@ -52,8 +52,8 @@ impl Leaving {
             self.send(cable);
         }
         let start = self.filled;
-        let Some(place) = self.bytes.get_mut(start..start + room) else { return };
-        if let Some(packet) = make(place) {
+        let Some(free) = self.bytes.get_mut(start..start + room) else { return };
+        if let Some(packet) = make(free) {
             self.packets.push((start + packet.start..start + packet.end, SocketAddr::new(to, 0).into()));
             self.filled += room;
         }
@@ -62,8 +62,8 @@ impl Leaving {
     /// Sends all. What cannot be sent is lost, as on any cable.
     pub fn send(&mut self, cable: &UdpSocket) {
         let mut parts: Vec<libc::iovec> = Vec::with_capacity(self.packets.len());
-        for (place, _) in &self.packets {
-            let bytes = &mut self.bytes[place.clone()];
+        for (range, _) in &self.packets {
+            let bytes = &mut self.bytes[range.clone()];
             parts.push(libc::iovec { iov_base: bytes.as_mut_ptr().cast(), iov_len: bytes.len() });
         }
         let names = self.packets.iter().map(|(_, to)| (to.as_ptr().cast_mut().cast(), to.len()));

@@ -25,7 +25,7 @@ const LONGEST: usize = NOTE + 65535;
 /// Packets taken from VXLAN before the cable's have their turn.
 const TURN: usize = 16;
 
-/// What is to be added to the place of UDP's header in a note on joined segments. Linux 6.17 and some after it want room for an
+/// What is to be added to the offset of UDP's header in a note on joined segments. Linux 6.17 and some after it want room for an
 /// Ethernet header that tun devices do not have, later ones the truth.
 const OFFSETS: [usize; 2] = [0, 14];
 
@@ -117,10 +117,10 @@ impl Carrier {
     /// Seals a packet of VXLAN's, or what it is cut into.
     fn seal(&mut self, taken: &mut [u8], leaving: &mut Leaving) {
         let Some((note, packet)) = taken.split_at_mut_checked(NOTE) else { return };
-        let Some((to, place)) = datagram::read(packet) else { return };
-        let Some(left) = Left::read(note, place.start) else { return };
+        let Some((to, range)) = datagram::read(packet) else { return };
+        let Some(left) = Left::read(note, range.start) else { return };
         let Self { associations, cable, .. } = self;
-        cut(&mut packet[place], left, |protocol, head, payload| {
+        cut(&mut packet[range], left, |protocol, head, payload| {
             let (middle, end) = (HEAD + head.len(), HEAD + head.len() + payload.len());
             leaving.add(cable, to, end + TAIL, |room| {
                 room[HEAD..middle].copy_from_slice(head);
@@ -135,10 +135,10 @@ impl Carrier {
         let Some(packet) = datagram::received(from, packet).and_then(|start| packet.get_mut(start..)) else {
             return Ok(());
         };
-        let Some((protocol @ (UDP | UNFINISHED), place)) = self.associations.open(from, packet) else { return Ok(()) };
-        if !self.joined.take(from, protocol, &packet[place.clone()]) {
+        let Some((protocol @ (UDP | UNFINISHED), range)) = self.associations.open(from, packet) else { return Ok(()) };
+        if !self.joined.take(from, protocol, &packet[range.clone()]) {
             self.hand_over()?;
-            self.joined.take(from, protocol, &packet[place]);
+            self.joined.take(from, protocol, &packet[range]);
         }
         Ok(())
     }

@@ -115,8 +115,8 @@ mod tests {
             if let Some(first) = bytes.first_mut() {
                 *first = if six { 0x60 } else { 0x40 | *first & 15 };
             }
-            if let Some((_, place)) = read(&bytes) {
-                prop_assert!(place.end <= bytes.len());
+            if let Some((_, range)) = read(&bytes) {
+                prop_assert!(range.end <= bytes.len());
             }
         }
     }

@@ -69,8 +69,8 @@ impl Association {
         let padding = (ALIGNMENT - (payload.len() + TRAILER) % ALIGNMENT) % ALIGNMENT;
         let sealed = payload.len() + padding + TRAILER;
         let start = payload.start.checked_sub(HEAD)?;
-        let place = start..start + HEAD + sealed + ICV;
-        let (head, rest) = buffer.get_mut(place.clone())?.split_at_mut_checked(HEAD)?;
+        let range = start..start + HEAD + sealed + ICV;
+        let (head, rest) = buffer.get_mut(range.clone())?.split_at_mut_checked(HEAD)?;
         let iv = iv.to_be_bytes();
         head[..4].copy_from_slice(&self.spi.to_be_bytes());
         head[4..AUTHENTICATED].copy_from_slice(&sequence.to_be_bytes());
@@ -82,7 +82,7 @@ impl Association {
         sealed[payload.len() + padding..].copy_from_slice(&[padding as u8, protocol]);
         let tag = self.key.seal_in_place_separate_tag(self.nonce(iv), Aad::from(&head[..AUTHENTICATED]), sealed);
         icv.copy_from_slice(tag.ok()?.as_ref());
-        Some(place)
+        Some(range)
     }
 
     /// The payload's protocol, and where it lies in the packet now. `None`: it was not sealed so, or has been changed; its content
@@ -160,12 +160,12 @@ mod tests {
              cfbb85a5 b47e48a4 ec3b9ba9 5d918bd1 83b70d3a a8bc6ee4 c309e9d8 5a41ad4a",
         );
         let mut buffer = [vec![0; HEAD], payload.clone(), vec![0; TAIL]].concat();
-        let place = HEAD..HEAD + payload.len();
-        let packet = association.seal(10, 0xfaced_baddecaf888, 1, &mut buffer, place.clone()).unwrap();
+        let range = HEAD..HEAD + payload.len();
+        let packet = association.seal(10, 0xfaced_baddecaf888, 1, &mut buffer, range.clone()).unwrap();
         assert_eq!(buffer[packet.clone()], expected);
         assert_eq!(names(&buffer[packet.clone()]), Some((0xa5f8, 10)));
-        assert_eq!(association.open(&mut buffer[packet]), Some((1, place.clone())));
-        assert_eq!(buffer[place], payload);
+        assert_eq!(association.open(&mut buffer[packet]), Some((1, range.clone())));
+        assert_eq!(buffer[range], payload);
     }
 
     #[test]
@@ -197,8 +197,8 @@ mod tests {
             prop_assert_eq!((packet.len() - HEAD) % ALIGNMENT, 0);
             let packet = buffer[packet].to_vec();
             let mut same = packet.clone();
-            let (protocol, place) = association.open(&mut same).unwrap();
-            prop_assert_eq!((protocol, &same[place]), (17, &payload[..]));
+            let (protocol, range) = association.open(&mut same).unwrap();
+            prop_assert_eq!((protocol, &same[range]), (17, &payload[..]));
             let mut damaged = packet.clone();
             // of the SPI, the association is found by it
             damaged[at.index(packet.len())] ^= by;

@@ -2,7 +2,7 @@
 //! what a cable takes, and put together again. Pure.
 //!
 //! Only headers are written. The sums over what containers send are left to be made, for whoever still wants them at the end: ESP proves
-//! every byte on the way. So is VXLAN's own sum, whose place says meanwhile which sum is missing.
+//! every byte on the way. So is VXLAN's own sum, whose field says meanwhile which sum is missing.
 //!
 //! All positions are those in a datagram, which begins with UDP's header: UDP (8) | VXLAN (8) | Ethernet (14) | IP | TCP | payload.
 
@@ -40,8 +40,8 @@ fn number(bytes: &[u8], at: usize) -> Option<u16> {
 }
 
 fn put(bytes: &mut [u8], at: usize, number: u16) {
-    if let Some(place) = bytes.get_mut(at..).and_then(|rest| rest.first_chunk_mut()) {
-        *place = number.to_be_bytes();
+    if let Some(field) = bytes.get_mut(at..).and_then(|rest| rest.first_chunk_mut()) {
+        *field = number.to_be_bytes();
     }
 }
 
@@ -137,8 +137,8 @@ impl Head {
         let lengths = if self.six { IP + 4..IP + 6 } else { IP + 2..IP + 6 };
         let sum = if self.six { IP..IP } else { IP + 10..IP + 12 };
         let tcp = self.tcp;
-        for place in [LENGTH..SUM, lengths, sum, tcp + 4..tcp + 8, tcp + TCP_SUM..tcp + TCP_SUM + 2] {
-            head[place].fill(0);
+        for field in [LENGTH..SUM, lengths, sum, tcp + 4..tcp + 8, tcp + TCP_SUM..tcp + TCP_SUM + 2] {
+            head[field].fill(0);
         }
         head[tcp + FLAGS] &= !(FIN | PUSH);
         head
@@ -165,17 +165,17 @@ pub(super) fn cut(datagram: &mut [u8], left: Left, mut each: impl FnMut(u8, &[u8
     let Some(head) = Head::read(datagram, at) else { return };
     let (whole, payload) = datagram.split_at(head.end);
     let (first, last) = (head.sequence(whole), payload.len().saturating_sub(1) / left.segment);
-    for (place, piece) in payload.chunks(left.segment).enumerate() {
+    for (index, piece) in payload.chunks(left.segment).enumerate() {
         let mut own = whole.to_vec();
         head.fit(&mut own, piece.len());
         if !head.six {
             let id = number(whole, IP + 4).unwrap_or(0);
-            head.change(&mut own, IP + 4, id.wrapping_add(place as u16));
+            head.change(&mut own, IP + 4, id.wrapping_add(index as u16));
         }
-        let sequence = first.wrapping_add((place * left.segment) as u32);
+        let sequence = first.wrapping_add((index * left.segment) as u32);
         own[head.tcp + 4..head.tcp + 8].copy_from_slice(&sequence.to_be_bytes());
-        let later = if place > 0 { WINDOW_REDUCED } else { 0 };
-        let earlier = if place < last { FIN | PUSH } else { 0 };
+        let later = if index > 0 { WINDOW_REDUCED } else { 0 };
+        let earlier = if index < last { FIN | PUSH } else { 0 };
         own[head.tcp + FLAGS] &= !(later | earlier);
         each(UNFINISHED, &own, piece);
     }
@@ -212,10 +212,10 @@ impl Joined {
         let of_tcp = sum.filter(|(_, offset)| *offset == TCP_SUM && self.grows);
         let head = of_tcp.and_then(|(at, _)| Head::read(datagram, at)).filter(|head| head.end < datagram.len());
         if self.length == 0 {
-            let Some(place) = self.buffer.get_mut(self.room..self.room + datagram.len()) else { return true };
-            place.copy_from_slice(datagram);
+            let Some(copy) = self.buffer.get_mut(self.room..self.room + datagram.len()) else { return true };
+            copy.copy_from_slice(datagram);
             if sum.is_some() {
-                put(place, SUM, 0);
+                put(copy, SUM, 0);
             }
             self.length = datagram.len();
             self.from = Some(from);
@@ -340,21 +340,21 @@ mod tests {
             let mut joined = Joined::new(9, true);
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
-            for (place, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
+            for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
                 // the same as if the kernel had made it, but for number, id and the mark of a missing sum
-                let (mut own, _) = datagram(six, options, part, if place + 1 < count { 0x10 } else { flags });
+                let (mut own, _) = datagram(six, options, part, if index + 1 < count { 0x10 } else { flags });
                 let tcp = left.sum.unwrap().0;
-                let sequence = 0xffff_ff00_u32.wrapping_add((place * segment) as u32);
+                let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);
                 own[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
                 own[SUM..SUM + 2].copy_from_slice(&piece[SUM..SUM + 2]);
                 if !six {
-                    put(&mut own, IP + 4, 0x1ff + place as u16);
+                    put(&mut own, IP + 4, 0x1ff + index as u16);
                     put(&mut own, IP + 10, 0);
                     let sum = !folded(&own[IP..IP + 20]);
                     put(&mut own, IP + 10, sum);
                 }
                 prop_assert_eq!(piece, &own);
-                prop_assert!(joined.take(FROM, UNFINISHED, piece), "{}", place);
+                prop_assert!(joined.take(FROM, UNFINISHED, piece), "{}", index);
             }
             let (from, length, back) = joined.finish().unwrap();
             prop_assert_eq!(from, FROM);
@@ -371,8 +371,8 @@ mod tests {
             six: bool,
         ) {
             let mut bytes = bytes;
-            if let Some(place) = bytes.get_mut(IP - 2..IP) {
-                place.copy_from_slice(if six { &[0x86, 0xdd] } else { &[8, 0] });
+            if let Some(field) = bytes.get_mut(IP - 2..IP) {
+                field.copy_from_slice(if six { &[0x86, 0xdd] } else { &[8, 0] });
             }
             cut(&mut bytes.clone(), Left { sum: Some((at, TCP_SUM)), segment }, |_, _, _| {});
             let mut joined = Joined::new(0, true);

@@ -61,7 +61,7 @@ impl Work<'_> {
         self.leave()?;
         for local in self.knowledge.local {
             match self.join(local) {
-                Err(Stop::Later) => again.extend(local.places.iter().map(|(network, _)| *network)),
+                Err(Stop::Later) => again.extend(local.attachments.iter().map(|(network, _)| *network)),
                 other => other?,
             }
         }
@@ -120,14 +120,14 @@ impl Work<'_> {
             return Ok(());
         }
         let Some(pid) = self.kernel.pid_of(&local.container) else { return Err(Stop::Later) };
-        for (number, (network, addresses)) in local.places.iter().enumerate() {
+        for (number, (network, addresses)) in local.attachments.iter().enumerate() {
             self.ensure(*network)?;
             let hosts: Vec<_> = addresses.iter().map(|cidr| cidr.address).collect();
             let mac = wishes::mac(&hosts).ok_or_else(|| Stop::Wrong(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
         }
-        let networks = local.places.iter().map(|(network, _)| *network).collect();
+        let networks = local.attachments.iter().map(|(network, _)| *network).collect();
         self.daemon.joined.insert(local.container.clone(), networks);
         Ok(())
     }
@@ -274,7 +274,7 @@ impl Work<'_> {
         let kept = |id: &NetworkId| {
             self.daemon.wishes.contains_key(id)
                 || self.knowledge.networks.contains_key(id)
-                || self.knowledge.local.iter().any(|one| one.places.iter().any(|(network, _)| network == id))
+                || self.knowledge.local.iter().any(|one| one.attachments.iter().any(|(network, _)| network == id))
         };
         let left: Vec<NetworkId> = self.kernel.overlays.keys().copied().filter(|id| !kept(id)).collect();
         left.into_iter().try_for_each(|id| self.remove(id))

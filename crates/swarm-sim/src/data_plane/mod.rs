@@ -20,7 +20,7 @@ use swarm_types::*;
 
 use crate::digest::Digest;
 use crate::endpoints::{self, Local};
-use crate::gossip::{Member, Talk, address};
+use crate::gossip::{HostGossip, Talk, address};
 use crate::host::Host;
 use daemon::{Daemon, Knowledge, Stop, Work};
 use kernel::Kernel;
@@ -86,7 +86,7 @@ impl Planes {
             let (Some(plane), Some(member)) = (self.hosts.get_mut(number), talk.members.get(number)) else { continue };
             let mut fate = Fate { random: &mut self.random, faults, made: 0 };
             plane
-                .turn(&Place { number, host, member, now, at_rest }, &mut fate)
+                .turn(&Turn { number, host, member, now, at_rest }, &mut fate)
                 .map_err(|reason| format!("host {number}'s data plane: {reason}"))?;
             self.digest.add(fate.made);
         }
@@ -100,10 +100,10 @@ impl Planes {
 }
 
 /// A host when its daemon has its turn.
-struct Place<'a> {
+struct Turn<'a> {
     number: usize,
     host: &'a Host,
-    member: &'a Member,
+    member: &'a HostGossip,
     now: Timestamp,
     at_rest: bool,
 }
@@ -124,8 +124,8 @@ impl Fate<'_> {
 }
 
 impl Plane {
-    fn turn(&mut self, place: &Place<'_>, fate: &mut Fate<'_>) -> Result<(), String> {
-        let Place { number, host, member, now, at_rest } = *place;
+    fn turn(&mut self, turn: &Turn<'_>, fate: &mut Fate<'_>) -> Result<(), String> {
+        let Turn { number, host, member, now, at_rest } = *turn;
         let local = self.world_goes_on(host, member);
         let Some(gossip) = &member.gossip else {
             self.follows = false;
@@ -198,7 +198,7 @@ impl Plane {
     }
 
     /// What happens without the daemon: containers and power come and go, and so do daemons. The containers that run.
-    fn world_goes_on(&mut self, host: &Host, member: &Member) -> Vec<Local> {
+    fn world_goes_on(&mut self, host: &Host, member: &HostGossip) -> Vec<Local> {
         if self.boots != host.boots {
             self.kernel = Kernel::default();
         }
@@ -210,7 +210,7 @@ impl Plane {
             self.kernel = Kernel::default();
         }
         (self.node, self.life, self.boots, self.since) = (Some(host.node), host.life, host.boots, member.since);
-        let local: Vec<Local> = endpoints::places(host);
+        let local: Vec<Local> = endpoints::local(host);
         self.kernel.run(&local.iter().map(|one| one.container.clone()).collect());
         local
     }
@@ -218,8 +218,8 @@ impl Plane {
     /// Somebody changes something by hand.
     fn drift(&mut self, random: &mut IdSource) {
         let count = self.kernel.overlays.len() as u64;
-        let Some(place) = usize::try_from(random.below(count.max(1))).ok() else { return };
-        let Some((id, overlay)) = self.kernel.overlays.iter_mut().nth(place) else { return };
+        let Some(index) = usize::try_from(random.below(count.max(1))).ok() else { return };
+        let Some((id, overlay)) = self.kernel.overlays.iter_mut().nth(index) else { return };
         let id = *id;
         self.drifted.insert(id);
         let cables: Vec<String> = overlay.cables.keys().cloned().collect();
@@ -252,6 +252,6 @@ impl Plane {
 }
 
 fn one_of<T>(all: BTreeSet<T>, random: &mut IdSource) -> Vec<T> {
-    let place = usize::try_from(random.below(all.len().max(1) as u64)).unwrap_or(0);
-    all.into_iter().nth(place).into_iter().collect()
+    let index = usize::try_from(random.below(all.len().max(1) as u64)).unwrap_or(0);
+    all.into_iter().nth(index).into_iter().collect()
 }

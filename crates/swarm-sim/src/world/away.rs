@@ -25,8 +25,8 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
     let members = world.hosts[leader].manager.as_ref().map_or(0, |manager| manager.members().len());
     let may_go: Vec<usize> =
         (0..world.hosts.len()).filter(|host| !world.hosts[*host].is_manager() || members >= 3).collect();
-    let place = usize::try_from(world.random.below(may_go.len() as u64)).unwrap_or(0);
-    let Some(host) = may_go.get(place).copied() else { return Ok(()) };
+    let index = usize::try_from(world.random.below(may_go.len() as u64)).unwrap_or(0);
+    let Some(host) = may_go.get(index).copied() else { return Ok(()) };
     let (node, due) = (world.hosts[host].node, if host == leader { DUE_OF_LEADER } else { DUE });
     world.trace(&format!("host {host} goes and stays away"));
     if world.random.below(2) == 0 {

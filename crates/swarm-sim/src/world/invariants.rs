@@ -161,7 +161,7 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
         let name = &service.spec.annotations.name;
         let wanted: Vec<_> =
             store.service_tasks(service.id).filter(|t| t.desired_state <= DesiredState::Complete).collect();
-        let places: BTreeSet<_> = wanted.iter().map(|t| (t.slot, if t.slot == 0 { t.node_id } else { None })).collect();
+        let slots: BTreeSet<_> = wanted.iter().map(|t| (t.slot, if t.slot == 0 { t.node_id } else { None })).collect();
         let expected = match service.spec.mode {
             ServiceMode::Replicated { replicas } => usize::try_from(replicas).unwrap_or(usize::MAX),
             _ => store.nodes().len() - usize::from(away.is_some()),
@@ -170,8 +170,8 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
         if away.is_some() && wants_host_ports(service) {
             continue;
         }
-        if places.len() != expected {
-            return Err(format!("service {name} has {} of {expected} tasks", places.len()));
+        if slots.len() != expected {
+            return Err(format!("service {name} has {} of {expected} tasks", slots.len()));
         }
         for task in wanted.iter().filter(|task| well_behaved(task)) {
             if task.desired_state != DesiredState::Running || task.status.state != TaskState::Running {
@@ -194,14 +194,14 @@ fn done(store: &Store, service: &Service) -> Result<(), String> {
         .service_tasks(service.id)
         .filter(|task| task.job_iteration.unwrap_or_default() == iteration && task.status.state == TaskState::Complete);
     let is_global = matches!(service.spec.mode, ServiceMode::GlobalJob);
-    let places: BTreeSet<_> =
+    let slots: BTreeSet<_> =
         completed.map(|task| if is_global { (0, task.node_id) } else { (task.slot, None) }).collect();
-    let there = |place: &&(u64, Option<NodeId>)| place.1.is_none_or(|node| store.nodes().get(node).is_some());
+    let there = |slot: &&(u64, Option<NodeId>)| slot.1.is_none_or(|node| store.nodes().get(node).is_some());
     let (have, expected) = match service.spec.mode {
         ServiceMode::ReplicatedJob { total_completions, .. } => {
-            (places.len(), usize::try_from(total_completions).unwrap_or(usize::MAX))
+            (slots.len(), usize::try_from(total_completions).unwrap_or(usize::MAX))
         }
-        _ => (places.iter().filter(there).count(), store.nodes().len()),
+        _ => (slots.iter().filter(there).count(), store.nodes().len()),
     };
     if have != expected {
         return Err(format!("job {} has {have} of {expected} completions", service.spec.annotations.name));

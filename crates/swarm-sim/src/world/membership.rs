@@ -2,7 +2,7 @@
 //! operator does about nodes that leave or are lost.
 //!
 //! As in a node: a role is told by the managers, taken with a new certificate (which only the real leader can store),
-//! and a new manager then asks for its place in the raft group. A manager that lost its disk comes back as another
+//! and a new manager then asks for its raft id. A manager that lost its disk comes back as another
 //! node with another raft id: as the same member it would have forgotten its votes.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,7 +23,7 @@ use crate::world::{Event, World};
 
 /// What was asked for is asked for again after so long.
 const RETRY: Duration = Duration::from_secs(2);
-/// A manager that the others seem to have no place for asks after so long: usually they have just given it one.
+/// A manager that the others seem to have no raft id for asks after so long: usually they have just given it one.
 const RECHECK: Duration = Duration::from_secs(5);
 /// Between two looks of the operator.
 const LOOK: Duration = Duration::from_secs(1);
@@ -32,7 +32,7 @@ const LEAVE_PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
-    /// Requests for a place in the raft group: whose, in which of its lives.
+    /// Requests for a raft id: whose, in which of its lives.
     joins: BTreeMap<(usize, RequestId), (usize, u64)>,
     /// Requests for a certificate, and of which role.
     renewals: BTreeMap<(usize, RequestId), (usize, u64, NodeRole, Papers)>,
@@ -77,10 +77,10 @@ pub(crate) fn started(world: &mut World<'_>, host: usize) {
     world.hosts[host].role_told = role;
 }
 
-/// The managers told the node its role, and its place in the raft group.
+/// The managers told the node its role, and its raft id.
 pub(crate) fn told(world: &mut World<'_>, host: usize, node: &Node) {
     let this = &mut world.hosts[host];
-    (this.role_told, this.place_told) = (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
+    (this.role_told, this.raft_id_told) = (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
     let life = this.life;
     if this.role != node.role || this.issuer_told.as_ref().is_some_and(|issuer| *issuer != this.papers.issuer) {
         world.later(Duration::from_millis(50), Event::Renew { host, life });
@@ -160,7 +160,7 @@ pub(crate) fn join_group(world: &mut World<'_>, host: usize, life: u64) -> Resul
     world.drain(leader)
 }
 
-/// A place in the raft group was given: whether it was asked for here.
+/// A raft id was given: whether it was asked for here.
 pub(crate) fn joined_group(
     world: &mut World<'_>,
     leader: usize,
@@ -194,7 +194,7 @@ pub(crate) fn no_longer_member(world: &mut World<'_>, host: usize) {
     world.later(RECHECK, Event::JoinGroup { host, life });
 }
 
-/// Another manager goes on without this one's group, and says so: it needs a new place.
+/// Another manager goes on without this one's group, and says so: it needs a new raft id.
 pub(crate) fn left_behind(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} hears that it was left behind"));
     stop_managing(world, host);

@@ -143,7 +143,7 @@ pub(crate) enum Event {
         host: usize,
         life: u64,
     },
-    /// A manager that is in no raft group asks for its place.
+    /// A manager that is in no raft group asks for its raft id.
     JoinGroup {
         host: usize,
         life: u64,
@@ -158,7 +158,7 @@ pub(crate) enum Event {
     Operator {
         host: usize,
     },
-    /// The next part of the story, by its place there.
+    /// The next part of the story, by its position there.
     Act(usize, Act),
     Heal,
 }
@@ -307,8 +307,8 @@ impl<'a> World<'a> {
         self.talk.is_slow = story.pace > 1;
         self.form_swarm()?;
         self.faults = story.has_faults();
-        for (place, (at, act)) in story.acts.iter().enumerate() {
-            self.later(Duration::from_millis(*at), Event::Act(place, act.clone()));
+        for (position, (at, act)) in story.acts.iter().enumerate() {
+            self.later(Duration::from_millis(*at), Event::Act(position, act.clone()));
         }
         let last = story.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
         let end = self.now.plus(Duration::from_millis(last));
@@ -497,10 +497,10 @@ impl<'a> World<'a> {
             Event::GoOnAlone { host } => return disaster::go_on_alone(self, host),
             Event::TidyUp => return disaster::tidy_up(self),
             Event::Operator { host } => return membership::operate(self, host),
-            Event::Act(place, act) => {
+            Event::Act(position, act) => {
                 self.last_act = self.now;
                 self.next_check = self.next_check.min(self.now.plus(LOOKS));
-                self.happening = Some(place);
+                self.happening = Some(position);
                 let happened = acts::happen(self, act);
                 self.happening = None;
                 return happened;

@@ -19,8 +19,8 @@ fn some_leader(world: &World<'_>, choice: u64) -> Option<usize> {
 }
 
 fn pick<T>(all: Vec<T>, choice: u64) -> Option<T> {
-    let place = usize::try_from(choice.checked_rem(all.len() as u64)?).ok()?;
-    all.into_iter().nth(place)
+    let index = usize::try_from(choice.checked_rem(all.len() as u64)?).ok()?;
+    all.into_iter().nth(index)
 }
 
 pub(crate) fn read(world: &mut World<'_>, user: usize, choice: u64) {

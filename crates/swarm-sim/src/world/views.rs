@@ -15,7 +15,7 @@ use swarm_types::*;
 
 use crate::data_plane::Planes;
 use crate::endpoints;
-use crate::gossip::{Member, Talk, address};
+use crate::gossip::{HostGossip, Talk, address};
 use crate::host::Host;
 use crate::network::Network;
 use crate::world::World;
@@ -45,7 +45,7 @@ pub(crate) fn check(
             return Err(format!("host {number} refused gossip: {stats:?}"));
         }
         let is_near = |other: usize| near(talk, network, now, number, other);
-        let near: BTreeMap<usize, &Member> =
+        let near: BTreeMap<usize, &HostGossip> =
             talk.members.iter().enumerate().filter(|(other, _)| is_near(*other)).collect();
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
@@ -95,7 +95,7 @@ fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
 struct Seen<'a> {
     number: usize,
     /// The hosts that it must know all of, and itself.
-    near: BTreeMap<usize, &'a Member>,
+    near: BTreeMap<usize, &'a HostGossip>,
     news: Duration,
     now: Timestamp,
     peers: BTreeMap<NodeId, NetworkPeer>,
@@ -104,7 +104,7 @@ struct Seen<'a> {
 
 impl<'a> Seen<'a> {
     /// What a host says, each with whether all who are near must have heard it.
-    fn said(&self, member: &'a Member) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
+    fn said(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
         let (now, news) = (self.now, self.news);
         let told = member.told.values().map(move |told| (&told.record, now.since(told.since) >= news));
         let past = member.past.iter().filter(move |(until, _)| now.since(*until) < news);
@@ -208,14 +208,15 @@ pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
         let host = task.node_id.and_then(|node| world.host_of(node)).ok_or("a task has an unknown node")?;
         let told = &world.talk.members.get(host).ok_or("a host without gossip")?.told;
         let service = task.service_id.and_then(|id| store.services().get(id));
-        for place in &task.networks {
-            let Some(network) = store.networks().get(place.network_id).filter(|n| n.driver_name() == "overlay") else {
+        for attachment in &task.networks {
+            let Some(network) = store.networks().get(attachment.network_id).filter(|n| n.driver_name() == "overlay")
+            else {
                 continue;
             };
             let mut of_it = told.values().map(|told| &told.record).filter(|record| {
                 record.network == network.id && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
             });
-            let addresses = endpoints::addresses(&place.addresses);
+            let addresses = endpoints::addresses(&attachment.addresses);
             let Some(record) = of_it.next().filter(|record| record.addresses == addresses) else {
                 return Err(format!("host {host} does not tell of task {} at {addresses:?}", task.name()));
             };
