@@ -25,6 +25,7 @@ mod way;
 const FORMAT_VERSION: u32 = 1;
 /// The lock of [`Session::alone`], and whether this process ever held it.
 const ALONE: &str = "open.lock";
+const FILE: &str = "progress.json";
 static OWN: AtomicBool = AtomicBool::new(false);
 
 /// Why the progress file cannot be used.
@@ -201,7 +202,12 @@ fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, SessionError> {
 impl Session {
     /// Reads the file; a new session where there is none.
     pub fn load() -> Result<Self, SessionError> {
-        Self::read(&folder()?.join("progress.json"))
+        Self::read(&folder()?.join(FILE))
+    }
+
+    /// When the file was written last; `None` where there is none.
+    pub fn written() -> Option<std::time::SystemTime> {
+        fs::metadata(folder().ok()?.join(FILE)).ok()?.modified().ok()
     }
 
     fn read(path: &Path) -> Result<Self, SessionError> {
@@ -240,7 +246,7 @@ impl Session {
     pub fn edit<T>(change: impl FnOnce(&mut Self) -> T) -> Result<T, SessionError> {
         let folder = folder()?;
         let _alone = lock(&folder, "progress.lock")?;
-        let path = folder.join("progress.json");
+        let path = folder.join(FILE);
         let mut session = Self::read(&path)?;
         let before = session.clone();
         let result = change(&mut session);

@@ -16,22 +16,18 @@ pub mod in_node;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
 
 use lab::{Found, Known, Lab, Tracker};
 
 use crate::content::Content;
 use crate::engine::{self, Cluster};
 use crate::executor::Executor;
-use crate::learn::follower::Pace;
 use crate::lesson::homework::Notes;
+use crate::lesson::pace::{PAUSE, Pace, longest_for};
 use crate::lesson::{Lesson, typed};
 use crate::sandbox::Courier;
 use crate::session::{Session, StepState, cluster_name};
 use crate::support::Failure;
-
-/// The pause between two looks. States have no event of their own; what a person does by hand lasts longer.
-const PAUSE: Duration = Duration::from_millis(700);
 
 /// The mode `swarmlab attendant DIR`.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -61,9 +57,12 @@ fn attend(dir: &Path) -> Result<(), Failure> {
         Content::Assignment(folder) => Some(folder.clone()),
         _ => None,
     };
-    let (mut pace, mut before) = (Pace::default(), Vec::new());
+    let (mut pace, mut before) = (Pace::begin(), Vec::new());
+    pace.listen_to(&*cluster);
+    let given = lesson.lab.steps.iter().flat_map(|step| &step.given);
+    // no event tells of what is typed, and the order among nodes is that in which it is seen
+    let longest = if homework.is_some() { PAUSE } else { longest_for(given) };
     loop {
-        let began = Instant::now();
         if let Some(folder) = &homework
             && let Err(failure) = Notes::edit(folder, |notes| notes.follow(&*cluster))
         {
@@ -73,7 +72,10 @@ fn attend(dir: &Path) -> Result<(), Failure> {
             eprintln!("{failure}");
             Vec::new()
         });
-        std::thread::sleep(pace.rest(began, PAUSE, now != before));
+        pace.rest(now != before, longest, |time| {
+            std::thread::sleep(time);
+            false
+        });
         before = now;
     }
 }

@@ -110,7 +110,7 @@ pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
         session.enter(open);
         session.clone()
     })?;
-    let mut lesson = Lesson { lab, content, session, engine: engine_name };
+    let mut lesson = Lesson { lab: lab.into(), content, session, engine: engine_name };
     if let (Some(exercise), Some(folder), true) = (&exercise, lesson.content.folder(), at.is_some()) {
         Notes::edit(folder, |notes| notes.begin(exercise))?;
     }

@@ -1,6 +1,6 @@
 //! One request at a time to a node's Docker socket: all that booting a cluster needs of HTTP.
 //!
-//! [`call`] and [`upload`] block, each call with a small runtime on a thread of its own, so that they work from plain
+//! [`call`] and [`upload`] block, each call with a small runtime of its own, and work from plain
 //! code and inside a runtime alike; [`get`] is for async code.
 
 use std::path::Path;
@@ -62,6 +62,10 @@ fn send(
             .map_err(|error| ApiError::Transport(error.to_string()))?;
         runtime.block_on(within(timeout, exchange(socket, method, path, kind, body)))
     };
+    // a thread costs more than the request; only inside a runtime, where no other may run, it takes one
+    if tokio::runtime::Handle::try_current().is_err() {
+        return run();
+    }
     std::thread::scope(|scope| {
         scope.spawn(run).join().unwrap_or_else(|_| Err(ApiError::Transport("the request panicked".into())))
     })

@@ -336,6 +336,11 @@ impl Cluster for SandboxCluster {
         super::node_shell::run(&self.sandbox, node, argv)
     }
 
+    fn start(&self, node: &str, argv: &[String]) -> Result<(Running, std::io::PipeReader), EngineError> {
+        self.node(node)?;
+        super::node_shell::piped(&self.sandbox, node, argv)
+    }
+
     fn shell(&self, node: &str) -> Result<i32, EngineError> {
         self.node(node)?;
         super::node_shell::shell(&self.sandbox, node)

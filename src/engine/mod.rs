@@ -8,7 +8,7 @@
 //! `tokio::task::spawn_blocking`; all are `Send + Sync`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::Write;
+use std::io::{PipeReader, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,6 +22,7 @@ mod daemon;
 pub mod docker;
 mod dockerd;
 mod embedded;
+pub mod events;
 mod formation;
 mod hand;
 mod node_shell;
@@ -35,7 +36,7 @@ pub use dockerd::Dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
 
-pub use crate::sandbox::{Broken, Direction, DownNode, Fault, Forward, Forwards, Port, Protocol, riddle};
+pub use crate::sandbox::{Broken, Direction, DownNode, Fault, Forward, Forwards, Port, Protocol, Running, riddle};
 
 /// Longest time that one node may take from start to an answering socket.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -391,6 +392,11 @@ pub trait Cluster: Send + Sync {
         let _ = std::io::stdout().write_all(&result.stdout);
         let _ = std::io::stderr().write_all(&result.stderr);
         Ok(result.exit_code)
+    }
+
+    /// Starts a command in the node without input, and hands over the one pipe that both its outputs go to.
+    fn start(&self, _node: &str, _argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
+        Err(EngineError::Spec(format!("the engine {} tells a command's output only at its end", self.engine())))
     }
 
     /// An interactive shell on this process's terminal, until it ends; returns its exit code.

@@ -1,6 +1,6 @@
 //! An interactive shell in a node: on this process's own terminal, or with its terminal handed to whoever shows it.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, PipeReader};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 
 use super::EngineError;
-use crate::sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
+use crate::sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
 /// How often a changed window size is noticed. Its signal would need a handler in a process that may have threads.
 const LOOK_AT_SIZE_MS: u8 = 200;
@@ -77,6 +77,14 @@ pub fn shell(sandbox: &Sandbox, node: &str) -> Result<i32, EngineError> {
 /// Runs a program with this process's input and outputs, whatever they are; its exit code.
 pub fn run(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<i32, EngineError> {
     attached(sandbox, node, SpawnSpec { argv: argv.to_vec(), env: Vec::new(), ..shell_in(node, &[]) })
+}
+
+/// Starts a program without input; both its outputs go to the pipe.
+pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
+    let ((nothing, _), (output, theirs)) = (pipe()?, pipe()?);
+    let files = vec![nothing.as_fd(), theirs.as_fd(), theirs.as_fd()];
+    let spec = SpawnSpec { argv: argv.to_vec(), env: Vec::new(), files, ..shell_in(node, &[]) };
+    Ok((sandbox.spawn(node, &spec)?, output.into()))
 }
 
 /// On a terminal of its own where this process is on one.

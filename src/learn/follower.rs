@@ -13,34 +13,10 @@ use lab::{Held, Step, StepKind};
 
 use super::news::{News, holds};
 use crate::executor::MOMENT;
+use crate::lesson::pace::{PAUSE, Pace, WITH_EVENTS, WITHOUT_EVENTS, longest_for};
 use crate::lesson::{Lesson, typed};
 use crate::session::{StepProgress, StepState};
 use crate::support::Failure;
-
-/// The shortest pause between two looks. States have no event of their own.
-const PAUSE: Duration = Duration::from_millis(600);
-/// The pause once there is nothing to wait for.
-const LONG_PAUSE: Duration = Duration::from_secs(3);
-
-/// How often a lab is looked at. A machine that answers slowly has much to do, or is emulated: it is not made busier by looking, and
-/// least of all while nothing happens in it.
-#[derive(Debug, Default)]
-pub struct Pace {
-    /// Looks in a row that showed nothing new.
-    calm: u32,
-}
-
-impl Pace {
-    /// So many times as long as a look took is the rest after it, and more with each look that showed nothing new.
-    const REST: u32 = 3;
-    const CALMEST: u32 = 12;
-
-    /// How long to rest after a look that began then, at least `shortest`. `news`: it showed something new.
-    pub fn rest(&mut self, began: Instant, shortest: Duration, news: bool) -> Duration {
-        self.calm = if news { 0 } else { (self.calm + 1).min(Self::CALMEST) };
-        shortest.max(began.elapsed() * Self::REST * (self.calm + 1))
-    }
-}
 
 /// The thread, and what it is to look at. Dropping it ends the thread.
 pub struct Follower(Arc<Wanted>);
@@ -94,9 +70,8 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
     let mut sight = Sight::default();
     let mut progress = Vec::new();
     let mut asked = 0;
-    let mut pace = Pace::default();
+    let mut pace = Pace::begin();
     loop {
-        let began = Instant::now();
         let Wish { step: at, count, over } = *wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
         if over {
             return;
@@ -113,21 +88,28 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
             news.set(true);
             tell(what);
         };
-        let rest = match look(&mut lesson, &mut sight, &mut progress, &tell) {
-            Ok(true) => LONG_PAUSE,
-            Ok(false) => PAUSE,
+        let settled = match look(&mut lesson, &mut sight, &mut progress, &mut pace, &tell) {
+            Ok(settled) => settled,
             Err(failure) => {
                 let trouble = Some(News::Trouble(failure.to_string()));
                 if sight.said != trouble {
                     sight.said.clone_from(&trouble);
                     trouble.into_iter().for_each(tell);
                 }
-                PAUSE
+                false
             }
         };
-        let rest = pace.rest(began, rest, news.get() || sight.ripens);
-        let now = wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
-        drop(wanted.changed.wait_timeout_while(now, rest, |now| now.count == count && !now.over));
+        let longest = match at.and_then(|at| lesson.lab.steps.get(at)).filter(|_| !settled) {
+            None => WITH_EVENTS,
+            Some(step) if step.tells() => longest_for(&step.checks),
+            // it counts when it was typed
+            Some(_) => WITHOUT_EVENTS,
+        };
+        pace.rest(news.get() || sight.ripens, longest, |time| {
+            let now = wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
+            let waited = wanted.changed.wait_timeout_while(now, time, |now| now.count == count && !now.over);
+            !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+        });
     }
 }
 
@@ -156,6 +138,7 @@ fn look(
     lesson: &mut Lesson,
     sight: &mut Sight,
     known: &mut Vec<StepProgress>,
+    pace: &mut Pace,
     tell: &dyn Fn(News),
 ) -> Result<bool, Failure> {
     lesson.refresh()?;
@@ -177,6 +160,7 @@ fn look(
     let Some(step) = lesson.lab.steps.get(at).cloned() else { return Ok(true) };
     // anew each time: `reset` may have given the lab another one
     let cluster = lesson.cluster()?;
+    pace.listen_to(&*cluster);
     let checks: Vec<CheckReport> = step.checks.iter().map(|check| lesson.look(&*cluster, check)).collect();
     let mut all = sight.take_in(&step, &checks);
     sight.was_open |= checks.iter().any(|check| !holds(check));
@@ -246,21 +230,5 @@ impl Sight {
             }
         }
         all
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_slow_machine_is_looked_at_less_often_while_nothing_happens() {
-        let mut pace = Pace::default();
-        let began = Instant::now().checked_sub(Duration::from_secs(1)).unwrap_or_else(Instant::now);
-        let first = pace.rest(began, PAUSE, true);
-        let calm = (0..20).map(|_| pace.rest(began, PAUSE, false)).last();
-        assert!(first >= Duration::from_secs(3) && calm > Some(first * 10), "{first:?} {calm:?}");
-        assert!(pace.rest(began, PAUSE, true) < first * 2, "something new is followed at once");
-        assert_eq!(pace.rest(Instant::now(), PAUSE, false), PAUSE, "a quick machine bears it");
     }
 }

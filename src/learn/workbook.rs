@@ -88,7 +88,7 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let follower = Follower::start(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
     let progress = lesson.lab.steps.iter().map(|step| lesson.session.step(&lesson.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let model = Model::new(Arc::new(lesson.lab.clone()), progress, at);
+    let model = Model::new(Arc::clone(&lesson.lab), progress, at);
     let mut chapter = page::chapter(chapter, &lesson.lab);
     // the first line of the window has it
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));

@@ -4,10 +4,12 @@
 pub mod belongings;
 mod glance;
 pub mod homework;
+pub mod pace;
 pub mod restore;
 pub mod typed;
 
 use std::path::Path;
+use std::sync::Arc;
 
 use lab::{Check, Lab, Step, StepKind};
 
@@ -29,7 +31,7 @@ const NEAR: usize = 2;
 #[derive(Clone)]
 pub struct Lesson {
     /// The lab.
-    pub lab: Lab,
+    pub lab: Arc<Lab>,
     /// Where it was read from.
     pub content: Content,
     /// Progress, as it was when this was opened or last changed something.
@@ -53,7 +55,7 @@ impl Lesson {
         let open = session.open()?.clone();
         let content = Content::find(labs.or(open.labs.as_deref()))?;
         let (_, lab) = content.lab(&open.chapter)?;
-        Ok(Self { lab, content, session, engine: open.engine })
+        Ok(Self { lab: Arc::new(lab), content, session, engine: open.engine })
     }
 
     /// The assignment that it was opened for, where this step is one of its exercises.

@@ -1,8 +1,10 @@
 //! The client's side of running a program in a node.
 
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
+
+use nix::sys::socket::{Shutdown, shutdown};
 
 use super::protocol::{Reply, Request, Who};
 use super::{SandboxError, io_error, protocol};
@@ -78,6 +80,12 @@ impl Running {
     /// Sends the program and its session a signal.
     pub fn signal(&self, signal: i32) -> Result<(), SandboxError> {
         protocol::send(self.socket.as_fd(), &Request::Signal { signal }, &[])
+    }
+
+    /// Kills the program's session as dropping does, and ends another thread's wait for it at once, also where the node is frozen.
+    pub fn abandon(&self) {
+        // fails only where the node has gone already
+        let _ = shutdown(self.socket.as_raw_fd(), Shutdown::Both);
     }
 
     /// Waits for the end: the exit code, or 128 + signal.

@@ -2,8 +2,7 @@
 //! pages it looks at nothing.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::Receiver;
 
 use lab::{Lab, Status};
 use serde_json::{Value, json};
@@ -11,20 +10,18 @@ use serde_json::{Value, json};
 use super::message::Notice;
 use super::picture;
 use super::workplace::{Look, Workplace};
-use crate::learn::follower::{Follower, Pace};
+use crate::learn::follower::Follower;
 use crate::learn::news::{News, for_nothing, is_unseen};
 use crate::learn::tab::Work;
 use crate::lesson::Lesson;
+use crate::lesson::pace::{Pace, WITH_EVENTS};
 use crate::session::{Session, StepState};
-
-/// The pause between two looks. States have no event of their own.
-const PAUSE: Duration = Duration::from_millis(700);
 
 /// What is known from the last look.
 #[derive(Default)]
 struct Keeper {
     /// The chapter whose progress is shown.
-    chapter: Option<Lab>,
+    chapter: Option<Arc<Lab>>,
     follower: Option<Followed>,
     /// The state of the lab at the last look; nothing before the first.
     state: &'static str,
@@ -40,33 +37,27 @@ struct Followed {
 
 /// Looks again and again, at once when it is woken, until the workplace is gone.
 pub fn keep(workplace: &Arc<Workplace>, woken: &Receiver<()>) {
-    let (mut keeper, mut pace, mut before) = (Keeper::default(), Pace::default(), 0);
-    loop {
-        let began = Instant::now();
-        if workplace.has_pages() {
-            keeper.look(workplace);
-        } else {
-            // ends its thread as well
-            keeper.follower = None;
+    let (mut keeper, mut before) = (Keeper::default(), 0);
+    // The open chapter is read before anybody waits for it; the machine in a page is saved with that done.
+    drop(workplace.lesson());
+    while woken.recv().is_ok() {
+        let mut pace = Pace::begin();
+        while workplace.has_pages() {
+            // many reasons are one look
+            while woken.try_recv().is_ok() {}
+            keeper.look(workplace, &mut pace);
+            // whatever else changes the board is news as well
+            let now = workplace.board().now();
+            pace.rest(now != before, WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+            before = now;
         }
-        // whatever else changes the board is news as well
-        let now = workplace.board().now();
-        let rest = pace.rest(began, PAUSE, now != before);
-        before = now;
-        let ended = match workplace.has_pages() {
-            true => woken.recv_timeout(rest) == Err(RecvTimeoutError::Disconnected),
-            false => woken.recv().is_err(),
-        };
-        if ended {
-            return;
-        }
-        // many reasons are one look
-        while woken.try_recv().is_ok() {}
+        // ends its thread as well
+        keeper.follower = None;
     }
 }
 
 impl Keeper {
-    fn look(&mut self, workplace: &Arc<Workplace>) {
+    fn look(&mut self, workplace: &Arc<Workplace>, pace: &mut Pace) {
         let (look, deeds, works) = workplace.look();
         let session = match Session::load() {
             Ok(session) => session,
@@ -76,6 +67,9 @@ impl Keeper {
         let open = session.open().ok();
         let lesson = open.and_then(|_| workplace.lesson_in(session.clone()).ok());
         let cluster = lesson.as_ref().and_then(|lesson| lesson.cluster().ok());
+        if let Some(cluster) = &cluster {
+            pace.listen_to(&**cluster);
+        }
         let prepares = works || open.is_some_and(|open| open.unfinished) || Session::is_busy();
         let state = match (&cluster, prepares) {
             (_, true) => "preparing",
@@ -130,8 +124,9 @@ impl Keeper {
     fn progress(&mut self, workplace: &Workplace, look: &Look, session: &Session) {
         let Some(chapter) = &look.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
-            // a page that is none of ours, or a chapter that its author is just writing
-            self.chapter = workplace.source.content.lab(chapter).ok().map(|(_, lab)| lab);
+            let open = workplace.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);
+            // none for a page that is not ours, or a chapter that its author is just writing
+            self.chapter = open.or_else(|| Some(workplace.source.content.lab(chapter).ok()?.1.into()));
         }
         if let Some(lab) = &self.chapter {
             workplace.show("progress", progress(lab, |step| session.step(&lab.id, step).state));

@@ -1,15 +1,17 @@
 //! A command of a chapter that the page runs: in the node that its prompt names, with its output as it comes.
 
-use std::io::Read;
+use std::io::{PipeReader, Read};
 use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags, PollTimeout};
 
+use crate::engine::{Cluster, EngineError, Running};
+
 /// Bytes of output that are kept: the last ones. A page is no place for more.
 const KEPT: usize = 32 * 1024;
+/// Bytes that a pipe holds, pipe(7): one read takes all that a command has left in it.
+const PIPE: usize = 64 * 1024;
 /// The shortest time between two looks at what a command has printed so far.
 const MOMENT: Duration = Duration::from_millis(25);
 
@@ -47,20 +49,16 @@ impl Output {
 }
 
 /// Begins a command in a cluster's node, with both outputs on one pipe. Nobody types anything for it.
-pub fn begin(cluster: &str, node: &str, line: &str) -> std::io::Result<(Child, std::io::PipeReader)> {
+pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, PipeReader), EngineError> {
     // It counts as typed there: what the history has is how demos are known to be done.
     let wrapped = "sh -c \"$1\"; code=$?; printf '%s\\n' \"$1\" >>/root/.bash_history; exit $code";
-    let (output, theirs) = std::io::pipe()?;
-    let mut command = Command::new("/proc/self/exe");
-    command.arg0("swarmlab").args(["cluster", "exec", cluster, node, "sh", "-c", wrapped, "sh", line]);
-    command.stdin(Stdio::null()).stdout(theirs.try_clone()?).stderr(theirs);
-    Ok((command.spawn()?, output))
+    cluster.start(node, &["sh", "-c", wrapped, "sh", line].map(str::to_owned))
 }
 
-/// Reads until the command has closed its outputs, and tells now and then what there is.
-pub fn follow(mut from: std::io::PipeReader, tell: &mut dyn FnMut(&Output)) -> Output {
+/// Reads until the command has ended or closed its outputs, and tells now and then what there is.
+pub fn follow(command: &Running, mut from: PipeReader, tell: &mut dyn FnMut(&Output)) -> Output {
     let mut output = Output::default();
-    let mut bytes = [0u8; 16 * 1024];
+    let mut bytes = vec![0u8; PIPE];
     let (mut told, mut fresh) = (None::<Instant>, false);
     loop {
         if fresh && told.is_none_or(|told| told.elapsed() >= MOMENT) {
@@ -73,18 +71,21 @@ pub fn follow(mut from: std::io::PipeReader, tell: &mut dyn FnMut(&Output)) -> O
         } else {
             PollTimeout::NONE
         };
-        let mut ready = [PollFd::new(from.as_fd(), PollFlags::POLLIN)];
+        let mut ready = [command.ended(), from.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         match nix::poll::poll(&mut ready, patience) {
             Ok(0) | Err(nix::errno::Errno::EINTR) => continue,
             Ok(_) => {}
             Err(_) => return output,
         }
-        match from.read(&mut bytes) {
-            Ok(0) | Err(_) => return output,
-            Ok(count) => {
-                output.take_in(&bytes[..count]);
-                fresh = true;
-            }
+        let [ended, printed] = ready.map(|fd| fd.any().unwrap_or(true));
+        if printed {
+            let Ok(count @ 1..) = from.read(&mut bytes) else { return output };
+            output.take_in(&bytes[..count]);
+            fresh = true;
+        }
+        // what it has left running in the background may hold the pipe for ever
+        if ended {
+            return output;
         }
     }
 }

@@ -12,8 +12,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use lab::{LAB_NODE, Step};
 use lab_programs::Board;
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
@@ -21,11 +19,12 @@ use super::message::{Notice, Open, Word};
 use super::ran::{self, Output};
 use super::terminals::Terminals;
 use crate::content::Content;
+use crate::engine::{EngineError, Running};
 use crate::learn::machine;
 use crate::learn::tab::Work;
 use crate::learn::terminal::Opened;
 use crate::lesson::Lesson;
-use crate::session::{self, Session, StepState, cluster_name};
+use crate::session::{self, Session, StepState};
 use crate::support::{AGREED, Failure, MAY_GO, find_step};
 
 /// Where the book comes from.
@@ -68,8 +67,8 @@ struct Desk {
     look: Look,
     /// Counts what was done that the lab should be looked at for.
     deeds: usize,
-    /// Commands that run, by their name on the board, with their process.
-    running: BTreeMap<String, Pid>,
+    /// Commands that run, by their name on the board.
+    running: BTreeMap<String, Arc<Running>>,
     /// Demos of which commands were run to a good end: those commands, by step.
     ran: BTreeMap<String, Vec<usize>>,
     /// `solve`, `reset` or `start` is at work.
@@ -198,9 +197,8 @@ impl Workplace {
             }),
             Word::Run { open, step, command } => self.aside(move |own| own.run(&open, &step, command)),
             Word::Halt { chapter, step, command } => {
-                // while it is in the list its process has not been waited for: the number is still its own
-                if let Some(pid) = lock(&self.desk).running.remove(&name(&chapter, &step, command)) {
-                    let _ = kill(pid, Signal::SIGKILL);
+                if let Some(running) = lock(&self.desk).running.remove(&name(&chapter, &step, command)) {
+                    running.abandon();
                 }
             }
             Word::Work { work, step } => self.work(work, step),
@@ -308,7 +306,7 @@ impl Workplace {
     /// Lets a lab run, if it does not yet; whether it does. Where something would be lost for it the page asks first, and what it
     /// then says, `again`, is told with the question.
     fn opened(self: &Arc<Self>, open: &Open, again: &Value) -> bool {
-        let now = self.lesson().ok().filter(|lesson| lesson.cluster().is_ok()).map(|lesson| lesson.lab.id);
+        let now = self.lesson().ok().filter(|lesson| lesson.cluster().is_ok()).map(|lesson| lesson.lab.id.clone());
         if open.at.is_none() && now.as_ref() == Some(&open.chapter) {
             return true;
         }
@@ -417,15 +415,15 @@ impl Workplace {
             let done = crate::lab_line::parse(&line).map_err(Failure::usage)?.run(&*cluster)?;
             return Ok(Ended { code: done.exit_code, stopped: false, output: Output::of(&done.output) });
         }
-        let (mut child, output) =
-            ran::begin(&cluster_name(&lesson.lab), &command.node, &line).map_err(Failure::io("run a command"))?;
-        lock(&self.desk).running.insert(name.to_owned(), Pid::from_raw(child.id().cast_signed()));
-        let output = ran::follow(output, &mut |so_far| {
+        let (running, output) = ran::begin(&*cluster, &command.node, &line)?;
+        let running = Arc::new(running);
+        lock(&self.desk).running.insert(name.to_owned(), Arc::clone(&running));
+        let output = ran::follow(&running, output, &mut |so_far| {
             self.show(name, json!({ "runs": true, "text": so_far.text(), "cut": so_far.cut }));
         });
+        let ended = running.finish();
         let stopped = lock(&self.desk).running.remove(name).is_none();
-        let ended = child.wait().map_err(Failure::io("wait for a command"))?;
-        Ok(Ended { code: ended.code().unwrap_or(128 + Signal::SIGKILL as i32), stopped, output })
+        Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
     /// Notes a command that went well. A demo whose commands were all run so is done: who clicks quickly is ahead of the looks that

@@ -208,6 +208,15 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         assert_eq!(learner.sh("manager1", "ps -o args | grep -c '[s]leep 600' || true"), "0\n");
 
+        // also on a node that has frozen meanwhile
+        page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
+        page.awaits("run:chapter-7/long/0", "/runs", true);
+        page.awaits("run:chapter-7/long/0", "/text", "begun");
+        learner.says("fault pause manager1", 0);
+        page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
+        page.awaits("run:chapter-7/long/0", "/stopped", true);
+        learner.says("fault start manager1", 0);
+
         // what is done in a shell is seen, and a flood neither loses a byte nor holds anything up
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
         page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));

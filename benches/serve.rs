@@ -1,0 +1,101 @@
+//! `cargo bench --bench serve`: the book in a browser, with chapter 2's lab. How soon a command's output follows its click, and what
+//! `swarmlab serve` costs while its reader reads. The page is a WebSocket, so what a browser takes to draw is left out.
+
+mod common;
+
+use std::io::{BufRead, BufReader};
+use std::net::TcpStream;
+use std::process::{Child, Command, Stdio};
+use std::time::{Duration, Instant};
+
+use common::report::{Figure, Goal, is_asked_for, report};
+use common::{Outcome, PATIENCE, SWARMLAB, work_of};
+use serde_json::{Value, json};
+use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::{Message, WebSocket, client};
+
+const CLICKS: usize = 21;
+/// Between two clicks.
+const READING: Duration = Duration::from_millis(300);
+/// From the last click until idle work is measured, and for how long.
+const IDLE: Duration = Duration::from_secs(20);
+
+struct Page(WebSocket<TcpStream>);
+
+impl Page {
+    /// Of the book at `HOST/KEY/PAGE`.
+    fn open(address: &str) -> Outcome<Self> {
+        let (book, _) = address.rsplit_once('/').ok_or("an address without a page")?;
+        let (host, _) = book.split_once('/').ok_or("an address without a key")?;
+        let mut request = format!("ws://{book}/live/socket").into_client_request()?;
+        request.headers_mut().insert("Origin", format!("http://{host}").parse()?);
+        let stream = TcpStream::connect(host)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(PATIENCE))?;
+        Ok(Self(client(request, stream)?.0))
+    }
+
+    fn say(&mut self, word: &Value) -> Outcome<()> {
+        Ok(self.0.send(Message::text(word.to_string()))?)
+    }
+
+    /// Runs a command to its end; the milliseconds until its output began.
+    fn click(&mut self, step: &str, command: usize) -> Outcome<f64> {
+        let (began, mut first) = (Instant::now(), None);
+        self.say(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
+        loop {
+            let Message::Text(text) = self.0.read()? else { continue };
+            let ran = &serde_json::from_str::<Value>(&text)?[format!("run:chapter-2/{step}/{command}")];
+            if ran["text"].as_str().is_some_and(|text| !text.is_empty()) {
+                first.get_or_insert(began.elapsed().as_secs_f64() * 1000.0);
+            }
+            if ran["runs"] == false {
+                return Ok(first.filter(|_| ran["expected"] == true).ok_or(format!("{step}: {ran}"))?);
+            }
+        }
+    }
+}
+
+fn measure(serve: &mut Child) -> Outcome<[Figure; 2]> {
+    let said = BufReader::new(serve.stdout.as_mut().ok_or("no output")?).lines();
+    let address = said.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
+    let mut page = Page::open(&address.ok_or("the book tells no address")?)?;
+    page.click("init", 0)?;
+    (1..=3).try_for_each(|worker| page.click("join-workers", worker).map(drop))?;
+    // an exercise that is open: its checks are made again and again
+    page.say(&json!({ "do": "look", "chapter": "chapter-2", "step": "join-fourth" }))?;
+    let mut clicks = Vec::new();
+    for _ in 0..CLICKS {
+        std::thread::sleep(READING);
+        clicks.push(page.click("token-worker", 0)?);
+    }
+    let work = || work_of(format!("/proc/{}", serve.id()).into()).ok_or("the book has closed");
+    std::thread::sleep(IDLE);
+    let before = work()?;
+    std::thread::sleep(IDLE);
+    let idle = (work()? - before) / IDLE.as_secs_f64() * 100.0;
+    Ok([
+        Figure::new("from a click to its output", "ms", clicks).goal(Goal::Most(50.0)),
+        Figure::new("work while its reader reads", "%", vec![idle]).goal(Goal::Most(1.0)),
+    ])
+}
+
+fn main() -> Outcome<()> {
+    if !is_asked_for() {
+        return Ok(());
+    }
+    // a learner of its own: whoever measures keeps their progress and their open lab
+    let home = tempfile::tempdir()?;
+    let swarmlab = |args: &[&str]| {
+        let mut command = Command::new(SWARMLAB);
+        command.args(args).current_dir(&home).env("XDG_STATE_HOME", home.path());
+        command.env("SWARMLAB_STATE_DIR", home.path().join("labs")).stdout(Stdio::piped());
+        command
+    };
+    let mut serve = swarmlab(&["serve", "2", "--port", "0"]).spawn()?;
+    let measured = measure(&mut serve);
+    serve.kill()?;
+    serve.wait()?;
+    swarmlab(&["stop", "--discard"]).output()?;
+    report("swarmlab serve", "serve.json", &measured?, &[])
+}

@@ -1,0 +1,98 @@
+//! Whether anything has happened on a cluster's nodes, by their `GET /events`. Leaves out what it was: whoever hears of it asks for
+//! the state. Nothing here waits, not even for a frozen node.
+
+use std::collections::BTreeMap;
+use std::io::{ErrorKind, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+
+use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
+
+/// Reads of one node's stream at a time: one whose events never end must not hold up its listener.
+const READS: usize = 64;
+
+/// The request for the events that change what there is. Not those of execs, which every health check makes.
+fn changes() -> String {
+    let actions = ["connect", "create", "destroy", "die", "disconnect", "health_status", "remove", "start", "update"];
+    lab::encode_query(&format!("/events?filters={}", serde_json::json!({ "event": actions })))
+}
+
+/// The event streams of nodes by their Docker sockets; none of a node that is off.
+#[derive(Debug, Default)]
+pub struct Events(BTreeMap<PathBuf, Option<UnixStream>>);
+
+impl Events {
+    /// Listens to these nodes from now on, and to no others.
+    pub fn listen_to(&mut self, sockets: impl IntoIterator<Item = PathBuf>) {
+        let mut before = std::mem::take(&mut self.0);
+        self.0 = sockets.into_iter().map(|socket| before.remove_entry(&socket).unwrap_or((socket, None))).collect();
+    }
+
+    /// Whether a node has told of an event, ended or come back since this was last asked.
+    pub fn happened(&mut self) -> bool {
+        let mut happened = false;
+        for (socket, stream) in &mut self.0 {
+            match stream.as_mut().map(drain) {
+                Some(Some(told)) => happened |= told,
+                Some(None) => (happened, *stream) = (true, None),
+                None => {
+                    *stream = subscribe(socket);
+                    happened |= stream.is_some();
+                }
+            }
+        }
+        happened
+    }
+}
+
+fn subscribe(path: &Path) -> Option<UnixStream> {
+    let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
+    let own = socket(AddressFamily::Unix, SockType::Stream, flags, None).ok()?;
+    connect(own.as_raw_fd(), &UnixAddr::new(path).ok()?).ok()?;
+    let mut stream = UnixStream::from(own);
+    stream.write_all(format!("GET {} HTTP/1.1\r\nHost: docker\r\n\r\n", changes()).as_bytes()).ok()?;
+    Some(stream)
+}
+
+/// Whether there was anything to read; `None` at the stream's end.
+fn drain(stream: &mut UnixStream) -> Option<bool> {
+    let mut bytes = [0; 4096];
+    for reads in 0..READS {
+        match stream.read(&mut bytes) {
+            Ok(1..) => {}
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Some(reads > 0),
+            _ => return None,
+        }
+    }
+    Some(true)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use std::net::Shutdown;
+    use std::os::unix::net::UnixListener;
+
+    use super::*;
+
+    #[test]
+    fn a_node_that_comes_speaks_or_ends_is_heard_of_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("docker.sock");
+        let mut events = Events::default();
+        let mut twice = || {
+            events.listen_to([path.clone()]);
+            [events.happened(), events.happened()]
+        };
+        assert_eq!(twice(), [false, false], "it is off");
+        let node = UnixListener::bind(&path).unwrap();
+        assert_eq!(twice(), [true, false], "it has come, and is too busy to answer");
+        let (mut stream, _) = node.accept().unwrap();
+        stream.write_all(&[b' '; 10_000]).unwrap();
+        assert_eq!(twice(), [true, false], "it has spoken");
+        std::fs::remove_file(&path).unwrap();
+        stream.shutdown(Shutdown::Both).unwrap();
+        assert_eq!(twice(), [true, false], "it has ended");
+    }
+}
