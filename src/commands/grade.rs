@@ -20,12 +20,12 @@ use lab::suggestion;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  swarmlab grade submissions/                       grades a class; the reports lie in grades/ beside assignment.toml
-  swarmlab grade submissions/ --student ada         grades one student and shows the report
-  swarmlab grade submissions/ --exercise scale --again
-  swarmlab grade ada.zip --format gradescope        one submission, as Gradescope reads it
+  swarmlab grade submissions/                   a class; reports go to grades/
+  swarmlab grade submissions/ --student ada     one student, and the report
+  swarmlab grade submissions/ --exercise scale  one exercise of everybody's
+  swarmlab grade ada.zip --format gradescope    one submission, for Gradescope
 
-FOLDER holds a sheet, a folder or a .zip for each student, as course systems give them. A file `submitted.csv` in it can say
+FOLDER holds a sheet, a folder or a .zip for each student, as course systems give them. A file `submitted.csv` in it can say \
 when each was handed in: `ada.zip,2026-10-05T21:59:00Z`. Whatever was interrupted goes on where it was.")]
 pub struct Args {
     /// What students have handed in; or one submission
@@ -94,7 +94,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if let Err(error) = args.folder.symlink_metadata() {
-        return Err(Failure::usage(format!("{}: {error}; FOLDER is where submissions lie", args.folder.display())));
+        return Err(Failure::usage(format!("{}: {error}; put what was handed in into a folder, and name that", args.folder.display())));
     }
     let content = Content::find(args.labs.path())?;
     let home = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;

@@ -28,8 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// The pause after an answer that did not come; it doubles up to the longest.
 const AGAIN: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(30);
-/// How long `stop` waits, which has nothing else to do.
-const GOODBYE: Duration = Duration::from_secs(1);
+/// How long `stop` waits, which has nothing else to do. A packet that a crowded network loses is sent again after one second.
+const GOODBYE: Duration = Duration::from_secs(3);
 
 /// Tells the class how things stand. Where it answers that the teacher has been there for the hand that is up, it goes down.
 pub fn tell(client: &Client, word: &Word, patience: Duration) -> Result<(), Trouble> {
@@ -54,12 +54,19 @@ pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
     let mut told: Option<(Word, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
+    // The progress file's time when it was last seen to name no class. Most learners are in none.
+    let mut alone = None;
     loop {
         std::thread::sleep(PAUSE);
+        let written = Session::written();
+        if written == alone {
+            continue;
+        }
         let Ok(session) = Session::load() else { continue };
         let open = session.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = session.student(now()).filter(|_| open) else {
-            told = None;
+            // a file that is written twice within one tick of the clock keeps its time
+            (told, alone) = (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > PAUSE)));
             continue;
         };
         if client.as_ref().is_none_or(|(of, _)| of.class != student.class) {

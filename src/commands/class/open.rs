@@ -86,7 +86,7 @@ pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     runtime.map_err(Failure::io("begin to listen"))?.block_on(hold(args, keeper, kept, goes_on))
 }
 
-async fn hold(args: &Args, keeper: Keeper, mut kept: Kept, goes_on: bool) -> Result<(), Failure> {
+async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) -> Result<(), Failure> {
     let wanted = kept.listen;
     let refused = |error| {
         Failure::usage(format!(
@@ -151,10 +151,15 @@ async fn hold(args: &Args, keeper: Keeper, mut kept: Kept, goes_on: bool) -> Res
         let room = open.room().clone();
         if over || room.version() != kept.room.version() {
             (kept.room, kept.at) = (room, now());
-            // a full disk is no reason to send the class home
-            if let Err(failure) = keeper.keep(&kept) {
-                eprintln!("swarmlab: {failure}");
-            }
+            // students are answered while a slow disk writes
+            let keeping = tokio::task::spawn_blocking(move || {
+                // a full disk is no reason to send the class home
+                if let Err(failure) = keeper.keep(&kept) {
+                    eprintln!("swarmlab: {failure}");
+                }
+                (keeper, kept)
+            });
+            (keeper, kept) = keeping.await.map_err(Failure::io("keep the class"))?;
         }
         if over {
             eprintln!("\nThe class is closed. The same command opens it again, with the same code, within 12 hours.");
