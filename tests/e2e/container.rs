@@ -115,3 +115,15 @@ fn files_go_in_and_out_and_limits_change_while_it_stands_still() {
         c.ok("manager1 rm -f one");
     }
 }
+
+#[test]
+fn any_user_of_a_container_opens_its_outputs_by_name() {
+    if !nix::unistd::geteuid().is_root() {
+        return eprintln!("skipped: only root's labs are sure to have more than one user");
+    }
+    let c = Cluster::each(1, 0).next().unwrap();
+    let script = "sh -c 'echo one >/dev/stderr && echo two >/dev/stdout'";
+    assert_eq!(c.ok(&format!("manager1 run --rm -u 1000 swarmlab/tools:1.0 {script}")), "two");
+    c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
+    assert_eq!(c.ok(&format!("manager1 exec -u 1000 one {script}")), "two");
+}

@@ -18,7 +18,7 @@ use nix::sys::prctl;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::Signal;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
-use nix::sys::stat::{Mode, umask};
+use nix::sys::stat::{Mode, fstat, umask};
 use nix::unistd::{
     Gid, Uid, chdir, dup2_stderr, dup2_stdin, dup2_stdout, setgroups, sethostname, setresgid, setresuid, setsid,
 };
@@ -148,16 +148,27 @@ fn give_up(
     terminal: Option<Terminal>,
     shim: &ToShim,
 ) -> Result<CString> {
+    // programs open their streams by name as well: many an image links its log to /dev/stdout
+    let hand_over = |stream: &OwnedFd| {
+        let _ = nix::unistd::fchown(stream, Some(Uid::from_raw(program.user.uid)), None);
+    };
     let outer = match terminal {
         Some(terminal) => {
             terminal.control()?;
             let inner = &terminal.inner;
-            // programs open it by name as well
-            let _ = nix::unistd::fchown(inner, Some(Uid::from_raw(program.user.uid)), None);
+            hand_over(inner);
             stand_in(Some(inner), Some(inner), Some(inner))?;
             Some(terminal.outer)
         }
         None => {
+            // only pipes are the container's own: /dev/null is everybody's
+            let is_pipe =
+                |stream: &&OwnedFd| fstat(stream).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFIFO);
+            [&streams.stdin, &streams.stdout, &streams.stderr]
+                .into_iter()
+                .flatten()
+                .filter(is_pipe)
+                .for_each(hand_over);
             stand_in(streams.stdin.as_ref(), streams.stdout.as_ref(), streams.stderr.as_ref())?;
             None
         }
