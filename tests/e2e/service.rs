@@ -92,3 +92,12 @@ fn a_service_without_a_name_gets_one() {
     let names = c.ok("manager1 service ls --format {{.Name}}");
     assert!(names.lines().count() == 2 && names.lines().all(|name| name.contains('_')), "{names}");
 }
+
+#[test]
+fn a_stack_that_lacks_a_file_changes_nothing() {
+    let c = Cluster::one(1, 0);
+    let stack = b"services: {web: {image: 'swarmlab/web:1.0', configs: [menu]}}\nconfigs: {menu: {file: /none}}";
+    let done = c.feed("manager1 stack deploy -c - shop", stack);
+    assert!(done.code == Some(1) && done.err.contains("open /none: no such file or directory"), "{done:?}");
+    assert_eq!(c.ok("manager1 network ls -q -f name=shop"), "");
+}

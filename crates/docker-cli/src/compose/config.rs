@@ -93,8 +93,28 @@ pub fn read(
 
 fn parse(text: &str) -> Result<Value, String> {
     let options = serde_saphyr::options! { strict_booleans: true, legacy_octal_numbers: true };
-    let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| format!("yaml: {error}"))?;
+    let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| no_yaml(text, &error))?;
     if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
+}
+
+/// Docker's words for anchors without end, where the parser's speak of its own workings. All else it shows better than Docker does.
+fn no_yaml(text: &str, error: &serde_saphyr::Error) -> String {
+    use serde_saphyr::Error;
+    let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
+    match error.original_error() {
+        Error::RecursiveReferencesRequireWeakTypes { location } => {
+            let line = text.lines().zip(1..).find(|(_, number)| *number == location.line()).unwrap_or_default().0;
+            // the column is that of the `*`
+            let name = line.chars().zip(1..).filter(|(_, column)| *column > location.column()).map(|(char, _)| char);
+            let name: String = name.take_while(|char| !char.is_whitespace() && !",]}".contains(*char)).collect();
+            format!("yaml: anchor '{name}' value contains itself")
+        }
+        Error::Budget { .. } if !in_alias => format!("yaml: {error}"),
+        Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasExpansionLimitExceeded { .. } => {
+            "yaml: document contains excessive aliasing".to_owned()
+        }
+        _ => format!("yaml: {error}"),
+    }
 }
 
 fn one(value: &Value, around: &Surroundings<'_>, open: &dyn Fn(&str) -> Result<String, String>) -> Result<File, Wrong> {
@@ -363,6 +383,7 @@ configs: {menu: {file: menu.txt}}
             ("services: {web: }", "services.web must be a mapping"),
             ("services: [a]", "services must be a mapping"),
             ("foo: 1", "(root) Additional property foo is not allowed"),
+            ("services: &all\n  web: [*all, 1]", "yaml: anchor 'all' value contains itself"),
             ("- 1", "top-level object must be a mapping"),
             ("version: '2'", "unsupported Compose file version: 2"),
             ("services: {web: {mem_limit: 5}}", "mem_limit: Set resource limits using deploy.resources"),
@@ -379,7 +400,7 @@ configs: {menu: {file: menu.txt}}
             let below = format!("*a{}", level - 1);
             text.push_str(&format!("x-a{level}: &a{level} [{}]\n", vec![below; 10].join(",")));
         }
-        assert!(refused(&text).contains("budget"));
+        assert_eq!(refused(&text), "yaml: document contains excessive aliasing");
     }
 
     #[test]

@@ -64,11 +64,17 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             "this node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again",
         ));
     }
+    // Docker reads these later, and a file that is missing leaves it with services pruned and networks made
+    let open =
+        |path: &str| context.host().read_file(path, super::LIMIT).map_err(|error| format!("open {path}: {error}"));
+    let secrets = objects::contents(stack, &file.secrets, &open)?;
+    let configs = objects::contents(stack, &file.configs, &open)?;
     if flags.prune {
         prune(context, stack, &file).await?;
     }
     networks(context, stack, &file).await?;
-    contents(context, stack, &file).await?;
+    contents(context, "secret", secrets).await?;
+    contents(context, "config", configs).await?;
     let deployed = services(context, stack, &file, resolve, flags.with_registry_auth).await?;
     if detach {
         return Ok(());
@@ -122,30 +128,25 @@ async fn networks(context: &Context, stack: &str, file: &File) -> Result {
     Ok(())
 }
 
-async fn contents(context: &Context, stack: &str, file: &File) -> Result {
-    let open = |path: &str| {
-        let bytes = context.host().read_file(path, super::LIMIT);
-        bytes.map_err(|error| format!("open {path}: {error}"))
-    };
-    for (what, definitions) in [("secret", &file.secrets), ("config", &file.configs)] {
-        for (name, spec) in objects::contents(stack, definitions, &open)? {
-            let failed = |doing: &str, error: &dyn std::fmt::Display| {
-                CliError::new(format!("failed to {doing} {what} {name}: {error}"))
-            };
-            match context.client.get(&path(&format!("/{what}s"), &name, "")).await {
-                Ok(known) => {
-                    let target = path(&format!("/{what}s"), text(&known, "ID"), "/update");
-                    let version = format!("version={}", int(&known, "Version.Index"));
-                    let updated = context.client.post(&target, &version, Some(spec)).await;
-                    updated.map_err(|error| failed("update", &error))?;
-                }
-                Err(error) if error.is_not_found() => {
-                    context.line(format_args!("Creating {what} {name}"));
-                    let made = context.client.post(&format!("/{what}s/create"), "", Some(spec)).await;
-                    made.map_err(|error| failed("create", &error))?;
-                }
-                Err(error) => return Err(error.into()),
+/// Makes or changes secrets or configs.
+async fn contents(context: &Context, what: &str, specs: Vec<(String, serde_json::Value)>) -> Result {
+    for (name, spec) in specs {
+        let failed = |doing: &str, error: &dyn std::fmt::Display| {
+            CliError::new(format!("failed to {doing} {what} {name}: {error}"))
+        };
+        match context.client.get(&path(&format!("/{what}s"), &name, "")).await {
+            Ok(known) => {
+                let target = path(&format!("/{what}s"), text(&known, "ID"), "/update");
+                let version = format!("version={}", int(&known, "Version.Index"));
+                let updated = context.client.post(&target, &version, Some(spec)).await;
+                updated.map_err(|error| failed("update", &error))?;
             }
+            Err(error) if error.is_not_found() => {
+                context.line(format_args!("Creating {what} {name}"));
+                let made = context.client.post(&format!("/{what}s/create"), "", Some(spec)).await;
+                made.map_err(|error| failed("create", &error))?;
+            }
+            Err(error) => return Err(error.into()),
         }
     }
     Ok(())
