@@ -94,7 +94,10 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if let Err(error) = args.folder.symlink_metadata() {
-        return Err(Failure::usage(format!("{}: {error}; put what was handed in into a folder, and name that", args.folder.display())));
+        return Err(Failure::usage(format!(
+            "{}: {error}; put what was handed in into a folder, and name that",
+            args.folder.display()
+        )));
     }
     let content = Content::find(args.labs.path())?;
     let home = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;

@@ -100,3 +100,19 @@ fn a_volumes_options_say_what_is_mounted_while_containers_use_it() {
         c.refused("manager1 volume create -o foo=bar odd", 1, "create odd: invalid option: \"foo\"");
     }
 }
+
+/// The words are those of Docker 20.10.
+#[test]
+fn a_task_with_a_bad_mount_is_rejected_in_dockers_words() {
+    let c = Cluster::one(1, 0);
+    for (mount, words) in [
+        ("type=bind,src=rel,dst=/a", "invalid bind mount source, must be an absolute path: rel"),
+        ("type=bind,src=/none,dst=/a", "bind source path does not exist: /none"),
+        ("src=/abs,dst=/a", "invalid volume mount source, must not be an absolute path: /abs"),
+        ("src=data,dst=rel", "invalid mount target, must be an absolute path: rel"),
+        ("type=tmpfs,src=x,dst=/a", "invalid tmpfs source, source must be empty"),
+    ] {
+        let id = c.ok(&format!("manager1 service create -d --restart-condition none --mount {mount} swarmlab/web:1.0"));
+        c.until(&format!("manager1 service ps --no-trunc {id}"), |out| out.contains("Rejected") && out.contains(words));
+    }
+}

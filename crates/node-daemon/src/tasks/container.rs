@@ -11,7 +11,7 @@ use serde_json::Value;
 use swarm_manager::task_template::TaskContext;
 use swarm_node::networking::TaskNetworks;
 use swarm_node::runner::RunnerError;
-use swarm_types::{GenericResource, PortConfig, PublishMode, Task};
+use swarm_types::{GenericResource, Mount, MountKind, PortConfig, PublishMode, Task};
 
 use super::{failed, refused};
 
@@ -30,6 +30,9 @@ pub(super) fn container(
     for mount in &mut mounts {
         mount.source = expand("mount", &mount.source)?;
         mount.target = expand("mount", &mount.target)?;
+        if let Some(why) = fault_of(mount) {
+            return Err(refused(why));
+        }
     }
     let no_new_privileges = spec.privileges_json.as_deref().is_some_and(|text| {
         serde_json::from_str::<Value>(text).is_ok_and(|value| value["NoNewPrivileges"] == Value::Bool(true))
@@ -80,6 +83,19 @@ pub(super) fn container(
         ports: PortWishes { publish: host_ports(task), ..PortWishes::default() },
         log,
         ..CreateContainer::default()
+    })
+}
+
+/// Why Docker rejects a task with this mount before it makes any container. `docker run` has other words for the same mistakes.
+fn fault_of(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
+    let is_path = source.starts_with('/');
+    Some(match kind {
+        MountKind::NamedPipe => return None,
+        _ if !target.starts_with('/') => format!("invalid mount target, must be an absolute path: {target}"),
+        MountKind::Bind if !is_path => format!("invalid bind mount source, must be an absolute path: {source}"),
+        MountKind::Volume if is_path => format!("invalid volume mount source, must not be an absolute path: {source}"),
+        MountKind::Tmpfs if !source.is_empty() => "invalid tmpfs source, source must be empty".to_owned(),
+        _ => return None,
     })
 }
 

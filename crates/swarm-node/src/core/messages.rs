@@ -141,8 +141,7 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
     let mut message = "You are attempting to leave the swarm on a node that is participating as a manager. ".to_owned();
     match counts {
         Some((1, 0)) => {
-            message +=
-                "Removing the last manager erases all current state of a swarm. Use `--force` to ignore this message. ";
+            message += "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ";
             return NodeError::new(NodeErrorKind::Unavailable, message);
         }
         // Without this one the others have no majority of the group.

@@ -146,7 +146,7 @@ async fn the_last_manager_leaves_by_force_only() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let refused = manager.handle.swarm_leave(false).await.unwrap_err();
-    assert!(refused.message.contains("Removing the last manager erases all current state of a swarm."), "{refused}");
+    assert!(refused.message.contains("Removing the last manager erases all current state of the swarm."), "{refused}");
     manager.handle.swarm_leave(true).await.unwrap();
     assert_eq!(manager.handle.swarm_info().await.state, LocalNodeState::Inactive);
     assert!(!manager.dir.path().join("swarm").exists());
