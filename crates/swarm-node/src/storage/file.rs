@@ -10,8 +10,9 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::{Repair, StorageError, set_aside};
 
-/// The first word of such a file; it ends with the format's number.
-const MAGIC: &str = "swarmlab-file-1";
+/// The first word of such a file is this and the number of its format.
+const MAGIC: &str = "swarmlab-file-";
+const FORMAT: u32 = 1;
 
 /// Largest content that is read back: identity files have some kilobytes.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
@@ -92,6 +93,7 @@ impl CheckedFile {
         };
         let mut bytes = Vec::new();
         file.take(MAX_BYTES).read_to_end(&mut bytes).map_err(StorageError::io("read", path))?;
+        refuse_newer(path, &bytes)?;
         Ok(check(&bytes).map(<[u8]>::to_vec).map_err(|reason| Some(reason.to_owned())))
     }
 }
@@ -100,10 +102,20 @@ impl CheckedFile {
 pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<File, StorageError> {
     let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     let mut file = open.map_err(StorageError::io("create", path))?;
-    let head = format!("{MAGIC} {:08x} {}\n", crc32fast::hash(content), content.len());
+    let head = format!("{MAGIC}{FORMAT} {:08x} {}\n", crc32fast::hash(content), content.len());
     let written = file.write_all(head.as_bytes()).and_then(|()| file.write_all(content));
     written.map_err(StorageError::io("write", path))?;
     Ok(file)
+}
+
+fn format_of(first_word: &str) -> Option<u32> {
+    first_word.strip_prefix(MAGIC)?.parse().ok()
+}
+
+/// A file of a later format is not damaged: going back to the one before it would lose what it holds.
+pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
+    let word = bytes.split(u8::is_ascii_whitespace).next().and_then(|word| std::str::from_utf8(word).ok());
+    if word.and_then(format_of) > Some(FORMAT) { Err(StorageError::newer(path)) } else { Ok(()) }
 }
 
 /// The content of such a file; the error says what is wrong with it.
@@ -111,8 +123,8 @@ pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], &'static str> {
     let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no head line")?;
     let (head, content) = (&bytes[..end], &bytes[end + 1..]);
     let mut words = std::str::from_utf8(head).map_err(|_| "has no readable head line")?.split(' ');
-    if words.next() != Some(MAGIC) {
-        return Err("was not written by this program or a newer one");
+    if words.next().and_then(format_of) != Some(FORMAT) {
+        return Err("was not written by this program");
     }
     let sum = words.next().and_then(|word| u32::from_str_radix(word, 16).ok());
     let length = words.next().and_then(|word| word.parse::<usize>().ok());

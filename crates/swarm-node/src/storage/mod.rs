@@ -49,6 +49,11 @@ pub enum StorageError {
 }
 
 impl StorageError {
+    fn newer(path: &Path) -> Self {
+        let reason = "was written by a newer version of this program: use that one".to_owned();
+        Self::Unusable { path: path.to_owned(), reason }
+    }
+
     fn io(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();
         move |source| Self::Io { action, path, source }

@@ -137,8 +137,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     if bytes.get(..HEAD) != Some(&head(number)) {
         let newer = bytes.len() >= HEAD && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
         if newer && checksum_of_head(&bytes[..HEAD]) {
-            let reason = "was written by a newer version of this program: use that one".to_owned();
-            return Err(StorageError::Unusable { path, reason });
+            return Err(StorageError::newer(&path));
         }
         content.damage = Some(if bytes.len() < HEAD { Damage::TornTail } else { Damage::Corrupt });
         return Ok(content);

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use swarm_manager::consensus::PersistedSnapshot;
 
-use super::file::{check, sync_dir_of, write_new};
+use super::file::{check, refuse_newer, sync_dir_of, write_new};
 use super::{SealKey, StorageError};
 
 /// What snapshots of before begin with, in place of the head line; the CRC-32 of the rest follows.
@@ -28,6 +28,7 @@ pub(super) fn write(dir: &Path, key: &SealKey, snapshot: &PersistedSnapshot) -> 
 pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<PersistedSnapshot>, StorageError> {
     let path = path_of(dir, index);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
+    refuse_newer(&path, &bytes)?;
     let sealed = match bytes.strip_prefix(EARLIER).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, sealed)) => (crc32fast::hash(sealed).to_le_bytes() == *sum).then_some(sealed),
         None => check(&bytes).ok(),

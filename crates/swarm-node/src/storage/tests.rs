@@ -282,6 +282,20 @@ fn a_checked_file_goes_back_to_the_content_before_when_damaged() {
 }
 
 #[test]
+fn a_file_of_a_newer_format_is_refused_and_left_as_it_is() {
+    let dir = tempfile::tempdir().unwrap();
+    let identity = CheckedFile::new(dir.path().join("identity"));
+    [b"one", b"two"].into_iter().for_each(|content| identity.write(content).unwrap());
+    open(dir.path()).0.write(&[with_snapshot(5, true)]).unwrap();
+    let newer = [dir.path().join("identity"), files(dir.path(), "snap").remove(0)];
+    newer.iter().for_each(|path| fs::write(path, "swarmlab-file-2 whatever").unwrap());
+    for refused in [identity.read().err(), RaftLog::open(dir.path(), key()).err()] {
+        assert!(refused.unwrap().to_string().contains("a newer version of this program"));
+    }
+    assert!(newer.iter().all(|path| fs::read(path).unwrap() == b"swarmlab-file-2 whatever"));
+}
+
+#[test]
 fn a_second_daemon_is_refused_the_folder() {
     let dir = tempfile::tempdir().unwrap();
     let _held = DirLock::take(dir.path()).unwrap();
