@@ -111,6 +111,7 @@ fn a_class_gets_what_stands_beside_its_answers() {
                     assert!(home.join("grades").join(report).is_file(), "{report}");
                 }
                 assert_eq!(grade(&user, &home, &[]), grades, "what was replayed is known");
+                expected(&grade(&user, &home, &["--student", "s01", "--again"]), &["s01"]);
             });
         }
     });
@@ -219,15 +220,15 @@ fn what_is_made_for_other_systems_grades_there() {
 #[test]
 #[ignore = "minutes: `.ci/run deep` runs it"]
 fn all_forty_get_what_stands_beside_their_answers_twice() {
-    let user = users().remove(0);
     let students = forty::students();
     let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
-    let home = class(&user, &ids);
-    let first = grade(&user, &home, &[]);
-    expected(&first, &ids);
-    let again = grade(&user, &home, &["--again"]);
-    expected(&again, &ids);
-    assert_eq!(without_chance(again), without_chance(first), "the same class has the same grades");
+    // as root and as an ordinary user, where root runs the tests
+    let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|user| {
+        let grades = grade(&user, &class(&user, &ids), &[]);
+        expected(&grades, &ids);
+        without_chance(grades)
+    });
+    assert_eq!(again, first, "the same class has the same grades");
 }
 
 /// The grades without what was printed and seen: on which nodes tasks land, and how far they are at a moment, is chance.

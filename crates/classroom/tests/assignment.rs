@@ -220,6 +220,10 @@ fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
         ]
     );
     assert_eq!(sheet.answers["open"].iter().map(|c| c.line.as_str()).collect::<Vec<_>>(), ["b “x”", "c"]);
+    for lost in ["```console\nmanager1$ b\n```\n", "\n$ b\n"] {
+        let (_, said) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
+        assert_eq!(said, ["5: a command outside the blocks of the exercises, which is not run"]);
+    }
 }
 
 #[test]

@@ -17,7 +17,7 @@
 //! ```
 //! ````
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use lab::{Command, Diagnostic};
 
@@ -86,6 +86,9 @@ impl Sheet {
                 what.to_owned(),
                 &format!("a block ```console {{step={first}}} for each exercise"),
             );
+        } else if let Some(line) = stray_command(text, assignment, edition) {
+            let what = "a command outside the blocks of the exercises, which is not run".to_owned();
+            say(line, what, "its block to begin as in the sheet that was handed out, with `{step=...}`");
         }
         let known: Vec<&str> = assignment.exercises().collect();
         for answer in answers {
@@ -147,6 +150,27 @@ impl Sheet {
         let lines = self.answers.values().flatten().map(|command| command.line.as_str());
         lines.collect::<Vec<_>>().join("\n")
     }
+}
+
+/// The first line, from 1, with a prompt and a command that is in no exercise's block, and is no example of the teacher's.
+fn stray_command(text: &str, assignment: &Assignment, edition: &Edition) -> Option<usize> {
+    let tasks = edition.exercises.iter().map(|exercise| &exercise.step().task).chain([&assignment.text]);
+    let examples: BTreeSet<&str> = tasks.flat_map(|task| task.lines()).map(str::trim).collect();
+    // the fence of the exercise's block that is open
+    let mut open: Option<&str> = None;
+    let is_stray = |line| {
+        let line: &str = str::trim(line);
+        let info = line.trim_start_matches(['`', '~']);
+        let fence = line.strip_suffix(info).filter(|fence| fence.len() >= 3);
+        match (open, fence) {
+            (None, Some(_)) if info.contains("step") => open = fence,
+            (Some(first), Some(last)) if info.is_empty() && last.starts_with(first) => open = None,
+            _ => {}
+        }
+        let is_command = line.split_once("$ ").is_some_and(|(node, _)| node.chars().all(|c| c.is_ascii_alphanumeric()));
+        open.is_none() && is_command && !examples.contains(line)
+    };
+    text.lines().position(is_stray).map(|at| at + 1)
 }
 
 /// The text with a fence where one was forgotten. Without it, a block would take in all answers up to the next fence. No line is

@@ -37,10 +37,10 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
     if !grade.notes.is_empty() {
         out.push_str("## About your sheet\n\n");
         for note in &grade.notes {
-            let help = note.help.as_ref().map(|help| format!(" {}", plain(help))).unwrap_or_default();
+            let help = note.help.as_ref().map(|help| format!(" ({})", prose(help))).unwrap_or_default();
             let location = format!("{}:{}", note.file, note.line);
             out.push_str(&format!(
-                "- {}: {}. Expected: {}.{help}\n",
+                "- {}: {}. Expected: {}{help}.\n",
                 code(&location),
                 prose(&note.found),
                 prose(&note.expected)

@@ -65,9 +65,9 @@ fn student_link(class: &ClassGrades, id: &str) -> String {
 }
 
 fn note(note: &Diagnostic) -> String {
-    let help = note.help.as_ref().map(|help| format!(" {}", line(help))).unwrap_or_default();
+    let help = note.help.as_ref().map(|help| format!(" ({})", line(help))).unwrap_or_default();
     let location = escape(&format!("{}:{}", note.file, note.line));
-    format!("<code>{location}</code> {}. Expected: {}.{help}", line(&note.found), line(&note.expected))
+    format!("<code>{location}</code> {}. Expected: {}{help}.", line(&note.found), line(&note.expected))
 }
 
 /// What a program cannot settle.
