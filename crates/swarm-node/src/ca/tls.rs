@@ -160,6 +160,19 @@ fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaE
 }
 
 fn provider() -> Arc<CryptoProvider> {
-    // P-256 first: it is what the certificates use, and handshakes with it are the fastest.
-    Arc::new(rustls::crypto::ring::default_provider())
+    let mut provider = rustls::crypto::ring::default_provider();
+    // As Go's TLS does: where the processor has no instructions for AES, as in the book's pages, ChaCha20 is several times as fast.
+    if !has_aes() {
+        provider
+            .cipher_suites
+            .sort_by_key(|suite| suite.suite() != rustls::CipherSuite::TLS13_CHACHA20_POLY1305_SHA256);
+    }
+    Arc::new(provider)
+}
+
+fn has_aes() -> bool {
+    #[cfg(any(target_arch = "x86", target_arch = "x86_64"))]
+    return std::arch::is_x86_feature_detected!("aes");
+    #[cfg(not(any(target_arch = "x86", target_arch = "x86_64")))]
+    true
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, Rotate};
 use swarm_manager::manager::NO_LEADER;
-use swarm_types::{ManagerPeer, Timestamp};
+use swarm_types::{ManagerPeer, NodeId, Timestamp};
 use tokio::time::Instant;
 
 use super::active_node::ActiveNode;
@@ -92,17 +92,34 @@ impl ActiveNode {
     /// waits for it once it does not lead any more.
     fn ask_leader(&self, leader: ManagerPeer, asked: Unheard) {
         let Some(managing) = &self.managing else { return };
-        let mut leads = managing.leader.subscribe();
+        let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
         let config = self.credentials.borrow().client.clone();
         let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
         tokio::spawn(async move {
             let Unheard { request, hops, reply, until } = asked;
+            let deposed = |now: &Option<NodeId>| *now != Some(leader.node_id);
+            let is_read = request.is_read();
+            if is_read {
+                let answer = tokio::select! {
+                    answer = spare.ask(&leader.addr, &config, Request::Control(request.clone()), hops + 1) => answer,
+                    Ok(_) = leads.wait_for(deposed) => None,
+                };
+                if let Some(answer) = answer {
+                    return drop(reply.send(Ok(answer)));
+                }
+            }
             let dialed = tokio::select! {
-                dialed = dial(&leader.addr, config) => Some(dialed),
-                Ok(_) = leads.wait_for(|now| *now != Some(leader.node_id)) => None,
+                dialed = dial(&leader.addr, config.clone()) => Some(dialed),
+                Ok(_) = leads.wait_for(deposed) => None,
             };
             let answer = match dialed {
-                Some(Ok(mut connection)) => connection.ask(Request::Control(request), hops + 1).await,
+                Some(Ok(mut connection)) => {
+                    let answer = connection.ask(Request::Control(request), hops + 1).await;
+                    if is_read && answer.is_ok() {
+                        spare.keep(&leader.addr, &config, connection);
+                    }
+                    answer
+                }
                 Some(Err(error)) if Instant::now() >= until => Err(error),
                 missed => {
                     if missed.is_some() {

@@ -21,7 +21,7 @@ use super::{Context, Mail, NodeErrorKind, SwarmEvent, seed};
 use crate::ca::{Credentials, Peer};
 use crate::storage::{RaftLog, RaftWriter, SealKey};
 use crate::transport::wire::{Answer as WireAnswer, Issued, Joined, ManagerFrame};
-use crate::transport::{Connection, RaftLink, Receiving, Sending};
+use crate::transport::{Connection, RaftLink, Receiving, Sending, Spare};
 
 /// Messages that wait for one agent. One that lets so many pile up is cut off; it comes back and is told all anew.
 const SESSION_QUEUE: usize = 64;
@@ -43,6 +43,8 @@ pub(super) struct Managing {
     node: NodeId,
     /// The leader, as far as this manager knows.
     pub leader: watch::Sender<Option<NodeId>>,
+    /// For reads that are passed on to the leader.
+    pub spare: Spare,
 }
 
 /// An agent's connection.
@@ -112,6 +114,7 @@ impl Managing {
             logs: LogBroker::default(),
             node: identity.node,
             leader: watch::Sender::default(),
+            spare: Spare::default(),
         })
     }
 

@@ -14,7 +14,7 @@ use crate::transport::{Connection, Incoming};
 impl ActiveNode {
     /// A connection to the swarm port; what it asks is allowed to its certificate.
     pub fn incoming(&mut self, now: Timestamp, incoming: Incoming) {
-        let Incoming { peer, addr, hops, request, mut connection } = incoming;
+        let Incoming { peer, addr, hops, request, mut connection, again } = incoming;
         if let (Some(peer), Some(managing)) = (&peer, &self.managing)
             && !managing.knows(peer)
         {
@@ -38,15 +38,15 @@ impl ActiveNode {
                 });
             }
             (Request::Issue(request), peer) => {
-                let reply = answering(connection);
+                let reply = answering(connection, None);
                 self.issue(now, *request, peer, hops, reply);
             }
             (Request::JoinGroup { addr, node }, Some(peer)) => {
-                let reply = answering(connection);
+                let reply = answering(connection, None);
                 self.add_to_group(node.unwrap_or(peer.node), addr, hops, reply);
             }
             (Request::Control(request), Some(_)) => {
-                let reply = answering(connection);
+                let reply = answering(connection, request.is_read().then_some(again));
                 self.control(now, request, hops, reply);
             }
             (Request::Raft { from }, Some(peer)) => {
@@ -82,13 +82,19 @@ impl ActiveNode {
     }
 }
 
-/// A reply that goes out over a connection.
-fn answering<T: serde::Serialize + Send + Sync + 'static>(mut connection: Connection) -> Reply<T> {
+/// A reply that goes out over a connection, which then is closed or handed to `again`.
+fn answering<T: serde::Serialize + Send + Sync + 'static>(
+    mut connection: Connection,
+    again: Option<oneshot::Sender<Connection>>,
+) -> Reply<T> {
     let (reply, answer) = oneshot::channel::<Answer<T>>();
     tokio::spawn(async move {
         let answer = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
         if connection.send(&answer).await.is_ok() {
-            connection.split().0.close().await;
+            match again {
+                Some(again) => drop(again.send(connection)),
+                None => connection.split().0.close().await,
+            }
         }
     });
     reply

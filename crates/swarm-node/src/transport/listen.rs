@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use swarm_manager::control_api::{ControlError, ControlErrorKind};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::{TlsAcceptor, TlsStream};
 use tracing::{debug, warn};
 
@@ -28,6 +28,9 @@ const SMALL: usize = 16 * 1024;
 /// Largest hello of a node: a forwarded request with a config of 1000 KiB, whose bytes take up to two each.
 const MEDIUM: usize = 8 * 1024 * 1024;
 
+/// For so long after its handshake a connection may ask again; then its certificate is checked anew, on another.
+const ASKS_AGAIN: Duration = Duration::from_secs(60);
+
 /// A connection whose client may ask what it asks.
 #[derive(Debug)]
 pub struct Incoming {
@@ -41,6 +44,8 @@ pub struct Incoming {
     pub request: Request,
     /// The connection.
     pub connection: Connection,
+    /// Takes the connection back after the answer, to hear a further request on it.
+    pub again: oneshot::Sender<Connection>,
 }
 
 /// A listener; closed when dropped. Connections that it accepted go on.
@@ -98,27 +103,37 @@ async fn accept<M: Send + 'static>(
                 continue;
             }
         };
-        let credentials = credentials.borrow().clone();
-        let (mailbox, convert) = (mailbox.clone(), convert.clone());
+        let (credentials, mailbox, convert) = (credentials.clone(), mailbox.clone(), convert.clone());
         tokio::spawn(async move {
-            let greeted = timeout(HANDSHAKE, greet(stream, addr, &credentials)).await;
+            let own = credentials.borrow().clone();
+            let mut heard = timeout(HANDSHAKE, greet(stream, addr, &own)).await;
             drop(permit);
-            match greeted {
-                Ok(Ok(Some(incoming))) => drop(mailbox.send(convert(incoming)).await),
-                Ok(Ok(None)) => {}
-                Ok(Err(error)) => debug!("connection from {addr}: {error}"),
-                Err(_) => debug!("connection from {addr}: no hello in time"),
+            let end = Instant::now() + ASKS_AGAIN;
+            loop {
+                let (peer, Hello { hops, request, .. }, connection) = match heard {
+                    Ok(Ok(Some(allowed))) => allowed,
+                    Ok(Ok(None)) => return,
+                    Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
+                    Err(_) => return debug!("connection from {addr}: no hello in time"),
+                };
+                let (again, answered) = oneshot::channel();
+                let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
+                let Ok(connection) = answered.await else { return };
+                heard = timeout_at(end, hear(connection, peer, addr, &own)).await;
+                // with new credentials, the root that vouched for the peer may be trusted no longer
+                if Instant::now() >= end || !Arc::ptr_eq(&own, &credentials.borrow()) {
+                    return;
+                }
             }
         });
     }
 }
 
-/// `None`: refused, and told so.
-async fn greet(
-    stream: TcpStream,
-    addr: SocketAddr,
-    credentials: &Credentials,
-) -> Result<Option<Incoming>, TransportError> {
+/// Who asks, what, and where. `None`: refused, and told so.
+type Heard = Result<Option<(Option<Peer>, Hello, Connection)>, TransportError>;
+
+/// Shakes hands and hears the first request.
+async fn greet(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -> Heard {
     tune(&stream);
     let tls = |source| TransportError::Tls { addr: addr.to_string(), source };
     let stream = TlsAcceptor::from(credentials.server.clone()).accept(stream).await.map_err(tls)?;
@@ -128,8 +143,12 @@ async fn greet(
         Some(Err(error)) => return Err(TransportError::Malformed(error.to_string())),
         None => None,
     };
-    let limit = if peer.is_some() { MEDIUM } else { SMALL };
-    let mut connection = Connection::new(TlsStream::Server(stream), addr.to_string(), limit);
+    hear(Connection::new(TlsStream::Server(stream), addr.to_string(), SMALL), peer, addr, credentials).await
+}
+
+/// Reads a request, and refuses what the peer may not ask.
+async fn hear(mut connection: Connection, peer: Option<Peer>, addr: SocketAddr, credentials: &Credentials) -> Heard {
+    connection.set_limit(if peer.is_some() { MEDIUM } else { SMALL });
     let hello: Hello = connection.receive().await?;
     let refusal = if hello.version != VERSION {
         Some(format!("this manager speaks version {VERSION} of the protocol between nodes, not {}", hello.version))
@@ -153,5 +172,5 @@ async fn greet(
     if peer.is_some() {
         connection.set_limit(LARGE);
     }
-    Ok(Some(Incoming { peer, addr, hops: hello.hops, request: hello.request, connection }))
+    Ok(Some((peer, hello, connection)))
 }

@@ -9,6 +9,7 @@
 mod connection;
 mod listen;
 mod raft_link;
+mod spare;
 pub mod wire;
 
 #[cfg(test)]
@@ -17,6 +18,7 @@ mod tests;
 pub use connection::{Connection, Receiving, Sending, dial, dial_local_addr};
 pub use listen::{Incoming, Listener};
 pub use raft_link::{Loss, RaftLink};
+pub use spare::Spare;
 
 /// The port that managers listen on.
 pub const SWARM_PORT: u16 = 2377;

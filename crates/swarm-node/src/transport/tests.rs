@@ -24,16 +24,17 @@ fn credentials(root: &Root, node: u128, role: NodeRole) -> Arc<Credentials> {
 
 struct Server {
     root: Root,
+    own: watch::Sender<Arc<Credentials>>,
     listener: Listener,
     incoming: mpsc::Receiver<Incoming>,
 }
 
 async fn server() -> Server {
     let root = Root::create(now()).unwrap();
-    let (_, watched) = watch::channel(credentials(&root, 1, NodeRole::Manager));
+    let (own, watched) = watch::channel(credentials(&root, 1, NodeRole::Manager));
     let (mailbox, incoming) = mpsc::channel(16);
     let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), watched, mailbox, |incoming| incoming).unwrap();
-    Server { root, listener, incoming }
+    Server { root, own, listener, incoming }
 }
 
 fn control() -> Request {
@@ -54,6 +55,29 @@ async fn a_managers_request_arrives_with_its_identity() {
     };
     let (answer, ()) = tokio::join!(connection.ask::<u32>(control(), 0), answering);
     assert_eq!(answer.unwrap().unwrap(), 7);
+}
+
+#[tokio::test]
+async fn a_kept_connection_is_heard_again_by_the_same_rules_until_the_credentials_change() {
+    let Server { root, own, listener, mut incoming } = server().await;
+    let addr = listener.addr.to_string();
+    tokio::spawn(async move {
+        while let Some(Incoming { addr, mut connection, again, .. }) = incoming.recv().await {
+            connection.send(&Answer::Ok(addr.port())).await.unwrap();
+            again.send(connection).unwrap();
+        }
+    });
+    let (worker, spare) = (credentials(&root, 2, NodeRole::Worker).client.clone(), Spare::default());
+    let connect = async || spare.keep(&addr, &worker, dial(&addr, worker.clone()).await.unwrap());
+    let ask = async |request| spare.ask::<u16>(&addr, &worker, request, 0).await;
+    connect().await;
+    let port = ask(Request::Root).await.unwrap();
+    assert_eq!(ask(Request::Root).await, Some(port));
+    assert_eq!(ask(control()).await, None, "no worker may ask that");
+    connect().await;
+    ask(Request::Root).await.unwrap();
+    own.send_replace(credentials(&root, 1, NodeRole::Manager));
+    assert_eq!(ask(Request::Root).await, None);
 }
 
 #[tokio::test]
