@@ -52,9 +52,8 @@ fn numbers(all: &[usize]) -> String {
 }
 
 fn next_chapter(lesson: &Lesson) -> Option<Lab> {
-    let chapters = lesson.content.all().ok()?;
-    let mut after = chapters.into_iter().map(|(_, lab)| lab).skip_while(|lab| lab.id != lesson.lab.id);
-    after.nth(1)
+    let next = lesson.content.ids().ok()?.into_iter().skip_while(|id| *id != lesson.lab.id).nth(1)?;
+    Some(lesson.content.lab(&next).ok()?.1)
 }
 
 /// Tells the next open step, or that there is none.

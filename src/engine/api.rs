@@ -105,8 +105,13 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     // not modified: it was so already, as a container that its restart policy has started
     if status.is_success() || status == hyper::StatusCode::NOT_MODIFIED {
         // a long answer is a stream of lines that began well and may end badly
-        let lines = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice::<Value>(line).ok());
-        let failed = lines.filter_map(|line| line["error"].as_str().map(str::to_owned)).next();
+        let error = |line: &Value| line["error"].as_str().map(str::to_owned);
+        let failed = match &json {
+            Value::Null => {
+                bytes.split(|byte| *byte == b'\n').find_map(|line| error(&serde_json::from_slice(line).ok()?))
+            }
+            whole => error(whole),
+        };
         return match failed {
             Some(message) => Err(ApiError::Refused { status: status.as_u16(), message }),
             None => Ok(json),

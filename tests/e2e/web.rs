@@ -55,9 +55,6 @@ fn told(browser: &mut Browser, words: &str) {
     browser.click(".live-message button");
 }
 
-/// Of chapter 2, done by clicks.
-const STEPS: usize = 15;
-
 /// The book with the machine that `.ci/run deep` makes, which takes long; its address.
 fn publish(user: &User) -> String {
     let machine = std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE names what book/online/make has made");
@@ -66,11 +63,10 @@ fn publish(user: &User) -> String {
     hand_out(book)
 }
 
-/// As many steps as an emulated machine does in a minute or two; where managers die, it takes too long to wait for. Also tells how long
-/// it took, with `--nocapture`.
+/// Also tells how long it took, with `--nocapture`.
 #[test]
 #[ignore = "needs chromium, and a machine from book/online/make in SWARMLAB_MACHINE"]
-fn steps_are_worked_through_in_the_page_by_clicks_alone() {
+fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
     let user = users().remove(0);
     let mut browser = Browser::open(&format!("{}chapter-2.html", publish(&user)));
     browser.until("document.querySelector('#step-init .live-run')");
@@ -79,9 +75,9 @@ fn steps_are_worked_through_in_the_page_by_clicks_alone() {
     let began = Instant::now();
     browser.run("step-init", 0);
     println!("the machine loaded, and its first command done: {:.1?}", began.elapsed());
-    browser.work_through(STEPS);
-    println!("{STEPS} steps of chapter 2: {:.1?}", began.elapsed());
-    browser.until(&format!("document.querySelector('.live-score').textContent.startsWith('{STEPS} of 35 steps')"));
+    browser.work_through(usize::MAX);
+    println!("all of chapter 2: {:.1?}", began.elapsed());
+    browser.until("document.querySelector('.live-score').textContent.startsWith('35 of 35 steps')");
 }
 
 #[test]
