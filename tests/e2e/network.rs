@@ -155,3 +155,18 @@ fn existing_services_go_on_without_any_manager() {
         assert!(seen.len() == 2 && !seen.contains(&None), "names and tasks are still there: {seen:?}");
     }
 }
+
+#[test]
+fn a_container_that_could_not_join_its_second_network_leaves_no_name_on_its_first() {
+    let c = Cluster::one(1, 0);
+    c.user.sh("manager1", "ip link add taken type vxlan id 5000 dstport 4789");
+    c.ok("manager1 network create -d overlay --attachable first");
+    c.ok(
+        "manager1 network create -d overlay --attachable -o com.docker.network.driver.overlay.vxlanid_list=5000 second",
+    );
+    c.ok("manager1 run -d --name asks --network first swarmlab/tools:1.0 sleep 1000");
+    c.ok("manager1 create --name ghost --network first swarmlab/tools:1.0 sleep 1000");
+    c.ok("manager1 network connect second ghost");
+    c.refused("manager1 start ghost", 1, "failed to set up container networking: network second");
+    c.until("manager1 exec asks sh -c 'nslookup asks && ! nslookup ghost'", |_| true);
+}

@@ -49,3 +49,27 @@ fn who_was_away_when_one_rotation_ended_is_let_in_during_the_next() {
         pace: 1,
     });
 }
+
+#[test]
+fn a_container_that_got_only_some_of_its_networks_leaves_these() {
+    holds(Story {
+        seed: 1000281,
+        managers: 3,
+        workers: 1,
+        acts: vec![
+            // host 0 is asked: set node 000006738stplwwrdmpztzi82 to Drain
+            (2029244, Act::Request(543940)),
+            // host 0's disk is copied
+            (7063035, Act::BackUp { host: 0 }),
+            (7478282, Act::Read { user: 0, choice: 861 }),
+            (7506093, Act::Write { user: 2 }),
+            // host 0 is asked: create s1 steady Global
+            (7738171, Act::Request(371366)),
+            (8525510, Act::Request(158070)),
+            // all managers are lost, and host 0 begins again with the copy
+            (8550444, Act::Restore),
+            (9011723, Act::Write { user: 1 }),
+        ],
+        pace: 959,
+    });
+}

@@ -330,32 +330,53 @@ impl Keeper {
         }
     }
 
-    async fn join(&mut self, joining: JoiningContainer) -> Result<(), String> {
+    async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), String> {
+        let mut joined = Ok(());
+        let before = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
+        let mut on: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
+        for (attachment, interface) in &joining.attachments {
+            joined = self.attach(&joining, attachment, interface).await;
+            if joined.is_err() {
+                break;
+            }
+            on.insert(attachment.network);
+        }
+        // also where it got only half-way: `leave` takes back what is noted here, and nothing else
+        joining.attachments.retain(|(attachment, _)| on.contains(&attachment.network));
+        if joined.is_ok() || !joining.attachments.is_empty() {
+            self.local.insert(joining.container.clone(), joining);
+        }
+        joined
+    }
+
+    /// Plugs a container into one network, and tells the other nodes.
+    async fn attach(
+        &mut self,
+        joining: &JoiningContainer,
+        attachment: &SwarmAttachment,
+        interface: &str,
+    ) -> Result<(), String> {
         let Some(facts) = &self.facts else { return Err("this node is not part of a swarm".to_owned()) };
         let node = facts.node;
-        for (attachment, interface) in &joining.attachments {
-            let id = attachment.network;
-            let named = |error: String| format!("network {}: {error}", attachment.name);
-            self.ensure(id).await.map_err(named)?;
-            let hosts: Vec<_> = attachment.addresses.iter().map(|cidr| cidr.address).collect();
-            let mac =
-                plan::mac(&hosts).ok_or_else(|| named("no IPv4 address was given to the container".to_owned()))?;
-            let port = OverlayPort {
-                endpoint: joining.container.clone(),
-                pid: joining.pid,
-                interface: interface.clone(),
-                addresses: attachment.addresses.clone(),
-                mac,
-            };
-            let Some(driver) = &mut self.driver else {
-                return Err(named("there are no overlay networks on this machine: see `swarmlab doctor`".to_owned()));
-            };
-            driver.attach(&id.to_string(), &port).await.map_err(|error| named(error.to_string()))?;
-            self.dirty.insert(id);
-            let record = record(&joining, attachment, hosts);
-            publish(&self.gossip, &mut self.records, node, record);
-        }
-        self.local.insert(joining.container.clone(), joining);
+        let id = attachment.network;
+        let named = |error: String| format!("network {}: {error}", attachment.name);
+        self.ensure(id).await.map_err(named)?;
+        let hosts: Vec<_> = attachment.addresses.iter().map(|cidr| cidr.address).collect();
+        let mac = plan::mac(&hosts).ok_or_else(|| named("no IPv4 address was given to the container".to_owned()))?;
+        let port = OverlayPort {
+            endpoint: joining.container.clone(),
+            pid: joining.pid,
+            interface: interface.to_owned(),
+            addresses: attachment.addresses.clone(),
+            mac,
+        };
+        let Some(driver) = &mut self.driver else {
+            return Err(named("there are no overlay networks on this machine: see `swarmlab doctor`".to_owned()));
+        };
+        driver.attach(&id.to_string(), &port).await.map_err(|error| named(error.to_string()))?;
+        self.dirty.insert(id);
+        let record = record(joining, attachment, hosts);
+        publish(&self.gossip, &mut self.records, node, record);
         Ok(())
     }
 

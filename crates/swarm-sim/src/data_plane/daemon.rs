@@ -116,7 +116,7 @@ impl Work<'_> {
     }
 
     fn join(&mut self, local: &Local) -> Result<(), Stop> {
-        if self.daemon.joined.contains_key(&local.container) {
+        if self.daemon.joined.get(&local.container).map_or(0, Vec::len) == local.attachments.len() {
             return Ok(());
         }
         let Some(pid) = self.kernel.pid_of(&local.container) else { return Err(Stop::Later) };
@@ -126,9 +126,12 @@ impl Work<'_> {
             let mac = wishes::mac(&hosts).ok_or_else(|| Stop::Wrong(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
+            // at once: the next network may not be had, and the container must leave this one all the same
+            let joined = self.daemon.joined.entry(local.container.clone()).or_default();
+            if joined.len() == number {
+                joined.push(*network);
+            }
         }
-        let networks = local.attachments.iter().map(|(network, _)| *network).collect();
-        self.daemon.joined.insert(local.container.clone(), networks);
         Ok(())
     }
 
