@@ -120,13 +120,25 @@ impl Talk {
         }
     }
 
+    fn probe_period(&self) -> Duration {
+        Duration::from_secs(if self.is_slow { 2 } else { 1 })
+    }
+
+    /// The longest time until a host that died is dropped. Of `n` peers each is probed within `2n - 1` periods (Das, Gupta and
+    /// Motivala, "SWIM", section 4.3); the probe takes one more, then the peer is suspected, and may object.
+    pub fn longest_detection(&self) -> Duration {
+        let peers = u32::try_from(self.members.len().saturating_sub(1)).unwrap_or(0);
+        let Timings { suspicion, objection, .. } = Timings::default();
+        self.probe_period() * 2 * peers + suspicion + objection
+    }
+
     /// The host's processes start.
     pub fn start(&mut self, host: usize, as_it_is: &Host, now: Timestamp, network: &Network) {
         let now = self.now.max(now);
         let (addr, id) = (address(host), as_it_is.node);
         let me = NetworkPeer { id, name: format!("host-{host}"), addr, data_path: addr.ip() };
         // Slower than a real node: the packets are most of what a run costs.
-        let period = Duration::from_secs(if self.is_slow { 2 } else { 1 });
+        let period = self.probe_period();
         let timings = Timings {
             probe_period: period,
             probe_rtt: Duration::from_millis(400),

@@ -16,6 +16,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 const WORD: Duration = Duration::from_secs(60);
 /// Runs that may be spent on making a failure short: a minute or two.
 const TRIES: usize = 1_500;
+/// And the time: as many lives of a day would take hours.
+const SHRINKING: Duration = Duration::from_secs(300);
 
 /// Where to begin, so that each run sees other clusters.
 pub fn new_seed() -> u64 {
@@ -77,7 +79,8 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
         );
     }
     println!("looking for a shorter story that fails");
-    let short = shrink(&story, TRIES, &mut |story| live(story).is_err());
+    let end = Instant::now() + SHRINKING;
+    let short = shrink(&story, TRIES, &mut |story| Instant::now() < end && live(story).is_err());
     if let Err(violation) = live(&short) {
         println!("{}", Told(&short, &violation));
     }

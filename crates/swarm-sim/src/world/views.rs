@@ -36,7 +36,8 @@ pub(crate) fn check(
 ) -> Result<(), String> {
     nobody_shares_an_address(talk)?;
     // Who was here or gone a short while ago may be known or not, and so may whom it was taken for before.
-    let steady = talk.members.iter().all(|member| now.since(member.since) >= REUNION);
+    let settled = REUNION.max(talk.longest_detection());
+    let steady = talk.members.iter().all(|member| now.since(member.since) >= settled);
     let up = talk.members.iter().filter(|member| member.gossip.is_some()).count();
     for (number, host) in hosts.iter().enumerate() {
         let Some(gossip) = talk.members.get(number).and_then(|member| member.gossip.as_ref()) else { continue };
