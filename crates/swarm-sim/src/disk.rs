@@ -60,7 +60,7 @@ fn apply(state: &mut PersistedState, persist: Persist) {
         state.snapshot = Some(snapshot);
     }
     if let Some(first) = persist.entries.first().map(|entry| entry.index) {
-        state.entries.retain(|entry| entry.index < first);
+        state.entries.truncate(state.entries.partition_point(|entry| entry.index < first));
         state.entries.extend(persist.entries);
     }
     if let Some(hard_state) = persist.hard_state {

@@ -166,12 +166,12 @@ impl Host {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
-    /// When its processes want to be woken, by the world's time; and whether that is the manager.
-    pub fn timeouts(&self) -> impl Iterator<Item = (Timestamp, bool)> {
+    /// When the first of its processes wants to be woken, by the world's time; and whether that is the manager.
+    pub fn timeout(&self) -> Option<(Timestamp, bool)> {
         let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), true));
         let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, false));
-        let clock = self.clock;
-        manager.into_iter().chain(agent).map(move |(at, of)| (Timestamp::from_nanos(at.as_nanos() - clock), of))
+        let (at, of_manager) = manager.min(agent).or(manager).or(agent)?;
+        Some((Timestamp::from_nanos(at.as_nanos() - self.clock), of_manager))
     }
 
     pub fn peer(&self) -> ManagerPeer {

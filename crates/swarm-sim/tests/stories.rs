@@ -73,3 +73,23 @@ fn a_container_that_got_only_some_of_its_networks_leaves_these() {
         pace: 959,
     });
 }
+
+#[test]
+fn an_address_that_a_restored_manager_gives_out_again_ends_with_one_holder() {
+    holds(Story {
+        seed: 1000623,
+        managers: 3,
+        workers: 5,
+        acts: vec![
+            (5000, Act::PowerFailure { host: 0, back_after: 4181 }),
+            (12231, Act::Kill { host: 7, back_after: 28672 }),
+            (24025, Act::Request(540148)),
+            (27750, Act::Kill { host: 0, back_after: 31110 }),
+            (39604, Act::BackUp { host: 2 }),
+            (39660, Act::PowerFailure { host: 6, back_after: 10342 }),
+            (62802, Act::Kill { host: 0, back_after: 29209 }),
+            (72134, Act::Restore),
+        ],
+        pace: 1,
+    });
+}

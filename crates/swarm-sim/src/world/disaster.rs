@@ -2,6 +2,7 @@
 //! begins again with a copy of a manager's disk. Both may lose what was acknowledged to users last; nothing else may be lost, and
 //! all must come right again.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarm_manager::consensus::PersistedState;
@@ -22,6 +23,32 @@ const COPYING: Duration = Duration::from_secs(2);
 const TURNS_UP: Duration = Duration::from_secs(10);
 /// Between two looks at which nodes there are.
 const LOOK: Duration = Duration::from_secs(5);
+
+/// A node that has heard from the managers has stopped the tasks that they do not know within this time, and lost nodes are dropped.
+const CATCHING_UP: Duration = Duration::from_secs(60);
+
+/// Managers that go on from an earlier state cannot know which addresses were given out since, and may give one out again.
+/// Nothing can prevent that while its holder is out of reach; it must end soon after every node has heard from them.
+#[derive(Default)]
+pub(crate) struct Recovery {
+    /// Hosts that have had no session since.
+    unaware: BTreeSet<usize>,
+    ends: Timestamp,
+}
+
+impl Recovery {
+    /// A host got the facts of a session.
+    pub fn heard(&mut self, host: usize, now: Timestamp) {
+        if self.unaware.remove(&host) {
+            self.ends = now.plus(CATCHING_UP);
+        }
+    }
+
+    /// Whether an address may still have two holders.
+    pub fn lasts(&self, now: Timestamp) -> bool {
+        !self.unaware.is_empty() || now < self.ends
+    }
+}
 
 /// The copy of a manager's disk.
 pub(crate) struct Backup {
@@ -81,6 +108,7 @@ fn alone(
     world.client.lost_after(version)?;
     world.thoughts = Default::default();
     world.checker.forget();
+    world.recovery.unaware = (0..world.hosts.len()).collect();
     world.group += 1;
     let this = &mut world.hosts[host];
     this.group = world.group;

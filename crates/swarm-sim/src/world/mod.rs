@@ -32,7 +32,7 @@ mod tests;
 mod users;
 mod views;
 
-use disaster::Backup;
+use disaster::{Backup, Recovery};
 use invariants::Checker;
 use locks::Locks;
 use membership::Membership;
@@ -211,6 +211,7 @@ pub(crate) struct World<'a> {
     pub locks: Locks,
     /// The copy of a manager's disk, if there is one.
     pub backup: Option<Backup>,
+    pub recovery: Recovery,
     /// The raft group that there is; managers of earlier ones find out when they meet it.
     pub group: u64,
     /// Root certificates that were made.
@@ -218,6 +219,8 @@ pub(crate) struct World<'a> {
     /// A host that went and is not to come back yet.
     pub away: Option<usize>,
     next_check: Timestamp,
+    /// The stores that were last found to agree: host, generation of its manager, version.
+    compared: Vec<(usize, u64, Version)>,
     last_act: Timestamp,
     trace: &'a mut dyn FnMut(&str),
     /// What is happening of the story, and what there was to tell of its parts.
@@ -257,10 +260,12 @@ impl<'a> World<'a> {
             membership: Membership::default(),
             locks: Locks::new(apart),
             backup: None,
+            recovery: Recovery::default(),
             group: 0,
             roots: 0,
             away: None,
             next_check: START,
+            compared: Vec::new(),
             last_act: START,
             trace,
             happening: None,
@@ -415,11 +420,10 @@ impl<'a> World<'a> {
     }
 
     fn next_timeout(&self) -> Option<(Timestamp, usize, bool)> {
-        let mut first: Option<(Timestamp, usize, bool)> = None;
-        for (number, host) in self.hosts.iter().enumerate() {
-            first = first.into_iter().chain(host.timeouts().map(|(at, manager)| (at, number, manager))).min();
-        }
-        first
+        let timeouts = self.hosts.iter().map(Host::timeout).enumerate();
+        timeouts
+            .filter_map(|(host, timeout)| timeout.map(|(at, manager)| (at, host, manager)))
+            .min_by_key(|(at, ..)| *at)
     }
 
     fn happen(&mut self, event: Event) -> Result<(), String> {
@@ -523,6 +527,10 @@ impl<'a> World<'a> {
         self.talk.introduce(&self.network, self.now);
         let (now, at_rest) = (self.now.max(self.talk.now), news.is_zero());
         self.planes.follow(&self.talk, &self.hosts, now, self.faults, at_rest)?;
+        if !at_rest && self.recovery.lasts(now) && views::an_address_is_disputed(&self.talk) {
+            self.trace("an address has two holders, until the nodes have caught up");
+            return Ok(());
+        }
         views::check(&self.talk, &self.hosts, &self.network, now, news, &self.planes)?;
         if at_rest { self.planes.at_rest(&self.talk, &self.hosts) } else { Ok(()) }
     }
@@ -613,7 +621,13 @@ impl<'a> World<'a> {
             .filter(|(_, host)| host.group == self.group)
             .filter_map(|(number, host)| host.manager.as_ref().map(|manager| (number, manager)))
             .collect();
-        self.checker.agree(&managers)?;
+        let states = managers
+            .iter()
+            .map(|(host, manager)| (*host, self.hosts[*host].manager_generation, manager.store().version()));
+        if !states.clone().eq(self.compared.iter().copied()) {
+            self.checker.agree(&managers)?;
+            self.compared = states.collect();
+        }
         self.client.check_kept(&managers)
     }
 }

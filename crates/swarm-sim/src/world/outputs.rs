@@ -138,6 +138,7 @@ impl World<'_> {
                 self.hosts[host].told_networks(&networks);
             }
             AgentOutput::Session(facts) => {
+                self.recovery.heard(host, self.now);
                 self.hosts[host].told_attachments(&facts.node.attachments);
                 self.hosts[host].newest_key = facts.network_keys.iter().map(|k| k.lamport_time).max().unwrap_or(0);
                 if !facts.managers.is_empty() {

@@ -92,6 +92,16 @@ fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
     Ok(())
 }
 
+/// Whether two endpoints have one address, counting those that are gone and still known to some host.
+pub(crate) fn an_address_is_disputed(talk: &Talk) -> bool {
+    let told = talk.members.iter().flat_map(|member| member.told.values()).map(|told| &told.record);
+    let known = talk.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+    let mut holders = BTreeMap::new();
+    told.chain(known.map(|(_, record)| record)).any(|record| {
+        record.addresses.iter().any(|ip| *holders.entry((record.network, *ip)).or_insert(&record.id) != &record.id)
+    })
+}
+
 /// What one host knows, and what it should.
 struct Seen<'a> {
     number: usize,
