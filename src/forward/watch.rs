@@ -9,6 +9,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
 
 use super::published::{Ports, SwarmView, containers, swarm};
 use crate::engine::api::{self, ApiError};
@@ -23,6 +24,9 @@ const GROUP: Duration = Duration::from_millis(30);
 const PENDING: Duration = Duration::from_millis(200);
 /// Looked at without any event too, since a slow reader of events loses some.
 const AT_LEAST: Duration = Duration::from_secs(10);
+/// On a slow machine after so many times as long as a look took, up to [`AT_LAST`].
+const SELDOM: u32 = 1000;
+const AT_LAST: Duration = Duration::from_secs(120);
 
 /// What a node said, or that it does not answer.
 pub enum Said {
@@ -51,16 +55,22 @@ pub enum Swarm {
 pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(String, Said)>) {
     loop {
         if let Ok(mut events) = subscribe(&socket).await {
-            let mut wait = Duration::ZERO;
             loop {
-                if !wait.is_zero() && !change(&mut events, wait).await {
-                    break;
-                }
+                let began = Instant::now();
                 let Ok((said, pending)) = look(&name, &socket).await else { break };
+                let (wait, nodes_matter) = match &said {
+                    _ if pending => (PENDING, true),
+                    // no event tells that there is a leader again
+                    Said::Ports { swarm: Swarm::Unknown, .. } => (AT_LEAST, true),
+                    Said::Ports { swarm: Swarm::Known(view), .. } => (seldom(began), !view.ports.is_empty()),
+                    _ => (seldom(began), true),
+                };
                 if told.send((name.clone(), said)).await.is_err() {
                     return;
                 }
-                wait = if pending { PENDING } else { AT_LEAST };
+                if !change(&mut events, wait, nodes_matter).await {
+                    break;
+                }
             }
         }
         if told.send((name.clone(), Said::Silent)).await.is_err() {
@@ -68,6 +78,11 @@ pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(
         }
         tokio::time::sleep(AGAIN).await;
     }
+}
+
+/// The longest wait after a look that began then.
+fn seldom(began: Instant) -> Duration {
+    (began.elapsed() * SELDOM).clamp(AT_LEAST, AT_LAST)
 }
 
 /// Opens the stream of the events that matter here.
@@ -90,35 +105,52 @@ async fn subscribe(socket: &Path) -> Result<Incoming, String> {
     tokio::time::timeout(TIMEOUT, open).await.map_err(|_| "no answer".to_owned())?
 }
 
-/// Waits for a group of events, or this long; `false` where the stream has ended. What the events say does not matter.
-async fn change(events: &mut Incoming, longest: Duration) -> bool {
-    match tokio::time::timeout(longest, events.frame()).await {
-        Err(_) => return true,
-        Ok(None | Some(Err(_))) => return false,
-        Ok(Some(Ok(_))) => {}
-    }
-    let end = tokio::time::Instant::now() + GROUP;
+/// Waits for a group of events, or this long; `false` where the stream has ended. Nodes matter only as ways to the mesh's ports.
+async fn change(events: &mut Incoming, longest: Duration, nodes_matter: bool) -> bool {
+    let mut end = Instant::now() + longest;
     loop {
-        match tokio::time::timeout_at(end, events.frame()).await {
+        match timeout_at(end, events.frame()).await {
             Err(_) => return true,
             Ok(None | Some(Err(_))) => return false,
-            Ok(Some(Ok(_))) => {}
+            Ok(Some(Ok(frame))) if !nodes_matter && frame.data_ref().is_some_and(|events| are_of_nodes(events)) => {}
+            Ok(Some(Ok(_))) => end = end.min(Instant::now() + GROUP),
         }
     }
+}
+
+/// Whether these are whole events, and all of them of nodes.
+fn are_of_nodes(events: &[u8]) -> bool {
+    let mut events = serde_json::Deserializer::from_slice(events).into_iter::<Value>();
+    events.all(|event| event.is_ok_and(|event| event["Type"] == "node"))
 }
 
 /// Asks the node; also whether to ask again soon.
 async fn look(name: &str, socket: &Path) -> Result<(Said, bool), ApiError> {
     let get = |path: &'static str| api::get(socket, path, TIMEOUT);
     let own = containers(name, &get("/containers/json").await?);
-    let known: Result<[Value; 3], ApiError> =
-        async { Ok([get("/swarm").await?, get("/services").await?, get("/nodes").await?]) }.await;
-    let swarm = match known {
-        Ok([cluster, services, nodes]) => Swarm::Known(swarm(&cluster, &services, &nodes)),
+    let known = async {
+        let (cluster, services) = (get("/swarm").await?, get("/services").await?);
+        let view = swarm(&cluster, &services, &Value::Null);
+        Ok(if view.ports.is_empty() { view } else { swarm(&cluster, &services, &get("/nodes").await?) })
+    };
+    let swarm = match known.await {
+        Ok(view) => Swarm::Known(view),
         Err(ApiError::Refused { status: 503 | 404 | 406, .. }) => Swarm::NotManager,
         Err(ApiError::Refused { .. }) => Swarm::Unknown,
         Err(error) => return Err(error),
     };
     let pending = matches!(&swarm, Swarm::Known(view) if view.pending);
     Ok((Said::Ports { swarm, own }, pending))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::are_of_nodes;
+
+    #[test]
+    fn only_what_is_surely_of_nodes_is_passed_over() {
+        assert!(are_of_nodes(b"{\"Type\":\"node\"}\n{\"Type\":\"node\"}\n"));
+        assert!(!are_of_nodes(b"{\"Type\":\"node\"}\n{\"Type\":\"service\"}\n"));
+        assert!(!are_of_nodes(b"{\"Type\":\"node\"}\n{\"Ty"));
+    }
 }

@@ -13,7 +13,7 @@ use lab::{Held, Step, StepKind};
 
 use super::news::{News, holds};
 use crate::executor::MOMENT;
-use crate::lesson::pace::{PAUSE, Pace, WITH_EVENTS, WITHOUT_EVENTS, longest_for};
+use crate::lesson::pace::{PAUSE, Pace, WITH_EVENTS, WITHOUT_EVENTS, longest_for, respite};
 use crate::lesson::{Lesson, typed};
 use crate::session::{StepProgress, StepState};
 use crate::support::Failure;
@@ -88,6 +88,7 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
             news.set(true);
             tell(what);
         };
+        let began = Instant::now();
         let settled = match look(&mut lesson, &mut sight, &mut progress, &mut pace, &tell) {
             Ok(settled) => settled,
             Err(failure) => {
@@ -105,11 +106,14 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
             // it counts when it was typed
             Some(_) => WITHOUT_EVENTS,
         };
+        let next = Instant::now() + respite(began.elapsed()).min(PAUSE * 2);
         pace.rest(news.get() || sight.ripens, longest, |time| {
             let now = wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
             let waited = wanted.changed.wait_timeout_while(now, time, |now| now.count == count && !now.over);
             !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
         });
+        // who scrolls past ten steps is not followed through each
+        std::thread::sleep(next.saturating_duration_since(Instant::now()));
     }
 }
 

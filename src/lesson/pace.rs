@@ -18,7 +18,7 @@ pub const WITH_EVENTS: Duration = Duration::from_secs(30);
 pub const WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// A rest is at least so many times as long as the look before it: a slow machine is not made slower by looking.
-const BUSY: u32 = 4;
+const BUSY: u32 = 10;
 /// But no longer than this: a look that takes seconds has waited, for a leader or a frozen node, and not worked.
 const BUSY_AT_MOST: Duration = Duration::from_secs(4);
 /// In a quiet lab it grows to between these two multiples.
@@ -82,10 +82,15 @@ pub fn longest_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration 
     }
 }
 
+/// The time to leave to others after a look that took so long, however much happens.
+pub fn respite(took: Duration) -> Duration {
+    (took * BUSY).min(BUSY_AT_MOST)
+}
+
 /// Of the rest after a look that took so long, in a lab that has been quiet for so long.
 fn length(took: Duration, quiet: Duration, longest: Duration) -> Duration {
     let most = longest.clamp(took * QUIET.0, took * QUIET.1);
-    (quiet / LATE).min(most).max((took * BUSY).clamp(PAUSE, BUSY_AT_MOST))
+    (quiet / LATE).min(most).max(respite(took)).max(PAUSE)
 }
 
 #[cfg(test)]
@@ -99,7 +104,7 @@ mod tests {
         assert_eq!([0, 3, 3600].map(|quiet| rest(10, quiet, WITH_EVENTS)), [600, 1000, 5000]);
         assert_eq!(rest(10, 3600, WITHOUT_EVENTS), 2000);
         assert_eq!(rest(1, 3600, WITH_EVENTS), 600, "a quick machine bears it");
-        assert_eq!([0, 3600].map(|quiet| rest(500, quiet, WITHOUT_EVENTS)), [2000, 20_000], "a slow one does not");
+        assert_eq!([0, 3600].map(|quiet| rest(500, quiet, WITHOUT_EVENTS)), [4000, 20_000], "a slow one does not");
         assert_eq!(rest(10_000, 0, WITH_EVENTS), 4000, "that one has waited for a frozen node");
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
+use std::time::Instant;
 
 use lab::{Lab, Status};
 use serde_json::{Value, json};
@@ -14,7 +15,7 @@ use crate::learn::follower::Follower;
 use crate::learn::news::{News, for_nothing, is_unseen};
 use crate::learn::tab::Work;
 use crate::lesson::Lesson;
-use crate::lesson::pace::{Pace, WITH_EVENTS};
+use crate::lesson::pace::{Pace, WITH_EVENTS, respite};
 use crate::session::{Session, StepState};
 
 /// What is known from the last look.
@@ -25,6 +26,10 @@ struct Keeper {
     follower: Option<Followed>,
     /// The state of the lab at the last look; nothing before the first.
     state: &'static str,
+    /// No picture is taken before this: it is most of what a look costs, and every click is the reason for several looks.
+    next_picture: Option<Instant>,
+    /// The last look went without one.
+    owes_picture: bool,
 }
 
 /// The lab that is followed.
@@ -48,7 +53,7 @@ pub fn keep(workplace: &Arc<Workplace>, woken: &Receiver<()>) {
             keeper.look(workplace, &mut pace);
             // whatever else changes the board is news as well
             let now = workplace.board().now();
-            pace.rest(now != before, WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+            pace.rest(now != before || keeper.owes_picture, WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
             before = now;
         }
         // ends its thread as well
@@ -91,7 +96,12 @@ impl Keeper {
             workplace.terminals.forget_ended(&[Work::Solve, Work::Reset].map(Work::name));
         }
         workplace.show("terminals", workplace.terminals.list());
-        workplace.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::look(&**cluster)));
+        let began = Instant::now();
+        self.owes_picture = cluster.is_some() && self.next_picture.is_some_and(|next| began < next);
+        if !self.owes_picture {
+            workplace.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::look(&**cluster)));
+            self.next_picture = Some(Instant::now() + respite(began.elapsed()));
+        }
         let Some(lesson) = lesson.filter(|_| cluster.is_some()) else {
             self.follower = None;
             workplace.show("checks", Value::Null);

@@ -9,6 +9,7 @@ use super::files::{self, LIVE, WAY};
 /// The list of a machine's files.
 const LIST: &str = "machine.json";
 const MACHINE: &str = include_str!("page/machine.js");
+const TURNS: &str = include_str!("page/turns.js");
 
 /// Whether there is a machine that `book/online/make` made.
 pub fn is_machine(folder: &Path) -> bool {
@@ -27,6 +28,7 @@ pub fn bring(book: &Path, machine: &Path) -> io::Result<()> {
     for (name, text) in LIVE {
         fs::write(book.join(name), if name == WAY { MACHINE } else { text })?;
     }
+    fs::write(book.join("live/turns.js"), TURNS)?;
     copy(machine, &book.join("live"))
 }
 

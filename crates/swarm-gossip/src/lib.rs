@@ -103,6 +103,7 @@ impl Timings {
             suspicion: slower(self.suspicion),
             objection: slower(self.objection),
             anti_entropy: slower(self.anti_entropy),
+            join: slower(self.join),
             resend: slower(self.resend),
             resend_most: slower(self.resend_most),
             ..self

@@ -2,6 +2,8 @@
 // this chapter, with the nodes running; `swarmlab serve --line` is at the other end of its second serial line. What is said
 // there is what a WebSocket carries (RFC 6455, section 5.2), so that the program speaks to this page as to any other.
 
+import { giveTurns } from "./turns.js";
+
 // Nothing runs before somebody asks for it.
 export const isThere = false;
 
@@ -118,6 +120,7 @@ class Machine {
     this.emulator.add_listener("emulator-started", () => {
       if (this.readyState === WebSocket.CONNECTING) {
         window.removeEventListener("unhandledrejection", this.stumble);
+        this.stir = giveTurns(this.emulator.v86);
         this.readyState = WebSocket.OPEN;
         this.onprogress(null);
         this.onopen();
@@ -167,6 +170,7 @@ class Machine {
   }
 
   hear(opcode, bytes) {
+    this.stir();
     if (opcode === CLOSE) {
       this.close();
     } else {
@@ -175,6 +179,7 @@ class Machine {
   }
 
   send(data) {
+    this.stir();
     const isText = typeof data === "string";
     this.queue.push(...pieces(frame(isText ? TEXT : BINARY, isText ? new TextEncoder().encode(data) : data)));
     if (!this.sends) {

@@ -12,6 +12,7 @@ mod given;
 mod issue;
 mod peer;
 mod tls;
+mod verified;
 
 #[cfg(test)]
 mod tests;

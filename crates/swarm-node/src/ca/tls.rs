@@ -161,6 +161,7 @@ fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaE
 
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
+    provider.signature_verification_algorithms.all = super::verified::algorithms();
     // As Go's TLS does: where the processor has no instructions for AES, as in the book's pages, ChaCha20 is several times as fast.
     if !has_aes() {
         provider

@@ -105,7 +105,7 @@ impl ActiveNode {
                     Ok(_) = leads.wait_for(deposed) => None,
                 };
                 if let Some(answer) = answer {
-                    return drop(reply.send(Ok(answer)));
+                    return drop(reply.send(answer));
                 }
             }
             let dialed = tokio::select! {

@@ -1,4 +1,4 @@
-//! Payloads, sealed: AES-256-GCM under keys that only the swarm's nodes have.
+//! Payloads, sealed: ChaCha20-Poly1305, which is quick on any processor, under keys that only the swarm's nodes have.
 //!
 //! A sealed payload is `version (1) | key id (8) | nonce (12) | ciphertext | tag (16)`; what stands before the ciphertext
 //! is authenticated with it. Nonces are random, so that nodes which share a key need not agree on them: at 2^32 payloads
@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
+use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf;
 use ring::rand::{SecureRandom, SystemRandom};
 use swarm_types::{EncryptionKey, SecretBytes};
@@ -15,7 +15,7 @@ use swarm_types::{EncryptionKey, SecretBytes};
 /// What managers call the keys that gossip is sealed with.
 const SUBSYSTEM: &str = "networking:gossip";
 /// The format's version.
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 const KEY_ID: usize = 8;
 const HEAD: usize = 1 + KEY_ID + NONCE_LEN;
 /// How many bytes sealing adds.
@@ -51,11 +51,11 @@ impl hkdf::KeyType for Length {
 /// A name for the key that tells nothing of it, and the key proper: both are derived, so that a key may have any length
 /// (managers draw 16 bytes, as swarmkit's do) and serves nothing else.
 fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
-    let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab gossip 1").extract(secret);
+    let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab gossip 2").extract(secret);
     let (mut id, mut key) = ([0; KEY_ID], [0; 32]);
     root.expand(&[b"id"], Length(KEY_ID)).ok()?.fill(&mut id).ok()?;
     root.expand(&[b"key"], Length(32)).ok()?.fill(&mut key).ok()?;
-    Some((id, LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &key).ok()?)))
+    Some((id, LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key).ok()?)))
 }
 
 /// The keys that managers hand out for this purpose, all of which open. The first one seals: the second newest, or the only one. The

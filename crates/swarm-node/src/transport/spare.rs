@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use super::Connection;
-use super::wire::Request;
+use super::wire::{Answer, Request};
 
 /// After so long without an answer a new connection is the better try.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -35,7 +35,7 @@ impl Spare {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(kept);
     }
 
-    /// Asks over the connection, if there is one that was dialed so. `None` for anything but success: the caller then dials, and
+    /// Asks over the connection, if there is one that was dialed so. `None` without an answer: the caller then dials, and
     /// learns what is wrong.
     pub async fn ask<T: DeserializeOwned>(
         &self,
@@ -43,10 +43,10 @@ impl Spare {
         config: &Arc<ClientConfig>,
         read: Request,
         hops: u8,
-    ) -> Option<T> {
+    ) -> Option<Answer<T>> {
         let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
         let mut connection = kept.filter(|kept| kept.addr == addr && Arc::ptr_eq(&kept.config, config))?.connection;
-        let Ok(Ok(Ok(answer))) = timeout(PATIENCE, connection.ask(read, hops)).await else { return None };
+        let Ok(Ok(answer)) = timeout(PATIENCE, connection.ask(read, hops)).await else { return None };
         self.keep(addr, config, connection);
         Some(answer)
     }

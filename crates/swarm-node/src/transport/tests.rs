@@ -71,11 +71,11 @@ async fn a_kept_connection_is_heard_again_by_the_same_rules_until_the_credential
     let connect = async || spare.keep(&addr, &worker, dial(&addr, worker.clone()).await.unwrap());
     let ask = async |request| spare.ask::<u16>(&addr, &worker, request, 0).await;
     connect().await;
-    let port = ask(Request::Root).await.unwrap();
-    assert_eq!(ask(Request::Root).await, Some(port));
-    assert_eq!(ask(control()).await, None, "no worker may ask that");
+    let port = ask(Request::Root).await.unwrap().unwrap();
+    assert_eq!(ask(Request::Root).await, Some(Ok(port)));
+    assert!(ask(control()).await.unwrap().is_err(), "no worker may ask that");
     connect().await;
-    ask(Request::Root).await.unwrap();
+    ask(Request::Root).await.unwrap().unwrap();
     own.send_replace(credentials(&root, 1, NodeRole::Manager));
     assert_eq!(ask(Request::Root).await, None);
 }

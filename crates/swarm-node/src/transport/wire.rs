@@ -10,7 +10,7 @@ use crate::ca::Peer;
 use crate::runner::TaskLogRequest;
 
 /// The protocol's version; both sides must speak the same.
-pub const VERSION: u32 = 3;
+pub const VERSION: u32 = 4;
 
 /// Requests are passed on to the leader at most so often: more means that two managers take each other for it.
 pub const MAX_HOPS: u8 = 2;

@@ -1,0 +1,51 @@
+//! `cargo bench --features docker --bench own_docker`: five nodes in a swarm as containers of the learner's own Docker, in turn with five
+//! containers of it that do nothing. Needs a Docker that runs, and its client.
+
+mod common;
+
+use std::process::Command;
+use std::time::Instant;
+
+use common::report::{Figure, Goal, is_asked_for, report};
+use common::{Cluster, NODES, Outcome};
+
+const ROUNDS: usize = 7;
+
+fn docker(words: &[&str]) -> Outcome<String> {
+    let done = Command::new("docker").args(words).output()?;
+    if !done.status.success() {
+        return Err(format!("docker {}: {}", words.join(" "), String::from_utf8_lossy(&done.stderr)).into());
+    }
+    Ok(String::from_utf8(done.stdout)?.trim().to_owned())
+}
+
+/// Seconds until five containers run that were asked for at once. The nodes' image has no programs, so they are shown this machine's.
+fn bare(image: &str) -> Outcome<f64> {
+    let run = || docker(&["run", "--detach", "--rm", "--volume", "/usr:/usr:ro", image, "sleep", "60"]);
+    let began = Instant::now();
+    let started = std::thread::scope(|scope| NODES.map(|_| scope.spawn(run)).map(|thread| thread.join()));
+    let took = began.elapsed().as_secs_f64();
+    for id in started {
+        docker(&["rm", "--force", &id.map_err(|_| "a thread panicked")??])?;
+    }
+    Ok(took)
+}
+
+fn main() -> Outcome<()> {
+    if !is_asked_for() {
+        return Ok(());
+    }
+    let (mut nodes, mut containers) = (Vec::new(), Vec::new());
+    for _ in 0..ROUNDS {
+        nodes.push(Cluster::up("docker", true)?.1.as_secs_f64());
+        let images = docker(&["images", "--quiet", "swarmlab/machine"])?;
+        containers.push(bare(images.lines().next().ok_or("the nodes have left no image")?)?);
+    }
+    let ratios = nodes.iter().zip(&containers).map(|(nodes, containers)| nodes / containers).collect();
+    let figures = [
+        Figure::new("five nodes booted and joined", "s", nodes),
+        Figure::new("five containers started", "s", containers),
+        Figure::new("the one by the other", "times", ratios).goal(Goal::Most(2.0)),
+    ];
+    report("--engine docker", "own_docker.json", &figures, &[])
+}

@@ -1,0 +1,82 @@
+//! Signatures of certificates that were found good are remembered: nodes meet the same few again and again, and to verify them is
+//! nearly half of a handshake.
+//!
+//! Only the arithmetic is saved, whose result depends on nothing but key, message and signature. Whether the key is trusted, whether
+//! the certificate has ended, and that the peer has its private key are asked each time.
+
+use std::collections::BTreeSet;
+use std::sync::{LazyLock, Mutex, PoisonError};
+
+use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
+use sha2::{Digest, Sha256};
+
+/// Signatures that are remembered of one algorithm; then all are forgotten.
+const MOST: usize = 4096;
+
+/// ring's algorithms for certificates, each with a memory.
+pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
+    static OWNED: LazyLock<Vec<Remembering>> = LazyLock::new(|| {
+        let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        all.iter().map(|within| Remembering { within: *within, good: Mutex::default() }).collect()
+    });
+    static ALL: LazyLock<Vec<&dyn SignatureVerificationAlgorithm>> =
+        LazyLock::new(|| OWNED.iter().map(|one| one as _).collect());
+    &ALL
+}
+
+#[derive(Debug)]
+struct Remembering {
+    within: &'static dyn SignatureVerificationAlgorithm,
+    good: Mutex<BTreeSet<[u8; 32]>>,
+}
+
+impl SignatureVerificationAlgorithm for Remembering {
+    fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
+        // with their lengths, so that no byte can move from one part to the next
+        let add = |digest: Sha256, part: &[u8]| digest.chain_update(part.len().to_le_bytes()).chain_update(part);
+        let digest: [u8; 32] = [key, message, signature].into_iter().fold(Sha256::new(), add).finalize().into();
+        let good = || self.good.lock().unwrap_or_else(PoisonError::into_inner);
+        if good().contains(&digest) {
+            return Ok(());
+        }
+        self.within.verify_signature(key, message, signature)?;
+        let mut good = good();
+        if good.len() >= MOST {
+            good.clear();
+        }
+        good.insert(digest);
+        Ok(())
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        self.within.public_key_alg_id()
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        self.within.signature_alg_id()
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use rcgen::{KeyPair, SigningKey};
+
+    #[test]
+    fn a_signature_that_was_good_vouches_for_no_other_key_or_message() {
+        let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+        let signature = key.sign(b"worker").unwrap();
+        let good = |key: &KeyPair, message: &[u8], signature: &[u8]| {
+            super::algorithms()
+                .iter()
+                .filter(|one| one.verify_signature(key.public_key_raw(), message, signature).is_ok())
+                .count()
+        };
+        for _ in 0..2 {
+            assert_eq!(good(&key, b"worker", &signature), 1);
+            assert_eq!(good(&other, b"worker", &signature), 0);
+            assert_eq!(good(&key, b"manager", &signature), 0);
+            assert_eq!(good(&key, b"worke", &[b"r", &signature[..]].concat()), 0);
+        }
+    }
+}

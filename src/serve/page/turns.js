@@ -1,0 +1,44 @@
+// When the emulator has its turns on the page's one thread. By itself it asks a worker for each, once a millisecond, and waiting for the
+// answers was a fifth of its time. This takes the place of `yield` in v86's class of that name, at the version in book/online/make.
+
+const TURN = 12; // milliseconds of work at once: the page is still drawn for every frame
+const DOZES_AFTER = 3000; // milliseconds in which page and machine had nothing to say to each other
+const DOZE = 150; // milliseconds by which the machine's timers may be late then: to wake it costs more than what it does
+
+// Gives the turns from now on. Returns a function to call whenever something is said.
+export function giveTurns(v86) {
+  const { cpu } = v86;
+  const soon = new MessageChannel(); // unlike a timer, without a shortest delay
+  let timer = 0;
+  let said = performance.now();
+  let compiles = false;
+  soon.port1.onmessage = ({ data }) => v86.yield_callback(data);
+  v86.unregister_yield();
+  v86.unregister_yield = () => {
+    window.clearTimeout(timer);
+    soon.port1.close();
+  };
+  v86.yield = (wait, turn) => {
+    window.clearTimeout(timer);
+    if (wait > 0) {
+      const dozes = performance.now() - said > DOZES_AFTER;
+      timer = window.setTimeout(() => v86.yield_callback(turn), Math.ceil(dozes ? Math.max(wait, DOZE) : wait));
+    } else {
+      soon.port2.postMessage(turn);
+    }
+  };
+  // The emulator has one piece of code compiled at a time, and hears only between turns that it is done.
+  const { main_loop: work, codegen_finalize: compile, codegen_finalize_finished: compiled } = cpu;
+  cpu.codegen_finalize = (...piece) => { compiles = true; compile.apply(cpu, piece); };
+  cpu.codegen_finalize_finished = (...piece) => { compiles = false; compiled(...piece); };
+  cpu.main_loop = () => {
+    const end = performance.now() + TURN;
+    let wait = work();
+    while (wait <= 0 && !compiles && performance.now() < end) {
+      wait = work();
+    }
+    return wait;
+  };
+  v86.next_tick(0);
+  return () => { said = performance.now(); };
+}
