@@ -170,7 +170,7 @@ pub fn boot(
     Ok(Box::new(cluster))
 }
 
-/// A machine that cannot do it at all gets doctor's words, not an errno, and another way where there is one.
+/// A machine that cannot do it at all gets doctor's words, not an errno, and the other ways that there are.
 fn explain(error: SandboxError) -> EngineError {
     if matches!(error, SandboxError::Refused(_)) {
         return error.into();
@@ -180,6 +180,12 @@ fn explain(error: SandboxError) -> EngineError {
     if missing.is_empty() {
         return error.into();
     }
+    missing.push(doctor::Finding {
+        id: "page",
+        severity: doctor::Severity::Missing,
+        what: "another way: the book's web edition runs its labs inside the page, and needs only a browser".into(),
+        remedy: "ask your teacher for its address; \"On the web\" in README.md says how to publish one".into(),
+    });
     missing.extend(docker::instead());
     EngineError::Machine(missing)
 }

@@ -106,10 +106,19 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.types("docker node ls -q | wc -l\n");
     browser
         .until("/wc -l\\s*1\\b/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
+    // with the lab's own tools, not BusyBox's of the same names
+    browser.types("clear; sh -c 'nc -z manager1 2377' && echo reached\n");
+    browser
+        .until("/^\\s*reached/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
     // an hour in which the computer sleeps is none for the machine: its nodes have not missed each other
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
     browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ] && echo rested\n");
     browser.until("/^\\s*rested/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
+    // a page without a lab of its own takes chapter 1's; `.ci/run deep` makes that machine too
+    browser.go(&format!("{address}first-lab.html"));
+    browser.until("document.querySelector('.live-bar')");
+    browser.click(".live-bar > button:last-child");
+    browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 runs in this page'");
     // a chapter that has no machine says so, and what to do instead
     browser.go(&format!("{address}chapter-5.html"));
     browser.until("document.querySelector('.live-run')");

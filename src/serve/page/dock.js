@@ -68,7 +68,7 @@ export function dock() {
 
 // The chapter whose lab a click opens: that of the page, or the last one.
 function wanted() {
-  const page = (/(chapter-\d+)\.html$/.exec(location.pathname) || [])[1];
+  const page = (/(chapter-\d+)(\.html)?$/.exec(location.pathname) || [])[1];
   return page || (parts.lab && parts.lab.chapter) || "chapter-1";
 }
 

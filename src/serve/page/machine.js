@@ -16,7 +16,8 @@ const NAP = 1000; // milliseconds after which the machine has not run, but slept
 const TEXT = 1;
 const BINARY = 2;
 const CLOSE = 8;
-const chapter = (/([^/]+)\.html$/.exec(location.pathname) || [])[1] || "index";
+// pages without a lab of their own offer the first
+const chapter = (/(chapter-\d+)(\.html)?$/.exec(location.pathname) || [])[1] || "chapter-1";
 const beside = (name) => new URL(name, import.meta.url);
 
 const ELSEWHERE = "Another browser will do it, or your own machine: see “Your first lab”.";
@@ -90,7 +91,7 @@ class Machine {
     const state = list.chapters[chapter];
     if (!state) {
       const there = Object.keys(list.chapters).join(", ");
-      throw new Error(`this chapter needs more than a page has. On your own machine it runs: see “Your first lab”. In the page there are ${there}.`);
+      throw new Error(`this copy of the book has no machine for this chapter. On your own machine it runs: see “Your first lab”. In the page there are ${there}.`);
     }
     const script = emulator(beside(list.script)).catch(() => { throw new Error(`the emulator does not run in this browser. ${ELSEWHERE}`); });
     const wasm = get(beside(list.wasm)).then((answer) => answer.arrayBuffer()).then((bytes) => WebAssembly.compile(bytes));

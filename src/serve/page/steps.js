@@ -6,7 +6,8 @@ import { onChange, parts, say, want } from "./link.js";
 import { showTerminal } from "./dock.js";
 
 const SIGNS = { done: "✓ done", skipped: "○ shown to you", "passed by": "" };
-const chapter = (/([^/]+)\.html$/.exec(location.pathname) || [])[1] || null;
+// some web hosts leave out the ending
+const chapter = (/([^/]+?)(\.html)?$/.exec(location.pathname) || [])[1] || null;
 const steps = new Map();
 let inView = null;
 
