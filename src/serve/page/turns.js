@@ -4,13 +4,16 @@
 const TURN = 12; // milliseconds of work at once: the page is still drawn for every frame
 const DOZES_AFTER = 3000; // milliseconds in which page and machine had nothing to say to each other
 const DOZE = 150; // milliseconds by which the machine's timers may be late then: to wake it costs more than what it does
+const HARD_WORK = 700; // milliseconds without a pause, which end the doze
+const COMPILER_OFF = 0; // a setting of the emulator
 
 // Gives the turns from now on. Returns a function to call whenever something is said.
 export function giveTurns(v86) {
   const { cpu } = v86;
   const soon = new MessageChannel(); // unlike a timer, without a shortest delay
   let timer = 0;
-  let said = performance.now();
+  let stirred = performance.now();
+  let paused = stirred;
   let compiles = false;
   soon.port1.onmessage = ({ data }) => v86.yield_callback(data);
   v86.unregister_yield();
@@ -20,8 +23,13 @@ export function giveTurns(v86) {
   };
   v86.yield = (wait, turn) => {
     window.clearTimeout(timer);
+    const now = performance.now();
+    stirred = wait <= 0 && now - paused > HARD_WORK ? now : stirred;
+    const dozes = now - stirred > DOZES_AFTER;
+    // to compile what a quiet swarm does now and then costs more than to interpret it
+    cpu.wm.exports.set_jit_config(COMPILER_OFF, dozes);
     if (wait > 0) {
-      const dozes = performance.now() - said > DOZES_AFTER;
+      paused = now;
       timer = window.setTimeout(() => v86.yield_callback(turn), Math.ceil(dozes ? Math.max(wait, DOZE) : wait));
     } else {
       soon.port2.postMessage(turn);
@@ -40,5 +48,5 @@ export function giveTurns(v86) {
     return wait;
   };
   v86.next_tick(0);
-  return () => { said = performance.now(); };
+  return () => { stirred = performance.now(); };
 }
