@@ -527,8 +527,11 @@ impl<'a> World<'a> {
         self.talk.introduce(&self.network, self.now);
         let (now, at_rest) = (self.now.max(self.talk.now), news.is_zero());
         self.planes.follow(&self.talk, &self.hosts, now, self.faults, at_rest)?;
-        if !at_rest && self.recovery.lasts(now) && views::an_address_is_disputed(&self.talk) {
-            self.trace("an address has two holders, until the nodes have caught up");
+        if !at_rest
+            && self.recovery.lasts(now)
+            && let Some(dispute) = views::disputed_address(&self.talk)
+        {
+            self.trace(&format!("{dispute}, until the nodes have caught up"));
             return Ok(());
         }
         views::check(&self.talk, &self.hosts, &self.network, now, news, &self.planes)?;
