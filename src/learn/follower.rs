@@ -33,6 +33,8 @@ struct Wish {
     step: Option<usize>,
     /// How often something was wanted.
     count: usize,
+    /// The look may wait a little after a slow one.
+    patient: bool,
     /// Nothing any more.
     over: bool,
 }
@@ -56,7 +58,13 @@ impl Follower {
 
     /// Looks at this step from now on, and at once; or at none, and only tells the progress.
     pub fn look_at(&self, step: Option<usize>) {
-        self.0.change(|wish| (wish.step, wish.count) = (step, wish.count + 1));
+        self.0.change(|wish| (wish.step, wish.count, wish.patient) = (step, wish.count + 1, false));
+    }
+
+    /// The same within a second or so: who scrolls past ten steps of a page is not followed through each. [`News::Done`] is not
+    /// told of a demo that was done before that look.
+    pub fn look_soon_at(&self, step: Option<usize>) {
+        self.0.change(|wish| (wish.step, wish.count, wish.patient) = (step, wish.count + 1, true));
     }
 }
 
@@ -72,7 +80,7 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
     let mut asked = 0;
     let mut pace = Pace::begin();
     loop {
-        let Wish { step: at, count, over } = *wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
+        let Wish { step: at, count, over, .. } = *wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
         if over {
             return;
         }
@@ -112,8 +120,9 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
             let waited = wanted.changed.wait_timeout_while(now, time, |now| now.count == count && !now.over);
             !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
         });
-        // who scrolls past ten steps is not followed through each
-        std::thread::sleep(next.saturating_duration_since(Instant::now()));
+        let now = wanted.now.lock().unwrap_or_else(PoisonError::into_inner);
+        let time = next.saturating_duration_since(Instant::now());
+        drop(wanted.changed.wait_timeout_while(now, time, |now| now.patient && !now.over));
     }
 }
 

@@ -118,7 +118,7 @@ impl Keeper {
             Some(follower) if follower.chapter == lesson.lab.id => {
                 if follower.told != wanted {
                     follower.told = wanted;
-                    follower.by.look_at(wanted.0);
+                    follower.by.look_soon_at(wanted.0);
                 }
             }
             follower => {
