@@ -370,13 +370,18 @@ impl Talk {
         self.now
     }
 
-    /// Lets all word arrive, with nothing more happening.
-    pub fn come_to_rest(&mut self, network: &Network) -> Result<(), String> {
+    /// Whether all hosts can know each other by now; else two that cannot.
+    pub fn all_have_met(&self, network: &Network) -> Result<(), String> {
         let hosts = 0..self.members.len();
         let strangers = |one: usize| hosts.clone().find(|other| self.in_touch(one, *other, network).is_none());
         if let Some((one, other)) = hosts.clone().find_map(|one| Some((one, strangers(one)?))) {
             return Err(format!("hosts {one} and {other} never met"));
         }
+        Ok(())
+    }
+
+    /// Lets all word arrive, with nothing more happening.
+    pub fn come_to_rest(&mut self, network: &Network) -> Result<(), String> {
         self.run_until(self.now.plus(QUIET), network)
     }
 

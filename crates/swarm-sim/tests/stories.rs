@@ -93,3 +93,19 @@ fn an_address_that_a_restored_manager_gives_out_again_ends_with_one_holder() {
         pace: 1,
     });
 }
+
+#[test]
+fn a_node_that_joins_at_the_very_end_comes_to_know_the_others() {
+    holds(Story {
+        seed: 1003430,
+        managers: 3,
+        workers: 1,
+        acts: vec![
+            // host 0 is asked: create s1 steady Global
+            (81879, Act::Request(114936)),
+            (83648, Act::Leave { host: 3 }),
+            (84582, Act::PowerFailure { host: 3, back_after: 3438 }),
+        ],
+        pace: 1,
+    });
+}

@@ -347,7 +347,7 @@ impl<'a> World<'a> {
                 }
                 continue;
             }
-            match invariants::settled(self) {
+            match invariants::settled(self).and_then(|()| self.talk.all_have_met(&self.network)) {
                 Ok(()) => break,
                 Err(reason) if self.now > deadline => return Err(format!("not settled in time: {reason}")),
                 Err(_) => {}
