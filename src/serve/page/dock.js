@@ -338,7 +338,7 @@ function showPicture() {
   const colour = (service) => `--live-hue: ${(210 + picture.services.indexOf(service) * 137) % 360}`;
   const task = (one) => {
     const word = one.state in PICTURE_WORDS ? PICTURE_WORDS[one.state] : one.state || "";
-    return make("li", { class: word ? "live-task live-moves" : "live-task", style: colour(one.service), title: one.state }, one.name, word ? ` ${word}` : null);
+    return make("li", { class: word ? "live-task live-moves" : "live-task", style: colour(one.service), title: `${one.name} ${one.state || ""}` }, one.name, word ? ` ${word}` : null);
   };
   const nodes = picture.nodes.map((node) => make(
     "section",
