@@ -13,7 +13,7 @@ use crate::sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
 /// Lines of a dead daemon's log that its error shows.
 const LOG_LINES: usize = 12;
 
-/// What whoever boots a cluster tells its daemons by the environment: how much to log, and how calmly to gossip.
+/// What whoever boots a cluster tells its daemons by the environment: how much to log, and how patient to be with each other.
 const HEARD: [&str; 2] = ["SWARMLAB_LOG", "SWARMLAB_CALM"];
 
 /// What an engine runs in every node.

@@ -208,9 +208,9 @@ pub fn clear_network(state_dir: &Path) -> Result<(), String> {
 }
 
 /// Raft counts in ticks, by Docker's settings ten for an election. Ten shorter ones keep the signs of life as frequent as they
-/// must be for it.
+/// must be for it. On a slow machine they are longer, up to Docker's: else a busy leader is taken for dead again and again.
 fn tick(election_timeout_ms: u64) -> Duration {
-    Duration::from_millis(election_timeout_ms / 10).clamp(SHORTEST_TICK, TICK)
+    Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(SHORTEST_TICK, TICK)
 }
 
 /// Returns to the kernel what starting took, and later what a rush of work left behind.

@@ -17,6 +17,12 @@ pub fn now() -> Timestamp {
     Timestamp::from_nanos(i64::try_from(nanos).unwrap_or(i64::MAX))
 }
 
+/// How many times longer nodes wait for each other's signs of life, 1 or more. A slow machine, such as an emulated one, asks for it by
+/// `SWARMLAB_CALM`. All nodes need the same.
+pub fn calm() -> u32 {
+    std::env::var("SWARMLAB_CALM").ok().and_then(|times| times.parse().ok()).unwrap_or(1).max(1)
+}
+
 /// A node's time, the same for all who hold a copy. It goes on steadily but for [`Clock::follow`].
 #[derive(Debug, Clone)]
 pub struct Clock {

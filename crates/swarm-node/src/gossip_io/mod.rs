@@ -24,7 +24,7 @@ use swarm_types::{EncryptionKey, EndpointRecord, NetworkId, NetworkPeer};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::clock::Clock;
+use crate::clock::{Clock, calm};
 use driver::{Command, Driver};
 use sealing::Keyring;
 pub(crate) use sealing::in_use;
@@ -36,9 +36,6 @@ const BUFFER: usize = 4 << 20;
 const ARRIVED: usize = 4;
 /// Tries to find a port that is free for UDP and TCP, where any will do.
 const PORT_TRIES: usize = 16;
-
-/// The environment variable by which a slow machine, such as an emulated one, asks for [`Timings::calmer`]. All nodes need the same.
-const CALM: &str = "SWARMLAB_CALM";
 
 /// Holds a node's running gossip. Clones are the same gossip; it ends with the last of them, without a word to the
 /// others, who then find that the node is gone. See [`Self::leave`].
@@ -72,8 +69,7 @@ impl GossipHandle {
         let mut seed = [0; 8];
         SystemRandom::new().fill(&mut seed).map_err(|_| io::Error::other("no random numbers for gossip"))?;
         let clock = Clock::default();
-        let calm = std::env::var(CALM).ok().and_then(|times| times.parse().ok()).unwrap_or(1);
-        let timings = Timings::default().calmer(calm);
+        let timings = Timings::default().calmer(calm());
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
         let (commands, commanded) = mpsc::unbounded_channel();
         let (events, happened) = mpsc::unbounded_channel();
