@@ -1,18 +1,23 @@
 //! `swarmlab solve`: does a step for the learner, command by command, and counts it as skipped.
 
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use lab::report::StepReport;
-use lab::{Status, Step};
+use lab::{Check, Status, Step};
 
 use super::step;
-use crate::executor::{Event, Executor};
+use crate::executor::{Event, Executor, MOMENT};
+use crate::lesson::pace::PAUSE;
 use crate::lesson::{Lesson, heading, restore};
 use crate::report::{self, Format, Live};
 use crate::session::StepState;
 use crate::support::Failure;
 
 pub use crate::support::RedoArgs as Args;
+
+/// The longest wait for a busy swarm to reach an exercise's starting situation by itself.
+const SETTLING: Duration = Duration::from_secs(30);
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
@@ -29,7 +34,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         ));
     }
     restore::wake(&lesson, &step)?;
-    if let Some(missing) = lesson.missing(&*lesson.cluster()?, &step) {
+    if let Some(missing) = missing_at_rest(&lesson, &step)? {
         say!("{} begins when this is so, and now it is not:\n  {}", heading(&step), missing.words);
         say!("So the lab has to go back to just before this step.");
         restore::set_back(&mut lesson, &step, args.consent)?;
@@ -54,6 +59,26 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         step::tell_next(&lesson);
     }
     Ok(report::exit_code(report.status))
+}
+
+/// What of an exercise's starting situation is not there once the swarm has done what it is busy with. The step before may be only
+/// seconds old, and to wait for it is quicker than to set the lab back.
+fn missing_at_rest<'s>(lesson: &Lesson, step: &'s Step) -> Result<Option<&'s Check>, Failure> {
+    let cluster = lesson.cluster()?;
+    let began = Instant::now();
+    let mut busy: Option<Instant> = None;
+    loop {
+        let Some(missing) = lesson.missing(&*cluster, step) else { return Ok(None) };
+        if let Some(what) = lesson.under_way(&*cluster, step)
+            && busy.replace(Instant::now()).is_none()
+        {
+            say!("One moment: {what}.");
+        }
+        if busy.is_none_or(|last| last.elapsed() > MOMENT) || began.elapsed() > SETTLING {
+            return Ok(Some(missing));
+        }
+        std::thread::sleep(PAUSE);
+    }
 }
 
 /// Does the step's commands and makes its checks.

@@ -538,6 +538,21 @@ fn what_the_learner_s_machine_does_not_know_is_told_with_file_and_line() {
 }
 
 #[test]
+fn solve_waits_for_a_task_that_is_starting_and_does_not_set_the_lab_back() {
+    let running = "path = '/tasks'\nwhere = { '/Status/State' = 'running' }\nexpect = { count = 1 }";
+    let lab = LAB.replace("path = \"/services\"\nexpect = { count = 1 }", running);
+    for learner in Learner::all(CHAPTER, &lab) {
+        learner.says("start 7", 0);
+        // it counts as running with its first health check
+        learner.docker("service create -d --name web --health-cmd true --health-interval 6s swarmlab/web:1.0");
+        let said = learner.says("solve tidy", 0);
+        contains(&said, &["One moment: a task of `web` is starting.", "docker service rm web"]);
+        assert!(!said.contains("go back"), "{said}");
+        learner.says("stop", 0);
+    }
+}
+
+#[test]
 fn a_playground_is_entered_by_its_environment() {
     for learner in learners() {
         let up = learner.says("cluster up mine --managers 1 --workers 1", 0);
