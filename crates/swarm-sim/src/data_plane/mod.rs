@@ -179,8 +179,8 @@ impl Plane {
         if audit {
             self.audited = now;
         }
-        // to follow a network is to compare all of it
-        self.drifted.clear();
+        // to follow a network is to compare all of it; one that only waits for its last container to stop is not followed
+        self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
     }
 
