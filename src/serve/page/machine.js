@@ -2,7 +2,7 @@
 // this chapter, with the nodes running; `swarmlab serve --line` is at the other end of its second serial line. What is said
 // there is what a WebSocket carries (RFC 6455, section 5.2), so that the program speaks to this page as to any other.
 
-import { giveTurns } from "./turns.js";
+import { clock, giveTurns } from "./turns.js";
 
 // Nothing runs before somebody asks for it.
 export const isThere = false;
@@ -12,7 +12,6 @@ const LINE = 1; // the second serial line
 const PIECE = 1024; // bytes at once: the line's buffer has room for 4096
 const PAUSE = 4; // milliseconds for the machine to read them
 const PAGES_AT_ONCE = [1, 1]; // a setting of the emulator's compiler, and its value
-const NAP = 1000; // milliseconds after which the machine has not run, but slept
 const TEXT = 1;
 const BINARY = 2;
 const CLOSE = 8;
@@ -25,19 +24,6 @@ const BROKEN_OFF = "the connection broke off. Try again.";
 
 export function reach() {
   return new Machine();
-}
-
-// The time for an emulated machine: it stands still whenever the machine does, since the page is hidden or the computer sleeps. With an
-// hour gone in a moment, its nodes would take each other for dead.
-function clock() {
-  let last = 0;
-  let slept = 0;
-  return () => {
-    const now = Performance.prototype.now.call(performance);
-    slept += now - last > NAP ? now - last : 0;
-    last = now;
-    return now - slept;
-  };
 }
 
 // The emulator takes its clock when its script is loaded.

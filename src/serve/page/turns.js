@@ -1,16 +1,52 @@
-// When the emulator has its turns on the page's one thread. By itself it asks a worker for each, once a millisecond, and waiting for the
-// answers was a fifth of its time. This takes the place of `yield` in v86's class of that name, at the version in book/online/make.
+// When the emulator has its turns on the page's one thread, and how its time passes. By itself it asks a worker for each turn, once a
+// millisecond, and waiting for the answers was a fifth of its time. This takes the place of `yield` in v86's class of that name, at the
+// version in book/online/make.
 
 const TURN = 12; // milliseconds of work at once: the page is still drawn for every frame
 const DOZES_AFTER = 3000; // milliseconds in which page and machine had nothing to say to each other
 const DOZE = 150; // milliseconds by which the machine's timers may be late then: to wake it costs more than what it does
 const HARD_WORK = 700; // milliseconds without a pause, which end the doze
 const COMPILER_OFF = 0; // a setting of the emulator
+const NAP = 1000; // milliseconds after which the machine has not run, but slept
+const SPEED = 120000; // instructions in a millisecond of its own time with which a machine keeps up with any chapter's swarm
+const SLOWEST = 0.05; // of its clock
+const SAMPLE = 200; // milliseconds of work without a pause from which its speed is known
+
+let rate = 1; // of the machine's clock to the page's
+
+// The time for an emulated machine. It stands still whenever the machine does, since the page is hidden or the computer sleeps, and goes
+// slower while the machine has more work than this computer can do for it. Else its nodes would take each other for dead, and their
+// new connections and elections would be yet more work.
+export function clock() {
+  let last = 0;
+  let time = 0;
+  return () => {
+    const now = Performance.prototype.now.call(performance);
+    time += now - last > NAP ? 0 : (now - last) * rate;
+    last = now;
+    return time;
+  };
+}
+
+// Returns a function that sets the clock's rate after each turn: the page's time, and whether the machine has nothing to do.
+function regulator(cpu) {
+  let since = performance.now();
+  let counted = cpu.instruction_counter[0];
+  return (now, idles) => {
+    if (idles || now - since >= SAMPLE) {
+      const done = (cpu.instruction_counter[0] - counted) >>> 0; // it wraps around
+      rate = idles ? 1 : Math.min(1, Math.max(SLOWEST, done / (now - since) / SPEED));
+      since = now;
+      counted = cpu.instruction_counter[0];
+    }
+  };
+}
 
 // Gives the turns from now on. Returns a function to call whenever something is said.
 export function giveTurns(v86) {
   const { cpu } = v86;
   const soon = new MessageChannel(); // unlike a timer, without a shortest delay
+  const regulate = regulator(cpu);
   let timer = 0;
   let stirred = performance.now();
   let paused = stirred;
@@ -24,6 +60,7 @@ export function giveTurns(v86) {
   v86.yield = (wait, turn) => {
     window.clearTimeout(timer);
     const now = performance.now();
+    regulate(now, wait > 0);
     stirred = wait <= 0 && now - paused > HARD_WORK ? now : stirred;
     const dozes = now - stirred > DOZES_AFTER;
     // to compile what a quiet swarm does now and then costs more than to interpret it
