@@ -31,8 +31,9 @@ impl ManagerDisk {
 
     /// The disk says that the write of this number is done: with `sync`, all up to it is safe.
     pub fn done(&mut self, number: u64) {
-        let last = self.tail.iter().rposition(|persist| persist.number <= number && persist.sync);
-        if let Some(last) = last {
+        // Every heartbeat is an empty write, so in a quiet hour there are thousands.
+        let this = self.tail.binary_search_by_key(&number, |persist| persist.number).ok();
+        if let Some(last) = this.filter(|this| self.tail[*this].sync) {
             for persist in self.tail.drain(..=last) {
                 apply(&mut self.synced, persist);
             }

@@ -261,7 +261,7 @@ impl fmt::Display for Told<'_> {
             if let Some(told) = violation.told.get(&position) {
                 writeln!(f, "            // {told}")?;
             }
-            writeln!(f, "            ({at}, Act::{act:?}),")?;
+            writeln!(f, "            ({at}, Act::{}),", format!("{act:?}").replace('[', "vec!["))?;
         }
         write!(f, "        ],\n        pace: {pace},\n    }});\n}}")
     }

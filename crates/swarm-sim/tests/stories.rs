@@ -109,3 +109,26 @@ fn a_node_that_joins_at_the_very_end_comes_to_know_the_others() {
         pace: 1,
     });
 }
+
+#[test]
+fn a_task_that_was_pending_in_the_backup_and_is_placed_again_ends_on_one_node() {
+    holds(Story {
+        seed: 1004851,
+        managers: 1,
+        workers: 2,
+        acts: vec![
+            (5707, Act::CutOff { hosts: vec![0, 3], time: 38787 }),
+            // host 0 is asked: create s1 steady Replicated { replicas: 3 }
+            (15865, Act::Request(653734)),
+            // host 0's disk is copied
+            (34086, Act::BackUp { host: 0 }),
+            (61869, Act::Write { user: 0 }),
+            // host 2 is killed for 19.918s
+            (62227, Act::Kill { host: 2, back_after: 19918 }),
+            // all managers are lost, and host 0 begins again with the copy
+            (62851, Act::Restore),
+            (65457, Act::Kill { host: 3, back_after: 17923 }),
+        ],
+        pace: 1,
+    });
+}

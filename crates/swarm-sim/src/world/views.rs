@@ -93,15 +93,16 @@ fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
 }
 
 /// An address that two endpoints have, or an endpoint and a service, in words; counting what is gone and still known to some host.
+/// One task on two nodes is two endpoints: a restored manager places a task anew that was still pending in its copy.
 pub(crate) fn disputed_address(talk: &Talk) -> Option<String> {
-    let told = talk.members.iter().flat_map(|member| member.told.values()).map(|told| &told.record);
+    let told = talk.members.iter().flat_map(|member| member.told.values().map(|told| (member.node, &told.record)));
     let known = talk.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
     let mut holders = BTreeMap::new();
-    told.chain(known.map(|(_, record)| record)).find_map(|record| {
-        let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, "a service"));
-        record.addresses.iter().map(|ip| (ip, record.id.as_str())).chain(vips).find_map(|(ip, holder)| {
+    told.chain(known.map(|(node, record)| (Some(node), record))).find_map(|(node, record)| {
+        let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, ("a service", None)));
+        record.addresses.iter().map(|ip| (ip, (record.id.as_str(), node))).chain(vips).find_map(|(ip, holder)| {
             let first = *holders.entry((record.network, *ip)).or_insert(holder);
-            (first != holder).then(|| format!("{ip} belongs to both {first} and {holder}"))
+            (first != holder).then(|| format!("{ip} belongs to both {first:?} and {holder:?}"))
         })
     })
 }
