@@ -94,6 +94,9 @@ impl Core {
                 messages::already_in_swarm()
             });
         }
+        if options.force_new_cluster && self.has_log_without_identity() {
+            return Err(messages::half_a_backup(&self.context.dir));
+        }
         let addresses = self.check_init(&options)?;
         self.context.epoch += 1;
         let active = enter_with(&self.context, |context| first_state(context, &options, addresses))?;

@@ -17,7 +17,7 @@ use tracing::{debug, info, warn};
 use super::handle::Reply;
 use super::identity::Identity;
 use super::logs::LogBroker;
-use super::{Context, Mail, NodeErrorKind, SwarmEvent, seed};
+use super::{Context, Mail, NodeErrorKind, SwarmEvent, messages, seed};
 use crate::ca::{Credentials, Peer};
 use crate::storage::{RaftLog, RaftWriter, SealKey};
 use crate::transport::wire::{Answer as WireAnswer, Issued, Joined, ManagerFrame};
@@ -144,6 +144,9 @@ impl Managing {
             RaftLog::open(&context.dir.join("raft"), key).map_err(|error| error.to_string())?;
         for repair in repairs {
             warn!("{repair}");
+        }
+        if state.snapshot.is_none() {
+            return Err(messages::no_state().message);
         }
         let config = ManagerConfig { raft_id, node_id: identity.node, raft: spec.raft.clone(), seed: seed() };
         let addr = identity.advertise_addr.to_string();

@@ -1,6 +1,7 @@
 //! The refusals of a node, in Docker's words.
 
 use std::net::SocketAddr;
+use std::path::Path;
 
 use super::{NodeError, NodeErrorKind};
 
@@ -132,7 +133,19 @@ pub fn no_state() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
         "This manager has not received the swarm's state yet, and so cannot go on alone. Use another manager that still \
-         has it.",
+         has it, or restore the whole folder from a backup.",
+    )
+}
+
+/// The folder `dir` has a raft log, and not the keys that open it. Going on would make an empty swarm in its place.
+pub fn half_a_backup(dir: &Path) -> NodeError {
+    NodeError::new(
+        NodeErrorKind::FailedPrecondition,
+        format!(
+            "{} is missing, and the raft log beside it cannot be read without it. Restore the whole folder from the backup, \
+             or use \"docker swarm init\" without --force-new-cluster to begin a new swarm.",
+            dir.join("identity").display()
+        ),
     )
 }
 

@@ -54,7 +54,7 @@ pub use swarm_manager::store::SwarmEvent;
 use crate::agent_io::LinkEvent;
 use crate::clock::Clock;
 use crate::runner::{RunnerEvent, TaskRunner};
-use crate::storage::{DirLock, StorageError, Written, create_private_dir};
+use crate::storage::{DirLock, RaftLog, StorageError, Written, create_private_dir};
 use crate::transport::{Incoming, Loss, SWARM_PORT};
 use active_node::{ActiveNode, Turn};
 use forwarding::Unheard;
@@ -218,6 +218,10 @@ impl Core {
             warn!("{repair}");
         }
         let Some(identity) = identity else {
+            if self.has_log_without_identity() {
+                warn!("{}", messages::half_a_backup(&self.context.dir).message);
+                return Ok(());
+            }
             // The files of a failed init or join belong to no swarm.
             return active_node::remove_state(&self.context.dir);
         };
@@ -230,6 +234,12 @@ impl Core {
         self.context.epoch += 1;
         self.active = Some(Box::new(ActiveNode::restore(self.context.clone(), identity)?));
         Ok(())
+    }
+
+    /// Whether a node outside any swarm has a raft log: of a backup that is not whole, or of an init that a crash cut off. It stays until
+    /// the node makes or joins a swarm.
+    fn has_log_without_identity(&self) -> bool {
+        RaftLog::exists(&self.context.dir.join("raft"))
     }
 
     async fn run(mut self, mut inputs: Inputs) {

@@ -12,18 +12,18 @@ use super::*;
 
 /// As `docker swarm init --force-new-cluster` sends it: the present settings, and heartbeats short enough to see who is
 /// gone.
-fn forced(present: &ClusterSpec) -> InitOptions {
+pub(super) fn forced(present: &ClusterSpec) -> InitOptions {
     let spec = ClusterSpec { heartbeat_period: Duration::from_millis(200), ..present.clone() };
     InitOptions { force_new_cluster: true, spec, ..init_options() }
 }
 
-async fn go_on_alone(manager: &TestNode) -> NodeId {
+pub(super) async fn go_on_alone(manager: &TestNode) -> NodeId {
     let present = manager.handle.swarm_info().await.cluster.unwrap().spec.clone();
     timeout(PATIENCE, manager.handle.swarm_init(forced(&present))).await.unwrap().unwrap()
 }
 
 /// Creates it, and waits until another manager has it on its own disk.
-async fn create_secret(manager: &TestNode, follower: &TestNode) {
+pub(super) async fn create_secret(manager: &TestNode, follower: &TestNode) {
     let mut events = follower.handle.subscribe();
     let data = SecretBytes(b"s3cr3t".to_vec());
     let spec = SecretSpec { annotations: Annotations::named("key"), data, ..SecretSpec::default() };
@@ -31,7 +31,7 @@ async fn create_secret(manager: &TestNode, follower: &TestNode) {
     while !matches!(*events.recv().await.unwrap().event, Event::Created(Object::Secret(_))) {}
 }
 
-async fn secret_exists(manager: &TestNode) -> bool {
+pub(super) async fn secret_exists(manager: &TestNode) -> bool {
     manager.handle.control(ControlRequest::GetSecret("key".to_owned())).await.is_ok()
 }
 

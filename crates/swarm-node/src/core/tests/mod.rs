@@ -3,6 +3,7 @@
 
 mod alone;
 mod authority;
+mod backup;
 mod clock;
 mod external_ca;
 mod fake_runner;

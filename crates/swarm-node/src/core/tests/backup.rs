@@ -1,0 +1,111 @@
+//! A copy of a stopped manager's folder `swarm` brings the swarm back; one that is not whole is refused, and left as it is.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::alone::{create_secret, forced, go_on_alone, secret_exists};
+use super::managers::three_managers;
+use super::*;
+
+/// The files below a folder `swarm`, by their paths in it.
+type Backup = BTreeMap<PathBuf, Vec<u8>>;
+
+fn read(state_dir: &Path) -> Backup {
+    let top = state_dir.join("swarm");
+    let (mut files, mut folders) = (Backup::new(), vec![top.clone()]);
+    while let Some(folder) = folders.pop() {
+        for path in fs::read_dir(folder).into_iter().flatten().map(|entry| entry.unwrap().path()) {
+            match path.is_dir() {
+                true => folders.push(path),
+                false => drop(files.insert(path.strip_prefix(&top).unwrap().to_owned(), fs::read(&path).unwrap())),
+            }
+        }
+    }
+    files
+}
+
+/// A new machine that starts with this on its disk.
+fn restored(backup: &Backup) -> TestNode {
+    let (dir, ip) = (TempDir::new().unwrap(), own_ip());
+    for (path, content) in backup {
+        let path = dir.path().join("swarm").join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, content).unwrap();
+    }
+    start_at(dir, (ip, own_port(ip)), "spare")
+}
+
+async fn backup_of_a_new_swarm() -> Backup {
+    let manager = TestNode::start("manager1");
+    manager.init().await;
+    create_secret(&manager, &manager).await;
+    read(manager.stop().await.dir.path())
+}
+
+fn only(backup: &Backup, wanted: impl Fn(&str) -> bool) -> Backup {
+    backup.clone().into_iter().filter(|(path, _)| wanted(path.to_str().unwrap())).collect()
+}
+
+/// Why `--force-new-cluster` is refused on a machine with this backup, whose raft log must be there afterwards as it was.
+async fn refusal(backup: &Backup) -> String {
+    let node = restored(backup);
+    let forcing = node.handle.swarm_init(forced(&init_options().spec));
+    let error = timeout(PATIENCE, forcing).await.unwrap().unwrap_err();
+    let left = read(node.stop().await.dir.path());
+    for (path, content) in only(backup, |path| path.starts_with("raft")) {
+        assert!(left.values().any(|kept| *kept == content), "{path:?} is lost after: {error}");
+    }
+    error.message
+}
+
+#[tokio::test]
+async fn a_follower_s_backup_brings_the_swarm_back_on_a_machine_with_another_address() {
+    let mut managers = three_managers().await;
+    create_secret(&managers[0], &managers[1]).await;
+    let before = managers[0].cluster().await;
+    let backup = read(managers.remove(1).stop().await.dir.path());
+    for manager in managers {
+        manager.stop().await;
+    }
+
+    let spare = restored(&backup);
+    go_on_alone(&spare).await;
+    assert!(secret_exists(&spare).await);
+    assert_eq!(spare.cluster().await.id, before.id);
+    let worker = TestNode::start("worker1");
+    let id = worker.join(&spare, &before.root_ca.join_tokens.worker).await.unwrap();
+    let is_ready = |node: &Node| node.id == id && node.status.state == NodeState::Ready;
+    spare.nodes_become("a worker that joined with the old token", |nodes| nodes.iter().any(is_ready)).await;
+}
+
+#[tokio::test]
+async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
+    let backup = only(&backup_of_a_new_swarm().await, |path| !path.starts_with("identity"));
+    let said = refusal(&backup).await;
+    assert!(said.contains("swarm/identity is missing"), "{said}");
+    // a crash in the middle of `swarm init` leaves the same, and must not be in the way of the next
+    restored(&backup).init().await;
+}
+
+#[tokio::test]
+async fn a_backup_without_its_log_or_with_half_of_it_is_refused() {
+    let whole = backup_of_a_new_swarm().await;
+    let mut halves = whole.clone();
+    for (_, content) in halves.iter_mut().filter(|(path, _)| path.to_str().unwrap().contains("snapshot")) {
+        content.truncate(content.len() / 2);
+    }
+    assert_ne!(halves, whole, "{:?}", whole.keys());
+    for backup in [only(&whole, |path| !path.starts_with("raft")), halves] {
+        let said = refusal(&backup).await;
+        assert!(said.contains("backup"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
+    let mut mixed = only(&backup_of_a_new_swarm().await, |path| path.starts_with("raft"));
+    mixed.extend(only(&backup_of_a_new_swarm().await, |path| !path.starts_with("raft")));
+    let said = refusal(&mixed).await;
+    assert!(said.contains("key"), "{said}");
+}
