@@ -80,16 +80,17 @@ impl Session {
         lab.step(&self.news.remove(&lab.id)?)
     }
 
-    /// Notes that something was broken or mended on the learner's machine, in the words of `swarmlab fault`: the next
-    /// step that does the same kind of thing has happened.
+    /// Notes that something was broken or mended on the learner's machine, in the words of [`Step::faults`]: the next
+    /// step that does the same kind of thing has happened, unless this is a further command of a step that was begun.
     pub fn strike(&mut self, lab: &Lab, action: &str) {
         let verb = |line: &str| line.split(' ').next().map(str::to_owned);
-        let same = |step: &&Step| {
-            !self.step(&lab.id, &step.id).struck && step.faults().any(|fault| verb(fault) == verb(action))
+        let is_struck = |step: &Step| self.step(&lab.id, &step.id).struck;
+        let same = |step: &&Step| match is_struck(step) {
+            true => step.faults().count() > 1 && step.faults().any(|fault| fault == action),
+            false => step.faults().any(|fault| verb(fault) == verb(action)),
         };
-        let Some(step) = lab.steps.iter().skip(self.last_step(lab).map_or(0, |step| step.number - 1)).find(same) else {
-            return;
-        };
+        let mut ahead = lab.steps.iter().skip(self.last_step(lab).map_or(0, |step| step.number - 1));
+        let Some(step) = ahead.find(same).filter(|step| !is_struck(step)) else { return };
         self.step_mut(&lab.id, &step.id).struck = true;
         if !step.tells() {
             self.come_true(lab, step);
@@ -207,5 +208,26 @@ mod tests {
         assert_eq!(at(&session), "look");
         session.strike(&lab, "kill worker2");
         assert_eq!((through(&session), at(&session)), (vec!["made", "look", "cut", "task"], "more".to_owned()));
+    }
+
+    #[test]
+    fn the_second_machine_that_a_step_switches_off_is_not_taken_for_a_later_step() {
+        let kills = |id: &str| {
+            format!(
+                "```console {{step={id}}}\nlab$ swarmlab fault kill manager1\nlab$ swarmlab fault kill worker1\n```\n"
+            )
+        };
+        let chapter =
+            format!("# T\n{}```console {{step=look}}\nmanager1$ look\n```\n{}", kills("dark"), kills("flood"));
+        let text = "format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\nworkers = 1\n\
+                    [[step]]\nid = \"dark\"\n[[step]]\nid = \"look\"\n[[step]]\nid = \"flood\"\n";
+        let lab = lab::parse("c.md", &chapter, "labs/t/lab.toml", text).unwrap();
+        let mut session = Session::read(Path::new("/nowhere")).unwrap();
+        session.strike(&lab, "kill manager1");
+        session.strike(&lab, "kill worker1");
+        assert_eq!(session.current(&lab).unwrap().id, "look");
+        session.reach(&lab, lab.step("look").unwrap(), StepState::Done);
+        session.strike(&lab, "kill manager1");
+        assert_eq!(session.step("t", "flood").state, StepState::Done);
     }
 }
