@@ -136,6 +136,9 @@ pub struct RootRotation {
     pub public_key: Vec<u8>,
     /// The digest of the old root.
     pub replaces: String,
+    /// The tokens from the end of the rotation on. Their secrets are new: a token's other part is the root's digest, which is public.
+    #[serde(default)]
+    pub join_tokens: JoinTokens,
 }
 
 /// A key that seals the managers' state at rest or the nodes' gossip, by purpose.

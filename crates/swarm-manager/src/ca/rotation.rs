@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use swarm_types::*;
 
-use super::{JoinToken, format_token, sha256_of, token_digest};
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
 
@@ -58,17 +57,12 @@ fn finished(store: &Store) -> Option<Cluster> {
     if !store.nodes().iter().all(has_new) {
         return None;
     }
-    let digest = token_digest(sha256_of(&new.digest)?);
-    // who has a token need not be told anything but the new root's digest
-    let anew = |token: &SecretString| Some(format_token(&digest, &JoinToken::parse(&token.0).ok()?.secret));
-    let tokens = &cluster.root_ca.join_tokens;
-    let join_tokens = JoinTokens { worker: anew(&tokens.worker)?, manager: anew(&tokens.manager)? };
     let mut cluster = Cluster::clone(cluster);
     cluster.root_ca = RootCa {
         key: new.key.clone(),
         certificate: new.certificate.clone(),
         digest: new.digest.clone(),
-        join_tokens,
+        join_tokens: new.join_tokens.clone(),
         rotation: None,
     };
     Some(cluster)

@@ -80,7 +80,10 @@ pub(super) fn update(
             cluster.root_ca.key = root.key;
             cluster.root_ca.rotation = None;
         } else {
-            cluster.root_ca.rotation = Some(root);
+            let digest = ca::sha256_of(&root.digest).map(ca::token_digest).unwrap_or_default();
+            let FreshSecrets { worker_token, manager_token, .. } = fresh()?;
+            let (worker, manager) = (token_of(&digest, worker_token)?, token_of(&digest, manager_token)?);
+            cluster.root_ca.rotation = Some(RootRotation { join_tokens: JoinTokens { worker, manager }, ..root });
         }
     } else if spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some() {
         return Err(ControlError::new(ControlErrorKind::Internal, "no new root certificate"));
@@ -123,18 +126,25 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
 
 /// A token with a new secret; the digest is that of the root certificate, as in the token before.
 fn token(cluster: &Cluster, secret: &SecretString) -> Result<SecretString, ControlError> {
-    let broken = |why: &str| ControlError::new(ControlErrorKind::Internal, format!("cannot make a join token: {why}"));
     let digest = match ca::sha256_of(&cluster.root_ca.digest) {
         Some(digest) => ca::token_digest(digest),
         None => {
             ca::JoinToken::parse(&cluster.root_ca.join_tokens.worker.0)
-                .map_err(|_| broken("the digest of the swarm's root certificate is not known"))?
+                .map_err(|_| no_token("the digest of the swarm's root certificate is not known"))?
                 .digest
         }
     };
-    let token = ca::format_token(&digest, secret);
-    ca::JoinToken::parse(&token.0).map_err(|_| broken("the fresh secret is not 25 digits of 0-9 and a-z"))?;
+    token_of(&digest, secret)
+}
+
+fn token_of(digest: &str, secret: &SecretString) -> Result<SecretString, ControlError> {
+    let token = ca::format_token(digest, secret);
+    ca::JoinToken::parse(&token.0).map_err(|_| no_token("its digest or its fresh secret is malformed"))?;
     Ok(token)
+}
+
+fn no_token(why: &str) -> ControlError {
+    ControlError::new(ControlErrorKind::Internal, format!("cannot make a join token: {why}"))
 }
 
 /// Forgets removed nodes whose certificates have ended long enough ago.

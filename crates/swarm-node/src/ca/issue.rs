@@ -11,7 +11,7 @@ use rcgen::{
 use ring::rand::{SecureRandom, SystemRandom};
 use rustls::pki_types::CertificateSigningRequestDer;
 use sha2::{Digest, Sha256};
-use swarm_types::{ClusterId, NodeId, NodeRole, RootRotation, SecretString, Timestamp};
+use swarm_types::{ClusterId, JoinTokens, NodeId, NodeRole, RootRotation, SecretString, Timestamp};
 
 use super::peer::subject_and_key;
 use super::tls::{pem_certificate, root_digest, root_public_key};
@@ -60,6 +60,8 @@ impl Root {
             replaces,
             certificate: self.certificate,
             key: self.key,
+            // the leader makes them
+            join_tokens: JoinTokens::default(),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! An operator who puts another root in the place of the swarm's. Which root signs, and what goes beside a certificate, is as
 //! in a node (`swarm-node`'s `issuing` and `renewal`).
 
+use swarm_manager::ca::SECRET_DIGITS;
 use swarm_manager::control_api::{ControlRequest, FreshSecrets, Rotate};
 use swarm_types::*;
 
@@ -28,9 +29,15 @@ pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
         version: cluster.meta.version,
         spec: Box::new(ClusterSpec { ca_force_rotate: cluster.spec.ca_force_rotate + 1, ..cluster.spec }),
         rotate: Rotate::default(),
-        fresh: Some(FreshSecrets { root: Some(root), ..FreshSecrets::default() }),
+        fresh: Some(secrets_with(root, number)),
     };
     world.on_manager(leader, |manager, now| manager.control(now, &request).map(drop))
+}
+
+/// What a node draws for the root of this number.
+pub(crate) fn secrets_with(root: RootRotation, number: u64) -> FreshSecrets {
+    let secret = |role: char| SecretString(format!("{role}{number:0width$}", width = SECRET_DIGITS - 1));
+    FreshSecrets { worker_token: secret('w'), manager_token: secret('m'), root: Some(root), ..FreshSecrets::default() }
 }
 
 /// Whether the last rotation has come to its end, everywhere.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use swarm_gossip::view::network_view;
-use swarm_manager::control_api::{ControlRequest, FreshSecrets, Rotate};
+use swarm_manager::control_api::{ControlRequest, Rotate};
 use swarm_manager::manager::Manager;
 use swarm_types::*;
 
@@ -171,7 +171,7 @@ fn a_new_root_waits_for_the_last_node_whoever_leads() {
             version: before.meta.version,
             spec: Box::new(ClusterSpec { ca_force_rotate: 1, ..before.spec.clone() }),
             rotate: Rotate::default(),
-            fresh: Some(FreshSecrets { root: Some(root), ..FreshSecrets::default() }),
+            fresh: Some(super::certificates::secrets_with(root, 2)),
         };
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
         let deadline = world.now.plus(Duration::from_secs(30));

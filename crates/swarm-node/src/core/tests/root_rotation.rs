@@ -50,6 +50,12 @@ async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
     let late = TestNode::start("worker2");
     let refused = late.join(&managers[0], &before.join_tokens.worker).await.unwrap_err();
     assert!(refused.message.contains("remote CA does not match fingerprint"), "{refused}");
+    // The root's digest is public: who knew an old token can put it in.
+    let (digest, _) = tokens.worker.0.rsplit_once('-').unwrap();
+    for old in [&before.join_tokens.worker, &before.join_tokens.manager] {
+        let patched = SecretString(format!("{digest}-{}", old.0.rsplit_once('-').unwrap().1));
+        assert_eq!(late.join(&managers[0], &patched).await.unwrap_err(), messages::invalid_token());
+    }
     late.join(&managers[0], &tokens.worker).await.unwrap();
     let third = managers.pop().unwrap().restart().await;
     let worker = worker.restart().await;
