@@ -61,7 +61,7 @@ mod tests {
         let mut silent = |_: &str| {};
         let mut world = World::of(IdSource::from_seed(story.seed), story.managers, story.workers, &mut silent);
         world.disks_lie = true;
-        // raft gives up by a panic where its log has a hole
+        // raft gives up by a panic for some holes in its log
         let panicked = |_| Err(Violation { reason: "it panicked".to_owned(), ..Violation::default() });
         catch_unwind(AssertUnwindSafe(|| run_in(&mut world, story).map(drop))).unwrap_or_else(panicked)
     }

@@ -181,6 +181,18 @@ pub enum ConsensusError {
         /// Why.
         reason: String,
     },
+    /// The disk lacks entries that this member once acknowledged. It must take no further part: it has forgotten its votes too
+    /// (Ongaro and Ousterhout, section 5.2, want both on stable storage).
+    #[error(
+        "this manager's raft log ends at entry {last}, but it once had entry {committed}: its disk is damaged, or an older \
+         copy. Use \"docker node demote\" and then \"docker node promote\" on another manager to give it a new log"
+    )]
+    Forgotten {
+        /// The last entry that it has.
+        last: u64,
+        /// One that the leader knows it to have had.
+        committed: u64,
+    },
     /// The raft library refused.
     #[error("raft: {0}")]
     Raft(String),
@@ -395,6 +407,12 @@ impl Consensus {
         // Local messages and proposals never come from outside; the library panics or misbehaves on some.
         if raft::raw_node::is_local_msg(message.get_msg_type()) || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
+        }
+        // A heartbeat commits no further than its receiver has acknowledged; the library panics where that is not there.
+        let last = self.raw.raft.raft_log.last_index();
+        let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
+        if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
+            return Err(ConsensusError::Forgotten { last, committed: message.commit });
         }
         self.note_confirmation(&message);
         match self.raw.step(message) {

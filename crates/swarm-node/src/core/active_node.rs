@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarm_agent::{Agent, Input, Output, RuntimeEvent, SessionFacts};
+use swarm_manager::consensus::ConsensusError;
 use swarm_manager::dispatcher;
 use swarm_types::{DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Timestamp};
 use tokio::sync::watch;
@@ -197,6 +198,8 @@ impl ActiveNode {
         if self.managing.take().is_some() {
             info!("this node is no longer a manager");
         }
+        // what kept it from managing is no trouble for a worker
+        self.error = None;
         self.group_join = GroupJoin::default();
         self.listener = None;
         self.drop_manager(self.context.now());
@@ -311,9 +314,11 @@ impl ActiveNode {
             Mail::Raft { from, bytes } => {
                 let Some(managing) = &mut self.managing else { return };
                 if managing.is_member(from) {
-                    // A malformed message from one peer must not end this manager.
-                    if let Err(error) = managing.manager.handle_raft(now, &bytes) {
-                        warn!("raft message from {from}: {error}");
+                    match managing.manager.handle_raft(now, &bytes) {
+                        Ok(()) => {}
+                        Err(error @ ConsensusError::Forgotten { .. }) => self.fail(error.to_string()),
+                        // A malformed message from one peer must not end this manager.
+                        Err(error) => warn!("raft message from {from}: {error}"),
                     }
                 }
             }

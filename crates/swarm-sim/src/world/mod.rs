@@ -430,18 +430,17 @@ impl<'a> World<'a> {
         match event {
             Event::Raft { from, to, bytes } => {
                 if self.talks(from, to) && self.hosts[to].manager.is_some() {
-                    let now = self.clock(to);
                     let sender = self.hosts[from].manager_disk.as_ref().map(|(config, _)| config.raft_id);
                     let left_behind = |manager: &Manager| sender.is_some_and(|id| manager.has_left_behind(id));
                     if self.hosts[to].manager.as_ref().is_some_and(left_behind) {
                         membership::left_behind(self, from);
                         return Ok(());
                     }
-                    if let Some(manager) = &mut self.hosts[to].manager {
+                    return self.on_manager(to, |manager, now| match manager.handle_raft(now, &bytes) {
+                        Err(error @ ConsensusError::Forgotten { .. }) => Err(error),
                         // A message for a former member is refused, and that is all.
-                        let _ = manager.handle_raft(now, &bytes);
-                    }
-                    return self.drain(to);
+                        _ => Ok(()),
+                    });
                 }
             }
             Event::ConnectDone { host, life, connection, to } => return self.connect_done(host, life, connection, to),

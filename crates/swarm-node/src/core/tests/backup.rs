@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use swarm_types::NodeRole;
+
 use super::alone::{create_secret, forced, go_on_alone, secret_exists};
-use super::managers::three_managers;
+use super::managers::{change_role, reachable, three_managers};
 use super::*;
 
 /// The files below a folder `swarm`, by their paths in it.
@@ -25,14 +27,19 @@ fn read(state_dir: &Path) -> Backup {
     files
 }
 
+fn write(backup: &Backup, state_dir: &Path) {
+    let top = state_dir.join("swarm");
+    let _ = fs::remove_dir_all(&top);
+    for (path, content) in backup {
+        fs::create_dir_all(top.join(path).parent().unwrap()).unwrap();
+        fs::write(top.join(path), content).unwrap();
+    }
+}
+
 /// A new machine that starts with this on its disk.
 fn restored(backup: &Backup) -> TestNode {
     let (dir, ip) = (TempDir::new().unwrap(), own_ip());
-    for (path, content) in backup {
-        let path = dir.path().join("swarm").join(path);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(path, content).unwrap();
-    }
+    write(backup, dir.path());
     start_at(dir, (ip, own_port(ip)), "spare")
 }
 
@@ -108,4 +115,32 @@ async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
     mixed.extend(only(&backup_of_a_new_swarm().await, |path| !path.starts_with("raft")));
     let said = refusal(&mixed).await;
     assert!(said.contains("key"), "{said}");
+}
+
+#[tokio::test]
+async fn a_manager_with_an_old_copy_among_living_ones_says_so_and_gets_a_new_log() {
+    let mut managers = three_managers().await;
+    let stopped = managers.remove(2).stop().await;
+    let backup = read(stopped.dir.path());
+    let third = stopped.start();
+    let id = third.handle.swarm_info().await.node_id.unwrap();
+    create_secret(&managers[0], &third).await;
+    let stopped = third.stop().await;
+    write(&backup, stopped.dir.path());
+
+    let third = stopped.start();
+    let becomes = async |state: LocalNodeState| loop {
+        let info = third.handle.swarm_info().await;
+        if info.state == state {
+            return info;
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    };
+    let info = timeout(PATIENCE, becomes(LocalNodeState::Error)).await.unwrap();
+    assert!(info.error.contains("an older copy") && info.error.contains("docker node demote"), "{}", info.error);
+    change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
+    timeout(PATIENCE, becomes(LocalNodeState::Active)).await.unwrap();
+    change_role(&managers[0], id, NodeRole::Manager).await.unwrap();
+    third.nodes_become("three managers again", |nodes| reachable(nodes) == 3).await;
+    assert!(secret_exists(&third).await);
 }
