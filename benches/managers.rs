@@ -23,24 +23,20 @@ fn one(socket: &str, name: &str) -> Outcome<Duration> {
     if done { Ok(began.elapsed()) } else { Err(format!("{name} was refused").into()) }
 }
 
-/// The time of each, in ms and in order of length.
-fn one_by_one(socket: &str) -> Outcome<Vec<f64>> {
-    let times = (0..WRITES).map(|n| one(socket, &format!("single-{n}")));
-    let mut times: Vec<f64> = times.map(|took| took.map(|took| took.as_secs_f64() * 1e3)).collect::<Outcome<_>>()?;
-    times.sort_by(f64::total_cmp);
-    Ok(times)
-}
-
-/// Writes in a second.
-fn together(socket: &str) -> Outcome<f64> {
+/// Has so many clients write side by side: the time of each write, in ms and in order of length, and the writes in a second.
+fn writes(socket: &str, clients: usize) -> Outcome<(Vec<f64>, f64)> {
     let began = Instant::now();
-    let client =
-        |client: usize| (0..WRITES / CLIENTS).try_for_each(|n| one(socket, &format!("of-{client}-{n}")).map(drop));
-    std::thread::scope(|scope| {
-        let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || client(number))).collect();
-        clients.into_iter().try_for_each(|client| client.join().map_err(|_| "a client panicked")?)
+    let client = |client: usize| -> Outcome<Vec<Duration>> {
+        (0..WRITES / clients).map(|n| one(socket, &format!("{client}-of-{clients}-{n}"))).collect()
+    };
+    let times: Vec<Vec<Duration>> = std::thread::scope(|scope| {
+        let clients: Vec<_> = (0..clients).map(|number| scope.spawn(move || client(number))).collect();
+        clients.into_iter().map(|client| client.join().map_err(|_| "a client panicked")?).collect::<Outcome<_>>()
     })?;
-    Ok(WRITES as f64 / began.elapsed().as_secs_f64())
+    let rate = WRITES as f64 / began.elapsed().as_secs_f64();
+    let mut times: Vec<f64> = times.concat().iter().map(|took| took.as_secs_f64() * 1e3).collect();
+    times.sort_by(f64::total_cmp);
+    Ok((times, rate))
 }
 
 /// From the leader's power cut to the next write that is acknowledged.
@@ -66,22 +62,27 @@ fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
     let mut half = Figure::new("a write, half of them", "ms", Vec::new());
     let mut most = Figure::new("a write, 99 of 100", "ms", Vec::new());
     let mut many = Figure::new("writes in a second by 20 clients", "", Vec::new());
+    let mut half_of_many = Figure::new("one of these, half of them", "ms", Vec::new());
+    let mut most_of_many = Figure::new("one of these, 99 of 100", "ms", Vec::new());
     let mut next = Figure::new("from the leader's death to the next write", "s", Vec::new());
     let mut soon = Figure::new("the same in a lab's cluster", "s", Vec::new()).goal(Goal::Most(1.0));
     for _ in 0..RUNS {
         let (cluster, _) = Cluster::of(engine, false, 3, 0)?;
         let manager = socket(&cluster.name, "manager1")?;
-        let times = one_by_one(&manager)?;
+        let (times, _) = writes(&manager, 1)?;
         half.values.extend(times.get(WRITES / 2));
         most.values.extend(times.get(WRITES * 99 / 100));
-        many.values.push(together(&manager)?);
+        let (times, rate) = writes(&manager, CLIENTS)?;
+        many.values.push(rate);
+        half_of_many.values.extend(times.get(WRITES / 2));
+        most_of_many.values.extend(times.get(WRITES * 99 / 100));
         next.values.push(without_leader(&cluster)?.as_secs_f64());
         drop(cluster);
         if engine == "embedded" {
             soon.values.push(without_leader(&Cluster::of_quick_managers(engine)?.0)?.as_secs_f64());
         }
     }
-    Ok(vec![half, most, many, next, soon])
+    Ok(vec![half, most, many, half_of_many, most_of_many, next, soon])
 }
 
 fn main() -> Outcome<()> {
