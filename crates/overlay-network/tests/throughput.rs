@@ -1,4 +1,5 @@
-//! How much an overlay network costs: TCP between containers of two nodes, against a plain VXLAN link between the nodes.
+//! How much an overlay network costs: TCP between containers of two nodes, against a plain VXLAN link between the nodes,
+//! and for an encrypted network against one that the kernel's IPsec protects.
 //! Only on demand, since it measures for two minutes: `cargo test -p overlay-network --test throughput -- --ignored`.
 #![allow(clippy::unwrap_used)]
 
@@ -62,25 +63,43 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-fn ip(namespace: &Path, command: &str) {
-    within(namespace, || {
-        let status = std::process::Command::new("ip").args(command.split(' ')).status().unwrap();
-        assert!(status.success(), "ip {command}");
-    });
+/// Whether the kernel does it; `ip` says why not.
+fn ip_works(namespace: &Path, command: &str) -> bool {
+    within(namespace, || std::process::Command::new("ip").args(command.split(' ')).status().unwrap().success())
 }
 
-/// A VXLAN link as people make it by hand.
-fn bare_vxlan(nodes: &[Node; 2]) -> IpAddr {
-    for (node, (own, other)) in nodes.iter().zip([(1, 2), (2, 1)]) {
+fn ip(namespace: &Path, command: &str) {
+    assert!(ip_works(namespace, command), "ip {command}");
+}
+
+/// A VXLAN link as people make it by hand, between the nodes of these numbers. The address of the second on it.
+fn bare_vxlan(nodes: &[Node; 2], [one, two]: [u8; 2], mtu: u16) -> IpAddr {
+    for (node, (own, other)) in nodes.iter().zip([(one, two), (two, one)]) {
         let namespace = &node.namespace;
         ip(
             namespace,
             &format!("link add bare0 type vxlan id 99 dstport 4789 local 10.99.0.{own} remote 10.99.0.{other}"),
         );
         ip(namespace, &format!("address add 10.98.0.{own}/24 dev bare0"));
-        ip(namespace, "link set bare0 up");
+        ip(namespace, &format!("link set bare0 mtu {mtu} up"));
     }
-    "10.98.0.2".parse().unwrap()
+    Ipv4Addr::new(10, 98, 0, two).into()
+}
+
+/// Has the kernel encrypt VXLAN between the nodes of these numbers as Docker has it do: ESP in transport mode, AES-128-GCM (RFC 4106).
+/// `false`: this kernel cannot.
+fn kernel_ipsec(nodes: &[Node; 2], [one, two]: [u8; 2]) -> bool {
+    let way = |from: u8, to: u8| format!("src 10.99.0.{from} dst 10.99.0.{to}");
+    nodes.iter().zip([(one, two), (two, one)]).all(|(node, (own, other))| {
+        let keys = [(own, other), (other, own)].map(|(from, to)| {
+            let key = format!("{from:02x}").repeat(20);
+            format!("state add {} proto esp spi 0x10{from} aead rfc4106(gcm(aes)) 0x{key} 128", way(from, to))
+        });
+        let policies = [("out", own, other), ("in", other, own)].map(|(direction, from, to)| {
+            format!("policy add {} proto 17 dport 4789 dir {direction} tmpl proto esp", way(from, to))
+        });
+        keys.iter().chain(&policies).all(|command| ip_works(&node.namespace, &format!("xfrm {command}")))
+    })
 }
 
 /// Both in turn, so that what else the machine does hits both: how fast the first is for each of the second.
@@ -89,7 +108,7 @@ fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64
     let report = |unit: &str, of: fn(&Flow) -> f64| {
         let ratio = median(ours.iter().zip(&plain).map(|(ours, plain)| of(ours) / of(plain)).collect());
         let gigabits = |flows: &[Flow]| median(flows.iter().map(of).collect()) * 8.0 / 1e9;
-        eprintln!("measured: {what} {:.1}, bare {:.1} Gbit {unit}: {ratio:.2}", gigabits(&ours), gigabits(&plain));
+        eprintln!("measured: {what} {:.3}, bare {:.3} Gbit {unit}: {ratio:.2}", gigabits(&ours), gigabits(&plain));
         ratio
     };
     report("per second", |flow| flow.by_clock);
@@ -102,7 +121,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
     in_namespaces_in_turn("an_overlay_is_about_as_fast_as_a_bare_vxlan", async || {
         let lab = Lab::new().await;
         let (mut nodes, [_, there], [one, two]) = two_nodes(&lab).await;
-        let bare = bare_vxlan(&nodes);
+        let bare = bare_vxlan(&nodes, [1, 2], 1450);
         let namespaces = [nodes[0].namespace.clone(), nodes[1].namespace.clone()];
         let time = Duration::from_millis(600);
         let (one, two) = (one.namespace(), two.namespace());
@@ -151,5 +170,14 @@ fn what_encryption_costs() {
         let plain = || flow(&two, &one, there.v4(), time);
         let sealed = || flow(&sealed[1].namespace(), &sealed[0].namespace(), there.v4(), time);
         compare("encrypted overlay", sealed, plain);
+
+        // nodes of their own: on the others our thread would be woken by the kernel's packets
+        let others = [lab.node(3).await, lab.node(4).await];
+        if !kernel_ipsec(&others, [3, 4]) {
+            return eprintln!("measured: no IPsec link to compare with, since this kernel has no ESP with AES-GCM");
+        }
+        let bare = bare_vxlan(&others, [3, 4], 1416);
+        let ipsec = || flow(&others[1].namespace, &others[0].namespace, bare, time);
+        compare("encrypted overlay beside IPsec", sealed, ipsec);
     });
 }
