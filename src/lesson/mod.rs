@@ -93,6 +93,10 @@ impl Lesson {
         let step = self.step(named)?.clone();
         self.session = Session::edit(|session| {
             session.turn_to(&self.lab, &step);
+            if named.is_some() {
+                // else the next `check` would go back to the demo that came true before
+                session.take_news(&self.lab);
+            }
             session.clone()
         })?;
         Ok(step)

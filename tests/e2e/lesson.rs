@@ -579,3 +579,16 @@ fn a_playground_is_entered_by_its_environment() {
         learner.leaves_nothing();
     }
 }
+
+#[test]
+fn who_has_named_a_later_step_is_not_taken_back_to_a_demo() {
+    for learner in Learner::all(CHAPTER, LAB) {
+        learner.says("start chapter-7", 0);
+        learner.says("fault partition worker1", 0);
+        learner.says("fault heal", 0);
+        learner.says("hint riddle", 0);
+        let said = learner.says("check", 1);
+        assert!(said.contains("(riddle)"), "{said}");
+        learner.says("stop", 0);
+    }
+}
