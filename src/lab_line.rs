@@ -1,4 +1,4 @@
-//! What the learner's own machine, `lab$`, knows in a chapter: the faults of `swarmlab fault`, in the same words as on
+//! What the learner's own machine, `lab$`, knows in a chapter: `swarmlab fault` and `swarmlab backup`, in the same words as on
 //! the command line, and `curl` of what the lab publishes.
 //!
 //! Nothing here runs a program of the learner's machine: labs may come from strangers.
@@ -48,6 +48,8 @@ pub struct Curl {
 pub enum LabLine {
     /// `swarmlab fault ...`
     Fault(FaultAction),
+    /// `swarmlab backup ...`
+    Backup(BackupAction),
     /// `curl ...`
     Curl(Curl),
 }
@@ -58,6 +60,37 @@ enum Swarmlab {
         #[command(subcommand)]
         action: FaultAction,
     },
+    Backup {
+        #[command(subcommand)]
+        action: BackupAction,
+    },
+}
+
+/// `swarmlab backup ...`. The copy stays in the lab and goes with it: a chapter names no file of the learner's.
+#[derive(Debug, Clone, PartialEq, Subcommand)]
+pub enum BackupAction {
+    /// Copy the swarm from the disk of a manager that is switched off; the lab keeps the last copy
+    Take {
+        /// The manager
+        node: String,
+    },
+    /// Put the copy on the disk of a node that is switched off, in place of the swarm that it was in
+    Restore {
+        /// The node
+        node: String,
+    },
+}
+
+impl BackupAction {
+    /// Does it; what is to be said of it, with its line end.
+    pub fn run(&self, cluster: &dyn Cluster) -> Result<String, EngineError> {
+        match self {
+            Self::Take { node } => {
+                cluster.back_up(node).map(|()| format!("{node}: the swarm is copied from its disk\n"))
+            }
+            Self::Restore { node } => cluster.restore(node).map(|()| format!("{node}: the copy is on its disk\n")),
+        }
+    }
 }
 
 /// `swarmlab fault ...`
@@ -191,10 +224,11 @@ fn percent(text: &str) -> Result<f64, String> {
 
 /// Reads a line of `lab$`; the error says in one line what was expected.
 pub fn parse(line: &str) -> Result<LabLine, String> {
-    let known =
-        "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...` and `curl [-sSf] localhost:PORT`";
+    let known = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, `swarmlab backup take|restore NODE` and \
+         `curl [-sSf] localhost:PORT`";
     match Line::try_parse_from(line.split_whitespace()) {
         Ok(Line { program: Program::Swarmlab(Swarmlab::Fault { action }) }) => Ok(LabLine::Fault(action)),
+        Ok(Line { program: Program::Swarmlab(Swarmlab::Backup { action }) }) => Ok(LabLine::Backup(action)),
         Ok(Line { program: Program::Curl(curl) }) => match own_client::objection(&curl.url) {
             None => Ok(LabLine::Curl(curl)),
             Some(why) => Err(why),
@@ -216,6 +250,7 @@ impl LabLine {
     pub fn nodes(&self) -> Vec<&str> {
         match self {
             Self::Fault(action) => action.nodes(),
+            Self::Backup(BackupAction::Take { node } | BackupAction::Restore { node }) => vec![node],
             Self::Curl(_) => Vec::new(),
         }
     }
@@ -225,6 +260,7 @@ impl LabLine {
         let began = Instant::now();
         let (exit_code, stdout, stderr) = match self {
             Self::Fault(action) => (0, action.run(cluster)?, String::new()),
+            Self::Backup(action) => (0, action.run(cluster)?, String::new()),
             Self::Curl(curl) => own_client::curl(cluster, &curl.url, curl.silent && !curl.show_error, curl.fail)?,
         };
         let output = format!("{stdout}{stderr}").into_bytes();

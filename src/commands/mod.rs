@@ -11,6 +11,7 @@ use clap::{Parser, Subcommand};
 use crate::attendant;
 use crate::doctor;
 
+pub mod backup;
 pub mod book;
 pub mod check;
 pub mod class;
@@ -80,6 +81,8 @@ enum Command {
     Stop(stop::Args),
     /// Break a node or the network of the open lab, or mend it
     Fault(fault::Args),
+    /// Copy the swarm from a manager of the open lab, or put the copy on a node
+    Backup(backup::Args),
     /// Look into the kernel's network of a node
     Net(net::Args),
     /// Write the answers to an assignment from what you typed, and pack them
@@ -127,6 +130,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Status(args) => status::run(args),
         Command::Stop(args) => stop::run(args),
         Command::Fault(args) => fault::run(args),
+        Command::Backup(args) => backup::run(args),
         Command::Net(args) => net::run(args),
         Command::Submit(args) => submit::run(args),
         Command::Verify(args) => verify::run(args),

@@ -383,6 +383,16 @@ impl Cluster for SandboxCluster {
         Ok(())
     }
 
+    fn back_up(&self, node: &str) -> Result<(), EngineError> {
+        self.node(node)?;
+        Ok(self.sandbox.back_up(node)?)
+    }
+
+    fn restore(&self, node: &str) -> Result<(), EngineError> {
+        self.node(node)?;
+        Ok(self.sandbox.restore(node)?)
+    }
+
     fn fault(&self, fault: &Fault) -> Result<(), EngineError> {
         for name in fault.nodes() {
             self.node(name)?;

@@ -418,6 +418,21 @@ pub trait Cluster: Send + Sync {
     /// one gets another daemon, if somebody on it has ended its own.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
+    /// Copies the swarm from the disk of a manager that is switched off. The cluster keeps the last copy, where no node reaches it.
+    fn back_up(&self, _node: &str) -> Result<(), EngineError> {
+        Err(self.without_disks())
+    }
+
+    /// Puts that copy on the disk of a node that is switched off, in place of what it knew of any swarm.
+    fn restore(&self, _node: &str) -> Result<(), EngineError> {
+        Err(self.without_disks())
+    }
+
+    /// What an engine says whose nodes' disks are not ours.
+    fn without_disks(&self) -> EngineError {
+        EngineError::Spec(format!("the engine {} does not reach the disks of its nodes", self.engine()))
+    }
+
     /// Breaks something of the network between the nodes. Where that fails nothing is changed.
     fn fault(&self, _fault: &Fault) -> Result<(), EngineError> {
         Err(self.without_faults())

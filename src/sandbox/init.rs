@@ -28,7 +28,7 @@ use super::cgroup::{self, Hierarchy};
 use super::fault::{self, Fault, NodeFaults, Protocol};
 use super::forwarded::Forwards;
 use super::protocol::{Broken, DownNode, Reply, Request};
-use super::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, node_init, protocol, root, share};
+use super::{NodeSpec, SandboxError, SandboxSpec, backup, guard, io_error, node_init, protocol, root, share};
 
 /// The bridge that joins the nodes.
 const BRIDGE: &str = "lab0";
@@ -298,9 +298,9 @@ impl<'a> Init<'a> {
                     return true;
                 }
                 match protocol::recv::<Request>(client.as_fd()) {
-                    Ok(Some((request, _))) => {
+                    Ok(Some((request, files))) => {
                         end |= matches!(request, Request::Shutdown);
-                        self.serve_client(client, &request).is_ok()
+                        self.serve_client(client, &request, files).is_ok()
                     }
                     Ok(None) | Err(_) => {
                         self.forwards.take_if(|(by, _)| *by == client.as_raw_fd());
@@ -320,7 +320,7 @@ impl<'a> Init<'a> {
     }
 
     /// Answers one request; the error says that the client is gone.
-    fn serve_client(&mut self, client: &OwnedFd, request: &Request) -> Result<(), SandboxError> {
+    fn serve_client(&mut self, client: &OwnedFd, request: &Request, files: Vec<OwnedFd>) -> Result<(), SandboxError> {
         let (reply, file) = match request {
             Request::Socket { protocol } => match open_socket(*protocol) {
                 Ok(file) => (Reply::Done, Some(file)),
@@ -331,7 +331,7 @@ impl<'a> Init<'a> {
                 (Reply::Done, None)
             }
             request => {
-                let reply = self.answer(request).unwrap_or_else(|error| match error {
+                let reply = self.answer(request, files).unwrap_or_else(|error| match error {
                     SandboxError::Refused(message) => Reply::Refused { message },
                     error => Reply::Failed { message: error.to_string() },
                 });
@@ -375,7 +375,7 @@ impl<'a> Init<'a> {
         }
     }
 
-    fn answer(&mut self, request: &Request) -> Result<Reply, SandboxError> {
+    fn answer(&mut self, request: &Request, mut files: Vec<OwnedFd>) -> Result<Reply, SandboxError> {
         match request {
             Request::KillNode { node } => {
                 let index = self.index(node)?;
@@ -408,6 +408,16 @@ impl<'a> Init<'a> {
                         Ok(Reply::Started { fresh: true })
                     }
                 }
+            }
+            Request::BackUp { node } | Request::Restore { node } => {
+                if self.nodes[self.index(node)?].state != State::Dead {
+                    let why = format!("{node} is using its disk: `swarmlab fault kill {node}` first");
+                    return Err(SandboxError::Refused(why));
+                }
+                let archive = files.pop().ok_or_else(|| SandboxError::Remote("no archive was sent".into()))?;
+                let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
+                let copy = if matches!(request, Request::BackUp { .. }) { backup::pack } else { backup::unpack };
+                copy(node, &data, archive.into()).map(|()| Reply::Done)
             }
             Request::Fault { fault } => {
                 for name in fault.nodes() {

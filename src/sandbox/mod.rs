@@ -20,6 +20,7 @@
 //! This file is the client's side: boot or find a sandbox, run programs in its nodes, end it. It knows nothing of
 //! Docker. The other side: [`guard`], [`init`], [`node_init`]; what they say to each other: [`protocol`].
 
+mod backup;
 mod budget;
 mod cgroup;
 mod courier;
@@ -222,7 +223,7 @@ impl Sandbox {
     pub fn detach(&self) -> Result<(), SandboxError> {
         let mut held = self.lock_held();
         if let Some((_, socket)) = held.as_ref() {
-            ask(socket.as_fd(), &Request::Detach)?;
+            ask(socket.as_fd(), &Request::Detach, &[])?;
         }
         // the guard belongs to itself from now on
         held.take();
@@ -292,6 +293,24 @@ impl Sandbox {
         }
     }
 
+    /// Copies the swarm from the disk of a manager that is switched off. Where that fails, the copy of before stays.
+    pub fn back_up(&self, node: &str) -> Result<(), SandboxError> {
+        let archive = tempfile::NamedTempFile::new_in(&self.dir).map_err(io_error("begin a backup"))?;
+        self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_fd()])?;
+        archive.persist(self.dir.join(state::BACKUP)).map(drop).map_err(io_error("keep the backup"))
+    }
+
+    /// Puts that copy on the disk of a node that is switched off.
+    pub fn restore(&self, node: &str) -> Result<(), SandboxError> {
+        let archive = std::fs::File::open(self.dir.join(state::BACKUP)).map_err(|error| match error.kind() {
+            io::ErrorKind::NotFound => {
+                SandboxError::Refused("this lab has no backup: `swarmlab backup take MANAGER` makes one".into())
+            }
+            _ => io_error("open the backup")(error),
+        })?;
+        self.request_with(&Request::Restore { node: node.into() }, &[archive.as_fd()]).map(drop)
+    }
+
     /// Breaks something of the network. Where that fails nothing is changed.
     pub fn fault(&self, fault: &Fault) -> Result<(), SandboxError> {
         self.request(&Request::Fault { fault: fault.clone() }).map(drop)
@@ -319,9 +338,13 @@ impl Sandbox {
     }
 
     fn request(&self, request: &Request) -> Result<Reply, SandboxError> {
+        self.request_with(request, &[])
+    }
+
+    fn request_with(&self, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
         let socket = protocol::connect(&self.dir.join("init.sock"))
             .map_err(io_error("reach sandbox-init (has the sandbox ended?)"))?;
-        ask(socket.as_fd(), request)
+        ask(socket.as_fd(), request, files)
     }
 
     /// Ends every process and keeps the nodes' disks, with a word of the engine's, for a boot that resumes.
@@ -369,8 +392,8 @@ impl Sandbox {
 }
 
 /// Sends a request to sandbox-init and takes its answer.
-fn ask(socket: BorrowedFd<'_>, request: &Request) -> Result<Reply, SandboxError> {
-    protocol::send(socket, request, &[])?;
+fn ask(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
+    protocol::send(socket, request, files)?;
     match protocol::recv_timeout::<Reply>(socket, BOOT_TIMEOUT)? {
         Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
         Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),

@@ -48,6 +48,10 @@ pub enum Request {
     PauseNode { node: String },
     /// Thaw or recreate.
     StartNode { node: String },
+    /// Write the swarm from the disk of a node that is switched off. File: the archive.
+    BackUp { node: String },
+    /// Put it on the disk of one. File: the archive.
+    Restore { node: String },
     /// Break something of the network.
     Fault { fault: Fault },
     /// End all faults, or a node's part in them.

@@ -18,6 +18,8 @@ use super::{SandboxError, SandboxSpec, budget, cgroup, guard, io_error, program,
 
 /// The file that says that a dead sandbox's disks are to stay. What is in it is the engine's.
 pub const KEPT: &str = "kept";
+/// The last copy of a manager's swarm, in the sandbox's folder. It is kept with the disks.
+pub const BACKUP: &str = "backup.tar";
 /// What of a node's folder is its disk: its daemon's data, and /root.
 pub const DISKS: [&str; 2] = ["data", "home"];
 /// What of a node's folder the node sees, at [`NODE_STATE`](super::NODE_STATE). All else there is out of its reach, so that
@@ -182,7 +184,7 @@ fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
         Ok(())
     };
     let nodes = dir.join("nodes");
-    clear(dir, &["nodes", "lock"])
+    clear(dir, &["nodes", "lock", BACKUP])
         .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| clear(&node?.path(), &DISKS)))
         .map_err(io_error(format!("take up {}", dir.display())))
 }

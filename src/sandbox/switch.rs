@@ -126,11 +126,20 @@ impl Switch {
 
     /// Asks the sandbox of a machine.
     fn ask(&self, node: &str, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+        self.ask_with(node, request, &[])
+    }
+
+    fn ask_with(
+        &self,
+        node: &str,
+        request: &Request,
+        files: &[OwnedFd],
+    ) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         let machine = self.machines.iter().find(|machine| machine.node == node);
         let machine = machine.ok_or_else(|| SandboxError::Remote(format!("no node named {node:?}")))?;
         let socket = protocol::connect(&machine.doors.join(SANDBOX_SOCKET))
             .map_err(io_error(format!("reach the machine of {node} (has it ended?)")))?;
-        protocol::send(socket.as_fd(), request, &[])?;
+        protocol::send(socket.as_fd(), request, &files.iter().map(AsFd::as_fd).collect::<Vec<_>>())?;
         match protocol::recv_timeout::<Reply>(socket.as_fd(), ANSWER_TIMEOUT)? {
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
             Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
@@ -139,12 +148,13 @@ impl Switch {
         }
     }
 
-    fn answer(&self, by: i32, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+    fn answer(&self, by: i32, request: &Request, files: &[OwnedFd]) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         let done = (Reply::Done, Vec::new());
         match request {
             Request::KillNode { node } | Request::PauseNode { node } | Request::StartNode { node } => {
                 self.ask(node, request)
             }
+            Request::BackUp { node } | Request::Restore { node } => self.ask_with(node, request, files),
             // the gateway is at the first
             Request::Socket { .. } => self.ask(&self.machines[0].node, request),
             Request::Fault { fault } => self.change(fault.at(), request).map(|()| done),
@@ -249,8 +259,8 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
 }
 
 fn serve_client(switch: &Switch, client: &OwnedFd, told_to_end: &OwnedFd) {
-    while let Ok(Some((request, _))) = protocol::recv::<Request>(client.as_fd()) {
-        let (reply, files) = switch.answer(client.as_raw_fd(), &request).unwrap_or_else(|error| match error {
+    while let Ok(Some((request, files))) = protocol::recv::<Request>(client.as_fd()) {
+        let (reply, files) = switch.answer(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
             SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
             error => (Reply::Failed { message: error.to_string() }, Vec::new()),
         });

@@ -1,7 +1,7 @@
 //! Three managers: the leader dies, another answers, the dead one comes back.
 #![allow(clippy::unwrap_used)]
 
-use crate::support::Cluster;
+use crate::support::{Cluster, Done};
 
 #[test]
 fn a_new_leader_answers_when_the_leader_loses_its_power_and_the_old_one_returns() {
@@ -66,4 +66,42 @@ fn a_manager_that_lost_the_others_for_good_goes_on_alone_with_all_that_it_has() 
     c.power("manager3", "start");
     c.until(&format!("manager2 {list}"), |out| out.matches("Ready Reachable").count() == 2);
     c.until(&format!("manager1 {list}"), |out| out.contains("manager2 Ready Leader"));
+}
+
+#[test]
+fn a_backup_brings_a_locked_swarm_back_on_another_machine() {
+    let c = Cluster::one(3, 1);
+    c.until("manager1 node ls --format {{.ManagerStatus}}", |out| out.matches("Reachable").count() == 2);
+    c.ok("manager1 swarm update --autolock");
+    let key = c.ok("manager1 swarm unlock-key -q");
+    assert_eq!(c.feed("manager1 secret create code -", b"4711").code, Some(0));
+    c.ok("manager1 service create -d --name safe --mode global --secret code swarmlab/tools:1.0 sleep 1000");
+    c.until("manager1 service ls --format {{.Replicas}}", |out| out == "4/4");
+    let backup = |action: &str, node: &str| Done::of(c.user.run(&["backup", action, node, "--cluster", "c"]));
+    let refused = |action: &str, node: &str, why: &str| {
+        let done = backup(action, node);
+        assert!(done.code == Some(2) && done.err.contains(why), "{done:?}");
+    };
+    refused("take", "manager2", "`swarmlab fault kill manager2` first");
+    c.power("worker1", "kill");
+    refused("take", "worker1", "worker1 is no manager");
+    refused("restore", "worker1", "this lab has no backup");
+    c.power("manager2", "kill");
+    assert_eq!(backup("take", "manager2").code, Some(0));
+    c.ok("manager1 service create -d --name later --replicas 0 swarmlab/tools:1.0 sleep 1000");
+    c.power("manager1", "kill");
+    c.power("manager3", "kill");
+
+    // at an address that the worker knows
+    assert_eq!(backup("restore", "manager3").code, Some(0));
+    c.power("manager3", "start");
+    c.refused("manager3 service ls", 1, "Swarm is encrypted and needs to be unlocked");
+    assert_eq!(c.feed("manager3 swarm unlock", format!("{key}\n").as_bytes()).code, Some(0));
+    c.ok("manager3 swarm init --force-new-cluster --dispatcher-heartbeat 1s");
+    assert_eq!(c.ok("manager3 service ls --format {{.Name}}"), "safe");
+    c.power("worker1", "start");
+    for node in ["manager3", "worker1"] {
+        let task = c.until(&format!("{node} ps -q --filter name=safe"), |out| !out.is_empty());
+        assert_eq!(c.ok(&format!("{node} exec {task} cat /run/secrets/code")), "4711");
+    }
 }

@@ -54,10 +54,10 @@ impl Step {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
     }
 
-    /// The faults that its commands make on the learner's own machine: `kill worker1`.
+    /// What its commands do to the nodes from the learner's own machine, by `swarmlab fault` or `swarmlab backup`: `kill worker1`.
     pub fn faults(&self) -> impl Iterator<Item = &str> {
         let own = self.commands.iter().filter(|command| command.node == LAB_NODE);
-        own.filter_map(|command| command.line.strip_prefix("swarmlab fault ").map(str::trim))
+        own.filter_map(|command| Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim()))
     }
 }
 
