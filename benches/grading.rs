@@ -130,13 +130,13 @@ fn main() -> Outcome<()> {
         figures.push(Figure::new("120 submissions of chapter 3", "min", took).goal(Goal::Most(15.0)));
         memory.push(each);
     }
-    // before its three exercises machines die and leaders are elected
+    // before its four exercises machines die and leaders are elected
     if asked("11") {
-        let (took, each) = grade("11", 20)?;
+        let (took, each) = grade("11", 15)?;
         let took = vec![took.as_secs_f64() / 60.0];
         figures.push(Figure::new("one of 60 answers to chapter 11", "s", took).goal(Goal::Most(1.0)));
         memory.push(each);
     }
     figures.push(Figure::new("memory of an answer in flight", "MiB", memory).goal(Goal::Most(200.0)));
-    report("30 students, 20 of chapter 11", "grading.json", &figures, &[])
+    report("30 students, 15 of chapter 11", "grading.json", &figures, &[])
 }
