@@ -220,3 +220,15 @@ fn what_does_not_hold_is_waited_for_while_something_is_under_way() {
     assert_eq!((judged.status(), judged.under_way), (Status::Fail, None));
     assert!(busy.get() < 0, "it is waited for while something is under way, and a moment longer");
 }
+
+#[test]
+fn what_must_last_has_not_held_before_its_step_by_holding_for_a_moment() {
+    let lab = lab(
+        "```console {step=a}\nmanager1$ mend\n```\n",
+        "[[step]]\nid = \"a\"\n[[step.check]]\nkind = \"command\"\nrun = \"state\"\nexpect = \"up\"\nwords = \"It stays up.\"\n\
+         eventually = { timeout = \"20s\", stable_for = \"1s\" }\n",
+    );
+    let script = Script::new(&[("state", 0, "up"), ("state", 0, "down"), ("state", 0, "up")]);
+    let proofs = verify::verify_step(&mut Executor::new(&script, &|_| None), &lab.steps[0], &mut |_| {});
+    assert_eq!((proofs[0].before, &proofs[0].wrong), (Status::Fail, &None));
+}

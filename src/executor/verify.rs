@@ -122,7 +122,9 @@ fn holds(executor: &Executor<'_>, step: &Step) -> bool {
 
 /// Goes through one step, whose starting situation is there.
 pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listener<'_>) -> Vec<Proof> {
-    let before: Vec<Status> = step.checks.iter().map(|c| executor.look(c).status).collect();
+    // one look could meet a task that crashes again and again while it runs
+    let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
+    let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
     let report = executor.step(step, listen);
     let again: Vec<Status> = step.checks.iter().map(|c| executor.check(c).status).collect();
     let mut proofs: Vec<Proof> = Vec::new();
@@ -199,7 +201,7 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     run(executor, &step.reset, "reset")?;
     for (check, proof) in step.checks.iter().zip(proofs.iter_mut()) {
         if check.always.is_none() {
-            proof.reset = Some(until_it_fails(executor, check));
+            proof.reset = Some(until_it_fails(executor, check, RESET_WAIT));
         }
     }
     let what = if step.kind == StepKind::Exercise {
@@ -216,14 +218,15 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     }
 }
 
-fn until_it_fails(executor: &Executor<'_>, check: &Check) -> Status {
+/// Looks again and again, for so long at most; what it saw last.
+fn until_it_fails(executor: &Executor<'_>, check: &Check, longest: Duration) -> Status {
     let began = Instant::now();
     loop {
         let status = executor.look(check).status;
-        if status != Status::Pass || began.elapsed() >= RESET_WAIT {
+        if status != Status::Pass || began.elapsed() >= longest {
             return status;
         }
-        std::thread::sleep(Duration::from_millis(100));
+        std::thread::sleep(BETWEEN);
     }
 }
 
