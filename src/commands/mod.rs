@@ -28,6 +28,8 @@ pub mod list;
 pub mod net;
 pub mod node;
 pub mod record;
+#[cfg(test)]
+mod released;
 pub mod reset;
 pub mod run;
 pub mod serve;
