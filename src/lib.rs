@@ -34,6 +34,7 @@ mod serve;
 mod session;
 mod support;
 mod tunnel;
+mod versioned;
 
 use std::ffi::OsString;
 use std::path::Path;

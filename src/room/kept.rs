@@ -3,7 +3,6 @@
 //! holds the certificate's key and students' names.
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -16,8 +15,9 @@ use super::trust::Identity;
 use crate::session::Session;
 use crate::session::student::{LASTS, now, random};
 use crate::support::Failure;
+use crate::versioned::{self, FileFormat};
 
-const FORMAT_VERSION: u32 = 1;
+const FORMAT: FileFormat = FileFormat { name: "the saved class", version: 1, max_bytes: 64 << 20 };
 const FILE: &str = "class.json";
 
 /// A class as it is kept.
@@ -43,7 +43,7 @@ impl Kept {
         let identity = Identity::create().map_err(Failure::io("make the class's certificate"))?;
         let random_bytes = || random().map_err(Failure::io("draw the class's code"));
         let page = digits(u128::from(u64::from_be_bytes(random_bytes()?)), 12);
-        Ok(Self { format_version: FORMAT_VERSION, identity, random: random_bytes()?, page, listen, at: now(), room })
+        Ok(Self { format_version: FORMAT.version, identity, random: random_bytes()?, page, listen, at: now(), room })
     }
 
     /// The code that students type.
@@ -72,20 +72,20 @@ impl Keeper {
         Ok(Self { path: folder.join(FILE), _alone: alone.map_err(busy)? })
     }
 
-    /// The class that was open last, unless it is over. One that cannot be read is none.
-    pub fn last(&self) -> Option<Kept> {
-        let kept: Kept = serde_json::from_slice(&fs::read(&self.path).ok()?).ok()?;
-        (kept.format_version == FORMAT_VERSION && now() - kept.at < LASTS).then_some(kept)
+    /// The class that was open last, unless it is over. A damaged or newer file is an error, because opening a new class would
+    /// overwrite it.
+    pub fn last(&self) -> Result<Option<Kept>, Failure> {
+        let remedy = "move it away; `swarmlab class open` then opens a new class, which students have to join again";
+        let read = || {
+            let Some(kept) = FORMAT.read::<Kept>(&self.path)? else { return Ok(None) };
+            kept.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
+            Ok((now().saturating_sub(kept.at) < LASTS).then_some(kept))
+        };
+        read().map_err(|error: versioned::FormatError| Failure::usage(error.with_remedy(remedy)))
     }
 
     /// Keeps a class, for its owner's eyes only.
     pub fn keep(&self, kept: &Kept) -> Result<(), Failure> {
-        let io = Failure::io("keep the class");
-        let text = serde_json::to_vec(kept).map_err(Failure::io("keep the class"))?;
-        let folder = self.path.parent().unwrap_or(&self.path);
-        let mut file = tempfile::NamedTempFile::new_in(folder).map_err(&io)?;
-        file.write_all(&text).map_err(&io)?;
-        file.persist(&self.path).map_err(|error| io(error.error))?;
-        Ok(())
+        versioned::write(&self.path, kept).map_err(Failure::io("keep the class"))
     }
 }

@@ -74,7 +74,7 @@ fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
 pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     let plan = plan(&args.what, content)?;
     let keeper = Keeper::open()?;
-    let last = keeper.last().filter(|last| !args.fresh && last.room.plan == plan);
+    let last = keeper.last()?.filter(|last| !args.fresh && last.room.plan == plan);
     let goes_on = last.is_some();
     let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), PORT);
     let mut kept = match last {
