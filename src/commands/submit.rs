@@ -49,6 +49,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
     let path = home.join(sheet::FILE);
     let text = fs::read_to_string(&path).unwrap_or_default();
+    sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| Failure::usage(newer.to_string()))?;
     let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
     let student = args.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
     let student = student

@@ -20,6 +20,7 @@ mod handout;
 mod own;
 mod read;
 pub mod sheet;
+mod sheet_format;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -24,6 +24,8 @@ use lab::{Command, Diagnostic};
 use super::{Assignment, Edition};
 use crate::text::cut;
 
+pub use super::sheet_format::check_format;
+
 /// How the file is called in what students are handed.
 pub const FILE: &str = "sheet.md";
 
@@ -60,6 +62,11 @@ impl Sheet {
         };
         let (text, mut found) = mended(path, text);
         let text = text.as_str();
+        if let Err(newer) = check_format(path, text) {
+            let mut sheet = Self::default();
+            sheet.read_head(text);
+            return (sheet, vec![newer]);
+        }
         let (answers, more) = lab::answers(path, text, &node);
         found.extend(more);
         let mut sheet = Self::default();

@@ -1,0 +1,24 @@
+//! The format version of an answer sheet: a line `- Format: N` above the first exercise. A sheet without one is version 1.
+
+use lab::Diagnostic;
+
+/// The newest version that this build reads.
+const FORMAT_VERSION: u64 = 1;
+
+/// Checks that this build can read a sheet.
+///
+/// # Errors
+/// The sheet declares a newer format version.
+pub fn check_format(path: &str, text: &str) -> Result<(), Diagnostic> {
+    let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
+    let version = |line: &str| line.strip_prefix("- Format:")?.trim().parse::<u64>().ok();
+    match head.enumerate().find_map(|(index, line)| Some((index + 1, version(line)?))) {
+        Some((line, found)) if found > FORMAT_VERSION => Err(Diagnostic::new(
+            path,
+            line,
+            format!("a newer swarmlab wrote this sheet (format version {found})"),
+            &format!("format version {FORMAT_VERSION}; upgrade swarmlab to use this sheet"),
+        )),
+        _ => Ok(()),
+    }
+}
