@@ -145,6 +145,7 @@ pub fn check() -> Vec<Finding> {
         )),
     }
     findings.push(disk());
+    findings.extend(lab_disks());
     findings.push(limits());
     if !state::privileged() {
         findings.push(users());
@@ -311,6 +312,19 @@ fn disk() -> Finding {
         _ if free < DISK_COMFORTABLE => Finding::note("disk", what, remedy),
         _ => Finding::ok("disk", what),
     }
+}
+
+/// `None` if there is no state folder, which `disk` reports.
+fn lab_disks() -> Option<Finding> {
+    let store = crate::sandbox::disks::DiskStore::open().ok()?;
+    Some(match store.volatile() {
+        None => Finding::ok("lab-disks", format!("labs keep their disks in {}", store.path().display())),
+        Some(why) => Finding::note(
+            "lab-disks",
+            format!("labs may lose their disks at logout or reboot, because {why}"),
+            "set SWARMLAB_STATE_DIR to a directory of yours on a local disk",
+        ),
+    })
 }
 
 fn limits() -> Finding {

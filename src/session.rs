@@ -332,6 +332,16 @@ impl Session {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 
+    /// Whether a chapter's lab should have disks: it is open, or it was stopped and not discarded.
+    pub fn expects_disks(&self, chapter: &str) -> bool {
+        self.left.contains_key(chapter) || self.open.as_ref().is_some_and(|open| open.chapter == chapter)
+    }
+
+    /// Records that the learner discarded a lab's disks.
+    pub fn forget_disks(&mut self, chapter: &str) {
+        self.left.remove(chapter);
+    }
+
     /// Closes the lab; its progress stays.
     pub fn leave(&mut self) {
         self.last = self.open.take().or(self.last.take());

@@ -140,6 +140,7 @@ fn execute(action: Action) -> Result<ExitCode, Failure> {
                 settings: BTreeMap::new(),
                 election_timeout,
                 heartbeat: None,
+                persistent: false,
                 resume: false,
                 strict,
             };

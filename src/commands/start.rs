@@ -90,6 +90,14 @@ pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     };
     // what was being done again when it was interrupted is begun anew: ids and tokens belong to one run
     let unfinished = before.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
+    let wants_old_disks = running.is_none() && !args.fresh && args.at.is_none() && !unfinished;
+    if wants_old_disks && before.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
+        eprintln!(
+            "The disks of {} are gone, and with them the files, volumes and services that you created. \
+             Your progress is kept, and the lab is rebuilt on new nodes.",
+            lab.id
+        );
+    }
     let keeps = running.as_ref().filter(|_| !args.fresh && at.is_none() && !unfinished);
     let engine_name = keeps.map_or_else(|| args.engine.clone(), |cluster| cluster.engine().to_owned());
     engine::by_name(&engine_name)?;

@@ -23,8 +23,12 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let _alone = restore::alone()?;
-    let chapter = Session::load()?.open()?.chapter.clone();
-    match engine::attach(&format!("lab-{chapter}")) {
+    let session = Session::load()?;
+    let name = |chapter: &str| format!("lab-{chapter}");
+    // The disks of a lab that is already closed can still be discarded.
+    let stopped = session.last().filter(|last| args.discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
+    let chapter = stopped.map_or_else(|| session.open(), Ok)?.chapter.clone();
+    match engine::attach(&name(&chapter)) {
         Ok(cluster) if args.discard => {
             cluster.shutdown()?;
             say!("The cluster of {chapter} is gone; your progress is kept.");
@@ -38,10 +42,17 @@ fn execute(args: &Args) -> Result<(), Failure> {
             cluster.halt()?;
             say!("The cluster of {chapter} is switched off. `swarmlab start` goes on where you are.");
         }
+        Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
+            engine::discard(&name(&chapter))?;
+            say!("The cluster of {chapter} is gone; your progress is kept.");
+        }
         Err(EngineError::NoSuchCluster { .. }) => say!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),
     }
     let session = Session::edit(|session| {
+        if args.discard {
+            session.forget_disks(&chapter);
+        }
         session.leave();
         session.clone()
     })?;

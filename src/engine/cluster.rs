@@ -15,13 +15,15 @@ use serde::{Deserialize, Serialize};
 use super::daemon::{self, Daemon};
 use super::docker;
 use super::formation::{self, Joiner};
-use super::rest::Rest;
+use super::saved_state::SavedState;
+use super::stopped::{self, BootDisks};
 use super::{
     Broken, Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, Forwards, Lifetime, NodePlan,
     Progress, Role,
 };
 use crate::background;
 use crate::doctor;
+use crate::sandbox::disks::DiskStore;
 use crate::sandbox::{
     Budget, Keeper, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Who, pipe, poll_timeout, state,
 };
@@ -38,11 +40,6 @@ struct Record {
 }
 
 const RECORD: &str = "cluster.json";
-
-/// Whether a halted cluster of this name can be resumed.
-pub fn halted(name: &str) -> Result<bool, EngineError> {
-    Ok(state::is_kept(&state::base_dir()?.join(name)))
-}
 
 /// After a command has ended, its background children may still hold its output open: read on for this long.
 const DRAIN: std::time::Duration = std::time::Duration::from_millis(50);
@@ -129,7 +126,9 @@ pub fn boot(
     spec.validate()?;
     let began = Instant::now();
     let nodes = spec.nodes();
-    let rest = if spec.resume { Rest::read(&state::base_dir()?.join(&spec.name)) } else { None };
+    let BootDisks { dir, saved } =
+        if spec.persistent { stopped::prepare(spec, &*daemon)? } else { BootDisks::default() };
+    let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
         name: spec.name.clone(),
         nodes: nodes.iter().map(|node| NodeSpec { name: node.name.clone(), address: node.address }).collect(),
@@ -137,7 +136,8 @@ pub fn boot(
         tools: layout.tools,
         data_at: layout.data_at,
         trusted: layout.trusted,
-        resume: spec.resume,
+        resume: saved.is_some(),
+        disks: dir,
         budget: spec.strict.then_some(Budget::STRICT),
         share: None,
     };
@@ -156,12 +156,16 @@ pub fn boot(
         forwarder: Mutex::new(None),
     };
     let heartbeat = spec.heartbeat.unwrap_or(formation::HEARTBEAT);
-    cluster.bring_up((spec.form_swarm && rest.is_none()).then_some(heartbeat), progress)?;
+    cluster.bring_up((spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
     if !spec.strict {
         cluster.forward_ports(spec.listen);
     }
-    if let Some(rest) = rest {
-        rest.restore(&cluster);
+    if let Some(saved) = saved {
+        saved.restore(&cluster, booted);
+    }
+    // Until now a first boot that is interrupted leaves nothing.
+    if spec.persistent && cluster.daemon.keeps_disks() {
+        SavedState::while_running(&cluster).write(&cluster.sandbox.disk_dir()?)?;
     }
     if spec.lifetime == Lifetime::Detached {
         cluster.sandbox.detach()?;
@@ -258,6 +262,12 @@ impl SandboxCluster {
             self.daemon.equip(node, &self.socket_path(&node.name))?;
         }
         Ok(())
+    }
+
+    /// Updates a lab's saved state after a fault, so that a power loss doesn't repair it. Other clusters have no saved state.
+    fn save_faults(&self) -> Result<(), EngineError> {
+        let dir = self.sandbox.disk_dir()?;
+        if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
     }
 
     fn end_forwarder(&self) {
@@ -364,12 +374,14 @@ impl Cluster for SandboxCluster {
 
     fn kill_node(&self, node: &str) -> Result<(), EngineError> {
         self.node(node)?;
-        Ok(self.sandbox.kill_node(node)?)
+        self.sandbox.kill_node(node)?;
+        self.save_faults()
     }
 
     fn pause_node(&self, node: &str) -> Result<(), EngineError> {
         self.node(node)?;
-        Ok(self.sandbox.pause_node(node)?)
+        self.sandbox.pause_node(node)?;
+        self.save_faults()
     }
 
     fn start_node(&self, node: &str) -> Result<(), EngineError> {
@@ -380,7 +392,7 @@ impl Cluster for SandboxCluster {
         {
             starting.await_ready()?;
         }
-        Ok(())
+        self.save_faults()
     }
 
     fn back_up(&self, node: &str) -> Result<(), EngineError> {
@@ -397,14 +409,16 @@ impl Cluster for SandboxCluster {
         for name in fault.nodes() {
             self.node(name)?;
         }
-        Ok(self.sandbox.fault(fault)?)
+        self.sandbox.fault(fault)?;
+        self.save_faults()
     }
 
     fn heal(&self, node: Option<&str>) -> Result<(), EngineError> {
         if let Some(node) = node {
             self.node(node)?;
         }
-        Ok(self.sandbox.heal(node)?)
+        self.sandbox.heal(node)?;
+        self.save_faults()
     }
 
     fn is_strict(&self) -> bool {
@@ -423,15 +437,16 @@ impl Cluster for SandboxCluster {
         if !self.daemon.keeps_disks() {
             return self.shutdown();
         }
-        let rest = Rest::of(self);
-        let word = serde_json::to_vec(&rest).unwrap_or_default();
-        self.sandbox.halt(&word)?;
+        SavedState::at_stop(self).write(&self.sandbox.disk_dir()?)?;
+        self.sandbox.shutdown()?;
         self.end_forwarder();
+        // The disks are still in the runtime directory if release 0.1.0 booted this lab.
+        stopped::move_to_persistent(&DiskStore::open()?);
         Ok(())
     }
 
     fn shutdown(&self) -> Result<(), EngineError> {
-        self.sandbox.shutdown()?;
+        self.sandbox.destroy()?;
         self.end_forwarder();
         Ok(())
     }

@@ -27,14 +27,16 @@ mod formation;
 mod hand;
 mod node_shell;
 mod remote;
-mod rest;
+mod saved_state;
+mod stopped;
 
 pub use bare::Bare;
-pub use cluster::{attach, end, halted, list};
+pub use cluster::{attach, end, list};
 pub use daemon::log_end;
 pub use dockerd::Dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
+pub use stopped::{discard, halted, was_interrupted};
 
 pub use crate::sandbox::{Broken, Direction, DownNode, Fault, Forward, Forwards, Port, Protocol, Running, riddle};
 
@@ -88,7 +90,9 @@ pub struct ClusterSpec {
     pub election_timeout: Option<Duration>,
     /// How often nodes tell a manager of the swarm that is formed that they are there; `None`: Docker's five seconds.
     pub heartbeat: Option<Duration>,
-    /// Whether it goes on where a halted one of this name stopped, see [`Cluster::halt`]; else that is forgotten.
+    /// Whether it is a learner's lab, whose disks survive logout, reboot and power loss until [`Cluster::shutdown`].
+    pub persistent: bool,
+    /// Whether a persistent cluster goes on where a halted one of this name stopped, see [`Cluster::halt`]; else that is forgotten.
     pub resume: bool,
     /// Whether it runs strangers' commands: it is held to a small budget, and refused where the machine cannot do that. Its disks
     /// are gone with it.

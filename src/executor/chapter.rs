@@ -39,6 +39,7 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         settings: lab.cluster.nodes().into_iter().map(|name| (name.clone(), settings(&lab.cluster, &name))).collect(),
         election_timeout: lab.cluster.election_timeout,
         heartbeat: lab.cluster.heartbeat,
+        persistent: lifetime == Lifetime::Detached,
         resume: false,
         strict: false,
     }

@@ -22,6 +22,8 @@ pub fn of_lab(lab: &Lab, session: &Session) -> Vec<String> {
     let name = cluster_name(lab);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
+        // Only `stop` takes the inventory.
+        Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
         Err(_) if engine::halted(&name).unwrap_or(false) => session.left(&lab.id),
         Err(_) => Vec::new(),
     }

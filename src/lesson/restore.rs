@@ -1,6 +1,6 @@
 //! Brings a lab's cluster to where its learner was, or to just before a step.
 //!
-//! A cluster that was stopped goes on from its nodes' disks. Where those are gone (the machine was started anew), and for
+//! A cluster that was stopped goes on from its nodes' disks. Where those are gone, and for
 //! a step that builds on something that is not there, a fresh cluster has steps done again. Every step's checks are awaited
 //! before the next begins, as in `swarmlab run`: what follows can build on it. The first that does not work ends it, and is
 //! told. While it goes on, the progress file says that the cluster is unfinished, so that whoever interrupts it finds the

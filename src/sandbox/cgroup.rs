@@ -120,6 +120,8 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         if hierarchy.is_v2() {
             enable_controllers(&hierarchy.mount);
         }
+        // A sandbox that was killed and then lost its state folder left this group unrecorded, and a used group can't be entered.
+        let _ = remove_group(&path);
         // a read-only or masked hierarchy is left out: limits of its controllers are then not enforced
         match make_group(&path) {
             Ok(()) => made.push(path),

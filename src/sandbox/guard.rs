@@ -2,14 +2,17 @@
 //! sandbox-init's end and then removes what the kernel does not remove by itself: cgroups and files.
 //!
 //! It runs as `swarmlab sandbox-init guard DIR`, single-threaded, with two inherited files: [`SOCKET_FD`], on which
-//! the runner sends the spec and hears whether the boot went well, and [`LOCK_FD`], the state folder's lock.
+//! the runner sends the spec and hears whether the boot went well, and [`LOCK_FD`], the state folder's lock. The lock of a
+//! separate disk directory comes with the spec.
 
 use std::ffi::OsString;
 use std::fs;
 use std::io::{Read, Write};
 use std::os::fd::{AsFd, FromRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, Instant};
 
 use nix::libc;
 use nix::sys::signal::Signal;
@@ -19,12 +22,18 @@ use nix::unistd::Pid;
 use super::budget::Budget;
 use super::protocol::Reply;
 use super::users::{self, Users};
-use super::{SandboxError, SandboxSpec, cgroup, init, io_error, mounts, probe, protocol, share, state};
+use super::{
+    SandboxError, SandboxSpec, cgroup, disks, init, io_error, mounts, probe, protocol, share, state, tree_copy,
+};
 
 /// Inherited: the runner's socket.
 pub const SOCKET_FD: i32 = 3;
 /// Inherited: the open, locked lock file.
 pub const LOCK_FD: i32 = 4;
+
+/// How often the guard of a lab checks that the state folder still exists. Inotify wouldn't report that: at logout the runtime
+/// directory is unmounted lazily, and the sandbox keeps it alive.
+const ORPHAN_CHECK: Duration = Duration::from_secs(1);
 
 /// The mode `swarmlab sandbox-init ...`. `args` are those after `sandbox-init`.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -33,18 +42,17 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("guard"), Some(dir)) => guard(&dir),
         (Some("machine"), Some(doors)) => share::machine(&doors),
         (Some("probe"), Some(dir)) => probe::main(&dir),
-        (Some("remove"), Some(dir)) => match state::remove_tree(&dir) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("{}: {error}", dir.display());
-                ExitCode::FAILURE
-            }
-        },
+        (Some("remove"), Some(dir)) => exit_code(state::remove_tree(&dir).map_err(io_error(dir.display().to_string()))),
+        (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
         _ => {
             eprintln!("swarmlab sandbox-init is started by swarmlab itself");
             ExitCode::from(2)
         }
     }
+}
+
+fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode {
+    result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
 /// The two inherited files; nothing where the runner is not ours. To be called once.
@@ -63,32 +71,49 @@ pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
 
 fn guard(dir: &Path) -> ExitCode {
     let Some((socket, lock)) = inherited() else { return ExitCode::from(2) };
-    let child = match launch(dir, &socket) {
-        Ok(child) => Some(child),
-        Err(error) => {
-            let message = error.to_string();
-            let _ = protocol::send(socket.as_fd(), &Reply::Failed { message }, &[]);
-            None
-        }
+    let Ok(Some((spec, disk_lock))) = protocol::recv::<SandboxSpec>(socket.as_fd()) else {
+        // The runner has exited.
+        return exit_code(state::bury(dir));
     };
+    let disk_dir = spec.disks.clone();
+    let launched = launch(dir, spec, &socket).inspect_err(|error| {
+        let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+    });
     // sandbox-init alone holds it now: the runner sees its end as end of file
     drop(socket);
-    if let Some(child) = child {
+    let lock = fs::File::from(lock);
+    if let Ok((child, groups)) = launched {
+        let orphaned = disk_dir.is_some() && outlives_state_folder(child, dir, &lock);
+        if orphaned {
+            // Nobody can reach the sandbox without its sockets, and it would block the next boot from its disks.
+            let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
+        }
         while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
+        if orphaned {
+            // The record of the cgroups is gone, and a folder at that path would belong to another sandbox.
+            return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
+        }
     }
-    if let Err(error) = state::bury(dir) {
-        eprintln!("state folder not removed: {error}");
-        return ExitCode::FAILURE;
-    }
-    drop(lock);
-    ExitCode::SUCCESS
+    let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
+    let code = exit_code(released.and(state::bury(dir)));
+    drop((disk_lock, lock));
+    code
 }
 
-/// Makes sandbox-init in its namespaces; returns when it may go on.
-fn launch(dir: &Path, socket: &OwnedFd) -> Result<Pid, SandboxError> {
-    let Some((mut spec, _)) = protocol::recv::<SandboxSpec>(socket.as_fd())? else {
-        return Err(SandboxError::Remote("the runner has ended".into()));
-    };
+/// Waits until sandbox-init exits (false) or its state folder is deleted, as at logout (true).
+fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
+    let identity = |file: fs::Metadata| (file.dev(), file.ino());
+    let ours = lock.metadata().map(identity).ok();
+    while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
+        if fs::metadata(dir.join("lock")).map(identity).ok() != ours {
+            return true;
+        }
+    }
+    false
+}
+
+/// Makes sandbox-init in its namespaces. Returns it and its cgroups when it may go on.
+fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
     let root = state::privileged();
     if root {
         mounts::open_sys();
@@ -103,8 +128,8 @@ fn launch(dir: &Path, socket: &OwnedFd) -> Result<Pid, SandboxError> {
             eprintln!("{error}");
         }
     }
-    let users = Users::of(dir, spec.trusted);
-    users.own(dir, &groups)?;
+    let users = Users::of(dir, &spec);
+    users.own(dir, &spec, &groups)?;
     // the lab's users cannot reach the folder by its path, but they are in it
     let shown = match users {
         Users::SetAside { .. } => Some(users::Shown::to_all(dir, &mut spec)?),
@@ -150,7 +175,7 @@ fn launch(dir: &Path, socket: &OwnedFd) -> Result<Pid, SandboxError> {
         let _ = waitpid(child, None);
         return Err(error);
     }
-    Ok(child)
+    Ok((child, groups))
 }
 
 /// A pipe whose ends close on exec.
@@ -168,18 +193,31 @@ pub fn clone_process(flags: i32) -> nix::Result<Option<Pid>> {
     Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
 }
 
-/// Removes a folder in a helper process that is root of a user namespace with the same users as a sandbox.
+/// Removes a folder that may hold files of any of a sandbox's users.
 pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
-    use std::os::unix::process::CommandExt;
-    let failed = |why: String| SandboxError::Remote(format!("remove {}: {why}", dir.display()));
     if state::privileged() {
         return state::remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
     }
+    run_as_mapped_root("remove", &[dir])
+}
+
+/// Copies a folder that may hold files of any of a sandbox's users, and keeps their owners.
+pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
+    if state::privileged() {
+        return tree_copy::copy_tree(from, to).map_err(io_error("copy"));
+    }
+    run_as_mapped_root("copy", &[from, to])
+}
+
+/// Runs a mode of [`main`] in a helper process that is root of a user namespace with the same users as a sandbox.
+fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
+    use std::os::unix::process::CommandExt;
+    let failed = |why: String| SandboxError::Remote(format!("{mode}: {why}"));
     let (ready_read, ready_write) = pipe()?;
     let (go_read, go_write) = pipe()?;
     let (ready_fd, go_fd) = (std::os::fd::AsRawFd::as_raw_fd(&ready_write), std::os::fd::AsRawFd::as_raw_fd(&go_read));
     let mut command = std::process::Command::new("/proc/self/exe");
-    command.arg0("swarmlab").args(["sandbox-init", "remove"]).arg(dir).env_clear().stdin(std::process::Stdio::null());
+    command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear().stdin(std::process::Stdio::null());
     // SAFETY: between fork and exec only unshare, read, write and getpid, all async-signal-safe.
     unsafe {
         command.pre_exec(move || {
@@ -208,7 +246,7 @@ pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
     let _ = fs::File::from(go_write).write_all(b"g");
     match child.join() {
         Ok(Ok(output)) if output.status.success() => Ok(()),
-        Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).into_owned())),
+        Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
         Ok(Err(error)) => Err(failed(error.to_string())),
         Err(_) => Err(failed("helper thread panicked".into())),
     }

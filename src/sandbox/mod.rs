@@ -24,6 +24,7 @@ mod backup;
 mod budget;
 mod cgroup;
 mod courier;
+pub mod disks;
 mod etc;
 mod exec;
 mod fault;
@@ -43,6 +44,7 @@ pub mod share;
 pub mod state;
 #[cfg(feature = "docker")]
 pub mod switch;
+mod tree_copy;
 mod users;
 
 use std::io;
@@ -61,6 +63,7 @@ pub use courier::Courier;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local};
+pub use program::build_identity;
 pub use protocol::{Broken, DownNode, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::NODE_STATE;
@@ -121,6 +124,9 @@ pub struct SandboxSpec {
     pub trusted: bool,
     /// Whether the nodes go on from the disks that a halted sandbox of this name left, where there is one.
     pub resume: bool,
+    /// The [disk directory](disks), unless the disks are in the state folder.
+    #[serde(default)]
+    pub disks: Option<PathBuf>,
     /// What it is held to, or else refused; without one it may take most of the machine.
     pub budget: Option<Budget>,
     /// Where only one of the nodes is in it.
@@ -174,6 +180,8 @@ impl Sandbox {
     /// The same by another keeper than the guard.
     pub fn boot_by(keeper: &Keeper, spec: &SandboxSpec) -> Result<Self, SandboxError> {
         let base = state::base_dir()?;
+        // This comes first because an earlier sandbox on these disks may still be cleaning up.
+        let disk_lock = spec.disks.as_deref().map(|dir| disks::claim(dir, &spec.nodes)).transpose()?;
         for (name, remains) in state::reap(&base) {
             if let Err(error) = remains {
                 tracing::warn!(sandbox = name, %error, "left-over state could not be removed");
@@ -215,7 +223,7 @@ impl Sandbox {
         drop(theirs);
         drop(lock);
         let sandbox = Self { dir, held: Mutex::new(Some((guard, ours))) };
-        sandbox.await_boot(spec)?;
+        sandbox.await_boot(spec, disk_lock)?;
         Ok(sandbox)
     }
 
@@ -230,12 +238,13 @@ impl Sandbox {
         Ok(())
     }
 
-    fn await_boot(&self, spec: &SandboxSpec) -> Result<(), SandboxError> {
+    fn await_boot(&self, spec: &SandboxSpec, disk_lock: Option<std::fs::File>) -> Result<(), SandboxError> {
         let held = self.lock_held();
         let Some((_, socket)) = held.as_ref() else {
             return Ok(());
         };
-        protocol::send(socket.as_fd(), spec, &[])?;
+        protocol::send(socket.as_fd(), spec, disk_lock.as_ref().map(AsFd::as_fd).as_slice())?;
+        drop(disk_lock);
         match protocol::recv_timeout::<Reply>(socket.as_fd(), BOOT_TIMEOUT)? {
             Some((Reply::Done, _)) => Ok(()),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
@@ -261,7 +270,15 @@ impl Sandbox {
         &self.dir
     }
 
-    /// The state folder of a node: its docker.sock, logs and data.
+    /// The [disk directory](disks): the one in the spec, or else the state folder.
+    pub fn disk_dir(&self) -> Result<PathBuf, SandboxError> {
+        let path = self.dir.join(state::SPEC);
+        let read = || -> io::Result<SandboxSpec> { Ok(serde_json::from_slice(&std::fs::read(&path)?)?) };
+        let spec = read().map_err(io_error(format!("read {} (has the sandbox ended?)", path.display())))?;
+        Ok(spec.disks.unwrap_or_else(|| self.dir.clone()))
+    }
+
+    /// The state folder of a node: its docker.sock and logs.
     pub fn node_dir(&self, node: &str) -> PathBuf {
         state::node_dir(&self.dir, node)
     }
@@ -295,19 +312,18 @@ impl Sandbox {
 
     /// Copies the swarm from the disk of a manager that is switched off. Where that fails, the copy of before stays.
     pub fn back_up(&self, node: &str) -> Result<(), SandboxError> {
-        let archive = tempfile::NamedTempFile::new_in(&self.dir).map_err(io_error("begin a backup"))?;
+        let dir = self.disk_dir()?;
+        let path = dir.join(state::BACKUP);
+        backup::check_replaceable(&path)?;
+        let archive = tempfile::NamedTempFile::new_in(&dir).map_err(io_error("begin a backup"))?;
         self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_fd()])?;
-        archive.persist(self.dir.join(state::BACKUP)).map(drop).map_err(io_error("keep the backup"))
+        archive.as_file().sync_all().map_err(io_error("keep the backup"))?;
+        archive.persist(path).map(drop).map_err(io_error("keep the backup"))
     }
 
     /// Puts that copy on the disk of a node that is switched off.
     pub fn restore(&self, node: &str) -> Result<(), SandboxError> {
-        let archive = std::fs::File::open(self.dir.join(state::BACKUP)).map_err(|error| match error.kind() {
-            io::ErrorKind::NotFound => {
-                SandboxError::Refused("this lab has no backup: `swarmlab backup take MANAGER` makes one".into())
-            }
-            _ => io_error("open the backup")(error),
-        })?;
+        let archive = backup::open(&self.disk_dir()?.join(state::BACKUP))?;
         self.request_with(&Request::Restore { node: node.into() }, &[archive.as_fd()]).map(drop)
     }
 
@@ -347,13 +363,18 @@ impl Sandbox {
         ask(socket.as_fd(), request, files)
     }
 
-    /// Ends every process and keeps the nodes' disks, with a word of the engine's, for a boot that resumes.
-    pub fn halt(&self, word: &[u8]) -> Result<(), SandboxError> {
-        std::fs::write(self.dir.join(state::KEPT), word).map_err(io_error("keep the disks"))?;
-        self.shutdown()
+    /// Ends every process and removes every trace, including the disks. Idempotent.
+    pub fn destroy(&self) -> Result<(), SandboxError> {
+        // A sandbox that has already been removed has no spec to read.
+        let Ok(dir) = self.disk_dir() else { return self.shutdown() };
+        match std::fs::remove_file(dir.join(state::KEPT)) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("discard the disks")(error)),
+            _ => self.shutdown(),
+        }
     }
 
-    /// Ends every process and removes every trace, unless it is halted; returns when that is done. Idempotent.
+    /// Ends every process and removes every trace, except for disks that have the file [`state::KEPT`]; returns when that is
+    /// done. Idempotent.
     pub fn shutdown(&self) -> Result<(), SandboxError> {
         match self.lock_held().take() {
             Some((mut guard, socket)) => {

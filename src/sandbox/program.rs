@@ -8,7 +8,7 @@ use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use crate::carried;
 
@@ -111,6 +111,24 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
     });
     let start = found.ok_or_else(|| io::Error::other("the book is not found in the program"))?;
     Ok(start..start + bytes.len() as u64)
+}
+
+/// A string that differs between any two builds of this program.
+pub fn build_identity() -> &'static str {
+    static IDENTITY: LazyLock<String> = LazyLock::new(|| {
+        // If the program can't be read at all, no other process gets this identity, so nothing stale is ever reused.
+        let unique = |_| format!("{}-{}", std::process::id(), jiff::Timestamp::now());
+        build_id().or_else(|_| program_digest()).unwrap_or_else(unique)
+    });
+    &IDENTITY
+}
+
+/// For linkers that write no build ID, or one of another length. This takes longer because it reads the whole program.
+fn program_digest() -> io::Result<String> {
+    use sha2::Digest;
+    let mut digest = sha2::Sha256::new();
+    io::copy(&mut File::open("/proc/self/exe")?, &mut digest)?;
+    Ok(format!("{:x}", digest.finalize()))
 }
 
 /// What the linker names this build by: a note at the beginning of the file.

@@ -82,6 +82,12 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
     let state = below(&root, Path::new(STATE));
     make_dir(&state)?;
     bind(dir, &state, MsFlags::empty())?;
+    if let Some(disks) = &spec.disks {
+        for node in &spec.nodes {
+            let (from, to) = (state::node_dir(disks, &node.name), state::node_dir(&state, &node.name));
+            state::DISKS.iter().try_for_each(|disk| bind(&from.join(disk), &to.join(disk), MsFlags::empty()))?;
+        }
+    }
     if let Some(share) = &spec.share {
         let doors = below(&root, &doors());
         make_dir(&doors)?;

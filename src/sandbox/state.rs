@@ -1,8 +1,8 @@
 //! Files of the sandboxes of one user: where they lie, who owns them, and how those of the dead are removed.
 //!
 //! A state folder is alive while its `lock` is held. Guard and sandbox-init share the lock's open file, so it is
-//! released by the kernel when the last of both ends, however that happens. One that was halted stays behind with the
-//! nodes' disks and a file `kept`, for the next boot of that name; every other dead one is removed.
+//! released by the kernel when the last of both ends, however that happens. A dead one is removed, unless it holds a
+//! lab's [disks](super::disks) and the file `kept`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -20,32 +20,36 @@ use super::{SandboxError, SandboxSpec, budget, cgroup, guard, io_error, program,
 pub const KEPT: &str = "kept";
 /// The last copy of a manager's swarm, in the sandbox's folder. It is kept with the disks.
 pub const BACKUP: &str = "backup.tar";
+/// The spec that the sandbox was booted with.
+pub const SPEC: &str = "sandbox.json";
 /// What of a node's folder is its disk: its daemon's data, and /root.
 pub const DISKS: [&str; 2] = ["data", "home"];
 /// What of a node's folder the node sees, at [`NODE_STATE`](super::NODE_STATE). All else there is out of its reach, so that
 /// whoever is outside may open it: logs, configurations, sockets.
 pub const INSIDE: &str = "inside";
 /// How the folders are called that are just being removed.
-const GOING: &str = ".going-";
+pub const GOING: &str = ".going-";
 
 /// Longest path of a unix socket that the kernel takes.
 const MAX_SOCKET_PATH: usize = 107;
+
+/// The directory that `SWARMLAB_STATE_DIR` names. It holds both sockets and disks.
+pub fn configured_dir() -> Option<PathBuf> {
+    std::env::var_os("SWARMLAB_STATE_DIR").filter(|value| !value.is_empty()).map(PathBuf::from)
+}
 
 /// The folder of all this user's sandboxes: `$SWARMLAB_STATE_DIR`, else `$XDG_RUNTIME_DIR/swarmlab`, else
 /// `/tmp/swarmlab-UID`. Made if missing; refused when it belongs to another user, who could otherwise plant files.
 pub fn base_dir() -> Result<PathBuf, SandboxError> {
     let uid = nix::unistd::geteuid().as_raw();
     let owned = |path: &Path| fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir() && meta.uid() == uid);
-    let from_env = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
-    let base = if let Some(dir) = from_env("SWARMLAB_STATE_DIR") {
-        PathBuf::from(dir)
-    } else {
-        from_env("XDG_RUNTIME_DIR")
+    let base = configured_dir().unwrap_or_else(|| {
+        std::env::var_os("XDG_RUNTIME_DIR")
             .map(PathBuf::from)
             .filter(|dir| dir.is_absolute() && owned(dir))
             .map(|dir| dir.join("swarmlab"))
             .unwrap_or_else(|| PathBuf::from(format!("/tmp/swarmlab-{uid}")))
-    };
+    });
     match fs::DirBuilder::new().mode(0o700).create(&base) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
@@ -124,7 +128,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     }
     let text =
         serde_json::to_vec_pretty(spec).map_err(|error| SandboxError::Remote(format!("encode spec: {error}")))?;
-    fs::write(dir.join("sandbox.json"), text).map_err(io_error("write sandbox.json"))?;
+    fs::write(dir.join(SPEC), text).map_err(io_error("write sandbox.json"))?;
     Ok((dir, lock))
 }
 
@@ -169,7 +173,10 @@ pub fn discard(base: &Path, name: &str) -> Result<(), SandboxError> {
 }
 
 /// Of a halted sandbox only the disks are of use: sockets, logs and records were of its last life.
-fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
+pub fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
+    // These are still there if the guard was killed together with the sandbox.
+    cgroup::remove_recorded(dir);
+    program::forget(dir);
     let clear = |folder: &Path, stays: &[&str]| -> io::Result<()> {
         for entry in fs::read_dir(folder)? {
             let entry = entry?;
@@ -184,13 +191,13 @@ fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
         Ok(())
     };
     let nodes = dir.join("nodes");
-    clear(dir, &["nodes", "lock", BACKUP])
+    clear(dir, &["nodes", "lock", BACKUP, KEPT])
         .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| clear(&node?.path(), &DISKS)))
         .map_err(io_error(format!("take up {}", dir.display())))
 }
 
 /// Held while folders are made or reaped, so that nobody reaps a folder between its making and its locking.
-fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
+pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
     let file = File::create(base.join(".lock")).map_err(io_error("open state lock"))?;
     Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| io_error("lock state")(errno))
 }
@@ -229,7 +236,8 @@ pub fn list(base: &Path) -> Vec<String> {
     names
 }
 
-fn folders(base: &Path) -> Vec<String> {
+/// Names of the directories in `base`.
+pub fn folders(base: &Path) -> Vec<String> {
     fs::read_dir(base)
         .into_iter()
         .flatten()
@@ -246,7 +254,7 @@ pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
     };
     folders(base)
         .into_iter()
-        .filter(|name| is_free(&base.join(name)) && !is_kept(&base.join(name)))
+        .filter(|name| is_free(&base.join(name)) && (name.starts_with(GOING) || !is_kept(&base.join(name))))
         .map(|name| {
             let result = remove(&base.join(&name));
             (name, result)
@@ -324,18 +332,22 @@ pub fn wait_for_exit(pid: Pid, deadline: Instant) -> bool {
     }
 }
 
-/// Waits until nobody holds the lock any more. The kernel has no lock with a timeout, hence the thread.
+/// Waits until nobody holds the lock any more.
 pub fn wait_for_unlock(lock: File, timeout: Duration) -> Result<(), SandboxError> {
+    let late = || SandboxError::Remote(format!("the sandbox did not end within {} s", timeout.as_secs()));
+    let lock = lock_within(lock, timeout)?.ok_or_else(late)?;
+    // Closing isn't enough: a process that another thread is just starting may have a copy of the file.
+    lock.unlock().map_err(io_error("unlock the state folder"))
+}
+
+/// Locks a file until every copy of it is closed; `None` if it is still locked after `timeout`. The kernel has no lock with a
+/// timeout, hence the thread.
+pub fn lock_within(file: File, timeout: Duration) -> Result<Option<File>, SandboxError> {
     let (sender, receiver) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
-        let result = Flock::lock(lock, FlockArg::LockExclusive).map(drop);
-        let _ = sender.send(result.map_err(|(_, errno)| errno));
+        let _ = sender.send(file.lock().map(|()| file));
     });
-    match receiver.recv_timeout(timeout) {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(errno)) => Err(io_error("wait for the sandbox's end")(errno)),
-        Err(_) => Err(SandboxError::Remote(format!("the sandbox did not end within {} s", timeout.as_secs()))),
-    }
+    receiver.recv_timeout(timeout).ok().transpose().map_err(io_error("wait for the sandbox's end"))
 }
 
 #[cfg(test)]
@@ -354,6 +366,7 @@ mod tests {
             data_at,
             trusted: false,
             resume,
+            disks: None,
             budget: None,
             share: None,
         }
@@ -376,7 +389,9 @@ mod tests {
 
         let (_, lock) = create(base, &spec(true)).unwrap();
         assert_eq!(fs::read_to_string(&note).unwrap(), "mine");
-        assert!(!dir.join("nodes/manager1/daemon.log").exists() && !dir.join(KEPT).exists());
+        assert!(!dir.join("nodes/manager1/daemon.log").exists());
+        assert!(dir.join(KEPT).exists(), "a boot that fails or loses power must not cost the disks");
+        fs::remove_file(dir.join(KEPT)).unwrap();
         bury(&dir).unwrap();
         drop(lock);
         assert!(!dir.exists());

@@ -41,12 +41,14 @@ pub enum Users {
 }
 
 impl Users {
-    /// Always the same for a state folder, as its disks may be taken up again.
-    pub fn of(dir: &Path, trusted: bool) -> Self {
-        match (state::privileged(), trusted) {
+    /// Disks that were used before keep their range, even if they or the state folder have moved since.
+    pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
+        let owner = fs::metadata(spec.disks.as_deref().unwrap_or(dir).join("nodes")).map(|nodes| nodes.uid());
+        let used = owner.ok().filter(|uid| (FIRST..FIRST + ROOM * COUNT).contains(uid) && uid % COUNT == 0);
+        match (state::privileged(), spec.trusted) {
             (false, _) => Self::Caller,
             (true, true) => Self::Machine,
-            (true, false) => Self::SetAside { first: FIRST + (cgroup::number_of(dir) % ROOM) * COUNT },
+            (true, false) => Self::SetAside { first: used.unwrap_or(FIRST + (cgroup::number_of(dir) % ROOM) * COUNT) },
         }
     }
 
@@ -56,12 +58,19 @@ impl Users {
     }
 
     /// Gives the sandbox's root what it makes files and groups in, where that is somebody else.
-    pub fn own(self, dir: &Path, groups: &[PathBuf]) -> Result<(), SandboxError> {
+    pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let Self::SetAside { first } = self else { return Ok(()) };
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
         for node in fs::read_dir(dir.join("nodes")).map_err(io_error("list nodes"))?.flatten() {
             folders.extend(state::seen(&node.path()));
             folders.push(node.path());
+        }
+        if let Some(disks) = &spec.disks {
+            folders.push(disks.join("nodes"));
+            for node in spec.nodes.iter().map(|node| state::node_dir(disks, &node.name)) {
+                folders.extend(state::DISKS.map(|disk| node.join(disk)));
+                folders.push(node);
+            }
         }
         for path in folders.into_iter().chain(cgroup::delegated(groups)) {
             chown(&path, Some(first), Some(first))
@@ -134,6 +143,12 @@ impl Shown {
             fs::create_dir(mount_point.join(&name)).map_err(io_error("make a folder"))?;
             mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *outside = Path::new(SHOWN).join(name);
+        }
+        if let Some(disks) = &mut spec.disks {
+            let nodes = mount_point.join("nodes");
+            fs::create_dir(&nodes).map_err(io_error("make a folder"))?;
+            mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND)?;
+            *disks = PathBuf::from(SHOWN);
         }
         nix::unistd::chdir(dir).map_err(io_error("enter the state folder"))?;
         Ok(shown)

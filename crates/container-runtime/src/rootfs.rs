@@ -55,7 +55,7 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
             }
             Errno::EINVAL => {
                 "; the state directory's filesystem may not carry an overlay (another overlay, or NFS): \
-                 set XDG_RUNTIME_DIR to a directory on ext4, xfs, btrfs or tmpfs"
+                 set SWARMLAB_STATE_DIR to a directory on ext4, xfs, btrfs or tmpfs"
             }
             Errno::ENODEV => "; the kernel has no overlayfs: `modprobe overlay` as root",
             _ => "",

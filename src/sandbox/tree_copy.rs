@@ -1,0 +1,168 @@
+//! Copies a directory tree to another file system with everything that a node's disk depends on: owners, modes, times, hard
+//! links, holes, and the device files and extended attributes by which overlayfs records deletions.
+//!
+//! The caller must be allowed to read every file and to assign every owner, and nothing may change the source meanwhile.
+
+use std::collections::HashMap;
+use std::ffi::{CStr, CString};
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read, Seek, SeekFrom};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::sys::stat::{Mode, SFlag, UtimensatFlags, mknod, utimensat};
+use nix::sys::time::TimeSpec;
+use nix::unistd::{Whence, lseek};
+
+/// The kernel's limit for one attribute's value, and for a file's list of attribute names.
+const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
+
+/// Copies `from` to `to`, which must not exist, and returns when the copy is on disk. Symbolic links are not followed.
+pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+    let mut pending = vec![(from.to_owned(), to.to_owned())];
+    let mut copied: Vec<(PathBuf, PathBuf, Metadata)> = Vec::new();
+    let mut hard_links: HashMap<u64, PathBuf> = HashMap::new();
+    while let Some((source, target)) = pending.pop() {
+        let mut copy = || -> io::Result<()> {
+            let metadata = fs::symlink_metadata(&source)?;
+            if metadata.is_dir() {
+                for entry in fs::read_dir(&source)? {
+                    let name = entry?.file_name();
+                    pending.push((source.join(&name), target.join(name)));
+                }
+            } else if let Some(first) = hard_links.get(&metadata.ino()) {
+                return fs::hard_link(first, &target);
+            } else if metadata.nlink() > 1 {
+                hard_links.insert(metadata.ino(), target.clone());
+            }
+            create(&source, &target, &metadata)?;
+            copied.push((source.clone(), target.clone(), metadata));
+            Ok(())
+        };
+        copy().map_err(|error| named(&source, error))?;
+    }
+    // Children come first: filling a directory changes its time, and its mode may forbid filling it.
+    for (source, target, metadata) in copied.iter().rev() {
+        copy_metadata(source, target, metadata).map_err(|error| named(source, error))?;
+    }
+    Ok(nix::unistd::syncfs(File::open(to)?)?)
+}
+
+fn create(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
+    if metadata.is_dir() {
+        fs::DirBuilder::new().mode(0o700).create(target)
+    } else if metadata.is_symlink() {
+        std::os::unix::fs::symlink(fs::read_link(source)?, target)
+    } else if metadata.is_file() {
+        copy_contents(&File::open(source)?, &File::create_new(target)?, metadata.len())
+    } else {
+        let kind = SFlag::from_bits_truncate(metadata.mode() & libc::S_IFMT);
+        Ok(mknod(target, kind, Mode::S_IRUSR, metadata.rdev())?)
+    }
+}
+
+/// Skips holes, so that a sparse file can't fill the target's disk.
+fn copy_contents(mut source: &File, mut target: &File, length: u64) -> io::Result<()> {
+    let mut end = 0;
+    loop {
+        let start = match lseek(source, end, Whence::SeekData) {
+            Err(Errno::ENXIO) => return target.set_len(length),
+            start => start?,
+        };
+        end = lseek(source, start, Whence::SeekHole)?;
+        let offset = SeekFrom::Start(u64::try_from(start).map_err(io::Error::other)?);
+        source.seek(offset)?;
+        target.seek(offset)?;
+        io::copy(&mut source.take(u64::try_from(end - start).map_err(io::Error::other)?), &mut target)?;
+    }
+}
+
+fn copy_metadata(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
+    // The owner comes first because changing it clears setuid bits and file capabilities.
+    std::os::unix::fs::lchown(target, Some(metadata.uid()), Some(metadata.gid()))?;
+    copy_attributes(&c_path(source)?, &c_path(target)?)?;
+    if !metadata.is_symlink() {
+        fs::set_permissions(target, fs::Permissions::from_mode(metadata.mode() & 0o7777))?;
+    }
+    let since_epoch = metadata.modified()?.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
+    let time = TimeSpec::from_duration(since_epoch);
+    Ok(utimensat(nix::fcntl::AT_FDCWD, target, &time, &time, UtimensatFlags::NoFollowSymlink)?)
+}
+
+fn copy_attributes(source: &CStr, target: &CStr) -> io::Result<()> {
+    let mut names = vec![0u8; MAX_ATTRIBUTE_BYTES];
+    // SAFETY: the path is NUL-terminated, and the buffer has the length that is passed.
+    let length = unsafe { libc::llistxattr(source.as_ptr(), names.as_mut_ptr().cast(), names.len()) };
+    match Errno::result(length) {
+        Err(Errno::EOPNOTSUPP) => return Ok(()),
+        length => names.truncate(length?.cast_unsigned()),
+    }
+    for name in names.split_inclusive(|byte| *byte == 0) {
+        let name = CStr::from_bytes_with_nul(name).map_err(io::Error::other)?;
+        // Security modules label a file according to its location.
+        if name.to_bytes().starts_with(b"security.") && name != c"security.capability" {
+            continue;
+        }
+        let mut value = vec![0u8; MAX_ATTRIBUTE_BYTES];
+        // SAFETY: as above.
+        let length = unsafe { libc::lgetxattr(source.as_ptr(), name.as_ptr(), value.as_mut_ptr().cast(), value.len()) };
+        let length = Errno::result(length)?.cast_unsigned();
+        // SAFETY: as above; the kernel filled `length` bytes of the buffer.
+        Errno::result(unsafe { libc::lsetxattr(target.as_ptr(), name.as_ptr(), value.as_ptr().cast(), length, 0) })?;
+    }
+    Ok(())
+}
+
+fn c_path(path: &Path) -> io::Result<CString> {
+    CString::new(path.as_os_str().as_bytes()).map_err(io::Error::other)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::os::unix::fs::{FileExt, FileTypeExt};
+
+    use super::*;
+
+    #[test]
+    fn a_copy_keeps_links_holes_modes_times_whiteouts_and_attributes() {
+        let top = tempfile::tempdir().unwrap();
+        let (from, to) = (top.path().join("from"), top.path().join("to"));
+        fs::create_dir_all(from.join("opaque")).unwrap();
+        fs::write(from.join("opaque/file"), "text").unwrap();
+        fs::set_permissions(from.join("opaque/file"), fs::Permissions::from_mode(0o4750)).unwrap();
+        fs::hard_link(from.join("opaque/file"), from.join("twin")).unwrap();
+        std::os::unix::fs::symlink("/nowhere", from.join("link")).unwrap();
+        mknod(&from.join("whiteout"), SFlag::S_IFCHR, Mode::empty(), 0).unwrap();
+        let sparse = File::create(from.join("sparse")).unwrap();
+        sparse.write_all_at(b"middle", 1 << 29).unwrap();
+        sparse.set_len(1 << 30).unwrap();
+        let (name, directory) = (c"user.overlay.opaque", c_path(&from.join("opaque")).unwrap());
+        // SAFETY: all strings are NUL-terminated, and the value has one byte.
+        assert_eq!(unsafe { libc::lsetxattr(directory.as_ptr(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) }, 0);
+
+        copy_tree(&from, &to).unwrap();
+
+        let copy = |name: &str| fs::symlink_metadata(to.join(name)).unwrap();
+        for name in ["", "opaque", "opaque/file", "link", "whiteout", "sparse"] {
+            let facts = |file: Metadata| (file.mode(), file.modified().unwrap());
+            assert_eq!(facts(copy(name)), facts(fs::symlink_metadata(from.join(name)).unwrap()), "{name}");
+        }
+        assert_eq!(fs::read_to_string(to.join("twin")).unwrap(), "text");
+        assert_eq!(copy("twin").ino(), copy("opaque/file").ino());
+        assert_eq!(fs::read_link(to.join("link")).unwrap(), Path::new("/nowhere"));
+        assert!(copy("whiteout").file_type().is_char_device());
+        let mut middle = [0; 6];
+        File::open(to.join("sparse")).unwrap().read_exact_at(&mut middle, 1 << 29).unwrap();
+        assert_eq!((&middle, copy("sparse").len()), (b"middle", 1 << 30));
+        assert!(copy("sparse").blocks() < 1 << 14);
+        let (directory, mut value) = (c_path(&to.join("opaque")).unwrap(), 0u8);
+        // SAFETY: as above.
+        let length = unsafe { libc::lgetxattr(directory.as_ptr(), name.as_ptr(), (&raw mut value).cast(), 1) };
+        assert_eq!((length, value), (1, b'y'));
+    }
+}
