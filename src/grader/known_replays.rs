@@ -8,8 +8,9 @@ use classroom::grade::Replay;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// The version of the files; others are not read.
-const FORMAT_VERSION: u32 = 1;
+use crate::versioned::FileFormat;
+
+const FORMAT: FileFormat = FileFormat { name: "the cached replay", version: 1, max_bytes: 64 << 20 };
 
 /// The folder of the replays.
 pub struct Kept {
@@ -33,15 +34,20 @@ impl Kept {
         self.folder.join(format!("{key}.json"))
     }
 
-    /// What a replay showed. One that is damaged, or of another version, is made again.
+    /// What a replay showed. A damaged or newer file counts as missing, so that it can't hold up grading.
     pub fn get(&self, key: &str) -> Option<Replay> {
-        let file: File<Replay> = serde_json::from_slice(&fs::read(self.path(key)).ok()?).ok()?;
-        (file.format_version == FORMAT_VERSION).then_some(file.replay)
+        FORMAT.read::<File<Replay>>(&self.path(key)).ok()?.map(|file| file.replay)
     }
 
     /// Keeps what a replay showed.
+    ///
+    /// # Errors
+    /// A damaged or newer file in its place is named and left untouched.
     pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
-        let file = File { format_version: FORMAT_VERSION, replay };
+        if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
+            return Err(io::Error::other(error.with_remedy("delete it; until then its answer is replayed every time")));
+        }
+        let file = File { format_version: FORMAT.version, replay };
         replace(&self.path(key), &serde_json::to_vec(&file)?)
     }
 }
@@ -71,15 +77,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replay_is_found_again_and_a_damaged_one_is_made_again() {
+    fn a_replay_is_found_again_and_a_damaged_one_is_named_and_left_untouched() {
         let folder = tempfile::tempdir().unwrap();
         let kept = Kept::open(folder.path().join("replays")).unwrap();
         let replay = Replay { exercise: "a".into(), commands: vec![], checks: vec![], trouble: None };
         assert_eq!(kept.get("k"), None);
         kept.put("k", &replay).unwrap();
-        assert_eq!(kept.get("k"), Some(replay));
+        assert_eq!(kept.get("k"), Some(replay.clone()));
         fs::write(kept.path("k"), "{\"format_version\": 1, \"rep").unwrap();
         assert_eq!(kept.get("k"), None);
+        let error = kept.put("k", &replay).unwrap_err().to_string();
+        assert!(error.contains("k.json is damaged"), "{error}");
+        assert_eq!(fs::read_to_string(kept.path("k")).unwrap(), "{\"format_version\": 1, \"rep");
         assert_ne!(key(&[b"ab", b"c"]), key(&[b"a", b"bc"]));
     }
 }

@@ -205,8 +205,9 @@ impl Labs {
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
         let checks = format!("{:?}", checks.collect::<Vec<_>>());
         let lines = with_numbered_ids(commands);
+        // The judge and the engine change between builds that have the same version number.
         let mut parts: Vec<&[u8]> =
-            vec![env!("CARGO_PKG_VERSION").as_bytes(), lab.as_bytes(), exercise.step.as_bytes()];
+            vec![crate::sandbox::build_identity().as_bytes(), lab.as_bytes(), exercise.step.as_bytes()];
         parts.push(checks.as_bytes());
         parts.extend(lines.iter().map(String::as_bytes));
         for files in fixtures.iter().copied().chain([*files]) {
