@@ -1,12 +1,14 @@
 //! What the end-to-end tests share: running the binary as some user with state of its own, and waiting for facts.
 #![allow(clippy::unwrap_used)]
 
+mod account;
 mod browser;
 mod cluster;
 mod learner;
 mod terminal;
 mod traffic;
 
+pub use account::{Account, subdirectories};
 pub use browser::{Browser, Message, Socket};
 pub use cluster::{Cluster, Done, words};
 pub use learner::Learner;

@@ -1,0 +1,275 @@
+//! The current code opens and uses every kind of file that release 0.1.0 wrote, and refuses damaged and newer ones without
+//! changing them. `tests/fixtures/release-0.1.0/README.md` describes the files.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde_json::Value;
+
+use crate::support::{Account, Done, subdirectories, users};
+
+/// The files are compiled in because the tests also run as a user who can't read the checkout.
+macro_rules! fixtures {
+    ($($path:literal,)*) => { &[$(($path, include_bytes!(concat!("../fixtures/release-0.1.0/", $path)))),*] };
+}
+
+const FIXTURES: &[(&str, &[u8])] = fixtures![
+    "assignment/assignment.toml",
+    "assignment/exercises/shop/chapter.md",
+    "assignment/exercises/shop/lab.toml",
+    "assignment/grades/grades.json",
+    "assignment/grades/replays/49fd17282128cbce6399248877d5d71a.json",
+    "assignment/grades/replays/91bdb4202f1df2f117b9b96d9891219c.json",
+    "assignment/grades/replays/d1b845af520d97042877e44e94692623.json",
+    "assignment/roster.csv",
+    "assignment/secret.txt",
+    "assignment/submissions/bob.md",
+    "assignment/submissions/submitted.csv",
+    "assignment/submissions/week-1-ada.zip",
+    "class.json",
+    "course/book/src/SUMMARY.md",
+    "course/book/src/chapter-7.md",
+    "course/labs/chapter-7/lab.toml",
+    "docker-flags.txt",
+    "handout/assignment.toml",
+    "handout/exercises/shop/chapter.md",
+    "handout/exercises/shop/lab.toml",
+    "handout/sheet.md",
+    "progress.json",
+    "stopped-lab.tar.gz",
+    "student/.typed.json",
+    "student/sheet.md",
+];
+
+const PROGRESS: &str = ".local/state/swarmlab/progress.json";
+const CLASS: &str = ".local/state/swarmlab/class/class.json";
+const LAB: &str = "lab-chapter-7";
+
+fn text(name: &str) -> &'static str {
+    std::str::from_utf8(FIXTURES.iter().find(|(path, _)| *path == name).unwrap().1).unwrap()
+}
+
+/// An ordinary user with all the fixtures in the home directory.
+fn account() -> Account {
+    let account = Account::new(users().pop().unwrap());
+    for (path, contents) in FIXTURES {
+        account.write(path, contents);
+    }
+    account
+}
+
+/// A learner who upgraded swarmlab after `swarmlab stop`.
+fn learner() -> Account {
+    let account = account();
+    account.write(PROGRESS, text("progress.json").replace("@COURSE@", account.home.join("course").to_str().unwrap()));
+    account.create_dir(&account.runtime());
+    let mut tar = Command::new("tar");
+    tar.arg("-xpzf").arg(account.home.join("stopped-lab.tar.gz")).arg("--no-same-owner").current_dir(account.runtime());
+    if let Some(uid) = account.user.uid() {
+        tar.uid(uid).gid(uid);
+    }
+    assert!(tar.status().unwrap().success());
+    account
+}
+
+fn json(account: &Account, args: &[&str]) -> Value {
+    let done = Done::of(account.command(args).output().unwrap());
+    assert_eq!(done.code, Some(0), "{args:?}: {done:?}");
+    serde_json::from_str(&done.out).unwrap()
+}
+
+/// Runs `line` with a truncated and with a newer version of a JSON file. It must name the file and leave it unchanged.
+fn expect_refusals(account: &Account, path: &Path, line: &str) {
+    let original = fs::read_to_string(path).unwrap();
+    let mut newer: Value = serde_json::from_str(&original).unwrap();
+    newer["format_version"] = 999.into();
+    for (contents, why) in [(&original[..original.len() / 2], "damaged"), (&newer.to_string(), "newer")] {
+        fs::write(path, contents).unwrap();
+        account.expect(line, 2, &[path.to_str().unwrap(), why]);
+        assert_eq!(fs::read_to_string(path).unwrap(), contents);
+    }
+    fs::write(path, original).unwrap();
+}
+
+#[test]
+fn progress_a_stopped_lab_and_its_backup_are_resumed() {
+    let account = learner();
+    account.expect("start", 0, &["Moved the disks of lab-chapter-7", "goes on where you stopped"]);
+    let status = json(&account, &["status", "--format", "json"]);
+    let states: Vec<&Value> = status["steps"].as_array().unwrap().iter().map(|step| &step["state"]).collect();
+    assert_eq!(states, ["done", "done", "open"]);
+    let files = "cat /root/notes.txt && docker exec keeper cat /data/file /written";
+    account.expect_on_manager(files, "my notes\nin the volume\nin the container");
+    let configs = "docker config ls --format '{{.Name}}' | sort";
+    account.expect_on_manager(configs, "after-backup\nbefore-backup");
+    account.expect("fault ls", 0, &["9999/tcp"]);
+    account.expect("check web", 0, &[]);
+
+    account.expect("fault kill manager1", 0, &[]);
+    let backup = account.labs().join(LAB).join("backup.tar");
+    let whole = fs::read(&backup).unwrap();
+    let truncated = &whole[..whole.len() - 1024];
+    fs::write(&backup, truncated).unwrap();
+    account.expect("backup restore manager1", 2, &[backup.to_str().unwrap(), "is damaged"]);
+    assert_eq!(fs::read(&backup).unwrap(), truncated);
+    fs::write(&backup, &whole).unwrap();
+    account.expect("backup restore manager1", 0, &[]);
+    account.expect("fault start manager1", 0, &[]);
+    account.expect_on_manager(configs, "before-backup");
+}
+
+#[test]
+fn damaged_or_newer_progress_and_lab_state_are_refused_and_left_untouched() {
+    let account = learner();
+    expect_refusals(&account, &account.home.join(PROGRESS), "start");
+    let lab = account.runtime().join(LAB);
+    expect_refusals(&account, &lab.join("kept"), "start");
+    assert!(lab.join("sandbox.json").exists() && lab.join("nodes/manager1/home/notes.txt").exists());
+    assert_eq!(subdirectories(&account.labs()), [] as [&str; 0]);
+
+    account.expect("start", 0, &["goes on where you stopped"]);
+    account.expect("stop", 0, &[]);
+    expect_refusals(&account, &account.labs().join(LAB).join("kept"), "start");
+}
+
+#[test]
+fn a_lab_file_runs() {
+    let account = account();
+    account.expect("run 7 --labs course --format plain", 0, &["`/root/greeting` says hello."]);
+}
+
+#[test]
+fn a_handout_opens_and_recorded_commands_are_submitted() {
+    let mut account = account();
+    account.cwd = account.home.join("handout");
+    account.expect("start shop", 0, &["Open the shop", "kettle"]);
+    account.expect("stop --discard", 0, &[]);
+
+    account.write("handout/.typed.json", text("student/.typed.json"));
+    account.expect("submit --yes", 0, &["week-1-ada.zip"]);
+    let commands = |sheet: &str| -> Vec<String> {
+        sheet.lines().filter(|line| line.starts_with("manager1$")).map(str::to_owned).collect()
+    };
+    let sheet = fs::read_to_string(account.cwd.join("sheet.md")).unwrap();
+    assert_eq!(commands(&sheet), commands(text("student/sheet.md")));
+    assert!(account.cwd.join("week-1-ada.zip").is_file());
+}
+
+/// Collects the paths of the keys in `old` that `new` lacks or gives another type.
+fn missing_keys(old: &Value, new: &Value, path: &str, missing: &mut Vec<String>) {
+    match (old, new) {
+        (Value::Object(old), Value::Object(new)) => {
+            for (key, value) in old {
+                match new.get(key) {
+                    Some(now) => missing_keys(value, now, &format!("{path}/{key}"), missing),
+                    None => missing.push(format!("{path}/{key}")),
+                }
+            }
+        }
+        // The book's exercises may gain or lose checks, so only the elements that both have are compared.
+        (Value::Array(old), Value::Array(new)) => {
+            old.iter().zip(new).for_each(|(old, new)| missing_keys(old, new, path, missing));
+        }
+        _ if std::mem::discriminant(old) != std::mem::discriminant(new) => missing.push(path.to_owned()),
+        _ => {}
+    }
+}
+
+#[test]
+fn an_assignment_gives_its_sheet_and_zip_the_same_grades_without_trusting_the_old_cache() {
+    let account = account();
+    let replays = account.home.join("assignment/grades/replays");
+    let cached = || -> Vec<(PathBuf, String)> {
+        let files = fs::read_dir(&replays).unwrap().map(|entry| entry.unwrap().path());
+        files.map(|path| (path.clone(), fs::read_to_string(path).unwrap())).collect()
+    };
+    let old_cache = cached();
+    account.expect("grade assignment/submissions --trusted", 0, &["Replaying 3 answers"]);
+    assert!(old_cache.iter().all(|file| cached().contains(file)));
+    assert!(!account.labs().exists());
+
+    let old: Value = serde_json::from_str(text("assignment/grades/grades.json")).unwrap();
+    let new: Value = serde_json::from_slice(&fs::read(replays.with_file_name("grades.json")).unwrap()).unwrap();
+    let marks = |grades: &Value| -> Vec<[Value; 3]> {
+        let mark = |grade: &Value| ["student", "standing", "points"].map(|key| grade[key].clone());
+        grades["grades"].as_array().unwrap().iter().map(mark).collect()
+    };
+    assert_eq!(marks(&new), marks(&old));
+    let mut missing = Vec::new();
+    missing_keys(&old, &new, "", &mut missing);
+    assert_eq!(missing, [] as [&str; 0]);
+
+    assert!(!account.expect("grade assignment/submissions --trusted", 0, &[]).contains("Replaying"));
+}
+
+#[test]
+fn a_sheet_from_a_newer_release_is_neither_rewritten_nor_graded() {
+    let account = account();
+    let newer = text("student/sheet.md").replace("- Student:", "- Format: 999\n- Student:");
+    let sheet = account.write("handout/sheet.md", &newer);
+    account.expect("submit handout --yes", 2, &["handout/sheet.md", "newer"]);
+    assert_eq!(fs::read_to_string(sheet).unwrap(), newer);
+    let output =
+        account.expect("grade handout/sheet.md --assignment assignment --trusted --format json", 0, &["newer"]);
+    assert!(!output.contains("Replaying"), "{output}");
+}
+
+#[test]
+fn an_open_class_continues_with_its_code_and_students() {
+    let account = account();
+    // A class is over 12 hours after it was last saved.
+    let mut class: Value = serde_json::from_str(text("class.json")).unwrap();
+    class["at"] = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().into();
+    let path = account.write(CLASS, class.to_string());
+    let line = "class open assignment --listen 127.0.0.1:0 --format json";
+    expect_refusals(&account, &path, line);
+
+    let mut teacher = account.command(&line.split(' ').collect::<Vec<_>>()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(teacher.stdout.take().unwrap());
+    let mut look = || -> Result<(Value, String), Box<dyn std::error::Error>> {
+        let (mut first, mut page) = (String::new(), String::new());
+        output.read_line(&mut first)?;
+        let addresses: Value = serde_json::from_str(&first)?;
+        let url = addresses["page"].as_str().unwrap_or_default().trim_start_matches("http://");
+        let (host, key) = url.split_once('/').ok_or("no page")?;
+        let mut stream = TcpStream::connect(host)?;
+        write!(stream, "GET /{key}/class.json HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n")?;
+        stream.read_to_string(&mut page)?;
+        Ok((addresses, page))
+    };
+    let seen = look();
+    teacher.kill().unwrap();
+    teacher.wait().unwrap();
+    let (addresses, page) = seen.unwrap();
+    assert!(addresses["class"].as_str().unwrap().ends_with("/AQP4-XTGQ-W5JD-PYN4-3Q2Q"), "{addresses}");
+    assert!(page.contains(r#""Ada""#), "{page}");
+}
+
+#[test]
+fn every_docker_command_and_flag_is_still_offered() {
+    let user = users().remove(0);
+    let commands: Vec<_> = text("docker-flags.txt").lines().filter(|line| line.starts_with("docker")).collect();
+    assert!(commands.len() > 100);
+    for (command, flags) in commands.iter().map(|line| line.split_once(':').unwrap()) {
+        // The help page is generated from the declarations that the parser uses.
+        let mut help = user.command(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
+        // A command that ignored `--help` must not reach this machine's Docker.
+        help.env("DOCKER_HOST", format!("unix://{}/no.sock", user.state().display()));
+        let help = Done::of(help.output().unwrap()).out;
+        assert!(
+            help.contains(&format!("Usage:  {command} ")) || help.contains(&format!("Usage:  {command}\n")),
+            "{help}"
+        );
+        for flag in flags.split_whitespace() {
+            let is_listed =
+                |line: &str| line.split([' ', ',']).filter(|word| !word.is_empty()).take(2).any(|word| word == flag);
+            assert!(help.lines().any(is_listed), "{command} {flag}");
+        }
+    }
+}
