@@ -55,7 +55,7 @@ fn placed(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
         return Ok(());
     }
     // the folder is on another file system, usually in memory: the name of its own is beside the copy
-    let kept = cache.join(dir.file_name().unwrap_or_default());
+    let kept = cache.join(super::cgroup::id_of(dir));
     let _ = fs::remove_file(&kept);
     fs::hard_link(&copy, &kept)?;
     std::os::unix::fs::symlink(&kept, here)
