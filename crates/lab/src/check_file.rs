@@ -4,12 +4,26 @@ use core::time::Duration;
 
 use crate::api_path::{Pointer, encode_query};
 use crate::model::{Check, CheckKind, ENGINES, Eventually, FEATURES, HttpPart, Location, Parse, RecordKind, Stream};
+use crate::object::{Object, ObjectKind};
 use crate::table::{Sink, Table};
 use crate::{Predicate, limits, readonly};
 
 /// The keys that a check of any kind knows.
-pub const CHECK_KEYS: &[&str] =
-    &["kind", "words", "node", "expect", "eventually", "always", "riddle", "look", "requires", "skip"];
+pub const CHECK_KEYS: &[&str] = &[
+    "kind",
+    "words",
+    "node",
+    "expect",
+    "eventually",
+    "always",
+    "riddle",
+    "look",
+    "wanted",
+    "unit",
+    "values",
+    "requires",
+    "skip",
+];
 /// The further keys of `kind = "api"`.
 pub const API_KEYS: &[&str] = &["path", "status", "select", "where"];
 /// The further keys of `kind = "command"`.
@@ -20,6 +34,8 @@ pub const HTTP_KEYS: &[&str] = &["url", "requests", "part", "select", "container
 pub const FILE_KEYS: &[&str] = &["path", "container"];
 /// The further keys of `kind = "dns"`.
 pub const DNS_KEYS: &[&str] = &["container", "name", "record"];
+/// The further keys of a check of a swarm object, such as `kind = "service"`.
+pub const OBJECT_KEYS: &[&str] = &["name"];
 /// The keys of `eventually` and `settle`.
 pub const EVENTUALLY_KEYS: &[&str] = &["timeout", "interval", "stable_for"];
 
@@ -30,6 +46,7 @@ enum Kind {
     Http,
     File,
     Dns,
+    Object(ObjectKind),
 }
 
 /// The checks of one of a step's lists, `[[step.check]]` or `[[step.given]]`, or of another file's that has them too. A check
@@ -51,7 +68,11 @@ fn read(
 ) -> Option<Check> {
     table.name = format!("{key} {number} of step `{step}`");
     if !table.has("kind") {
-        table.missing("kind", "`kind = \"api\"`, `\"command\"`, `\"http\"`, `\"file\"` or `\"dns\"`", sink);
+        table.missing(
+            "kind",
+            "`kind = \"service\"`, `\"api\"`, `\"command\"`, `\"http\"`, `\"file\"` or `\"dns\"`",
+            sink,
+        );
         return None;
     }
     let kinds = [
@@ -61,6 +82,7 @@ fn read(
         ("file", Kind::File),
         ("dns", Kind::Dns),
     ];
+    let kinds = [&kinds[..], &ObjectKind::ALL.map(|(name, kind)| (name, Kind::Object(kind)))].concat();
     let kind = table.choice("kind", &kinds, sink)?;
     let own = match kind {
         Kind::Api => API_KEYS,
@@ -68,6 +90,8 @@ fn read(
         Kind::Http => HTTP_KEYS,
         Kind::File => FILE_KEYS,
         Kind::Dns => DNS_KEYS,
+        Kind::Object(ObjectKind::Swarm) => &[],
+        Kind::Object(_) => OBJECT_KEYS,
     };
     let known: Vec<&str> = CHECK_KEYS.iter().chain(own).copied().collect();
     table.only(&known, sink);
@@ -75,13 +99,18 @@ fn read(
         table.missing("words", "one sentence that tells a reader what must hold", sink);
     }
     let words = table.text("words", sink);
-    let expect = table.predicate("expect", sink);
+    let mut expect = match kind {
+        Kind::Object(kind) => table.table("expect", sink).map(|expect| Predicate::read_properties(&expect, kind, sink)),
+        _ => table.predicate("expect", sink),
+    };
+    feedback(&table, &mut expect, sink);
     let kind = match kind {
         Kind::Api => api(&table, sink),
         Kind::Command => command(&table, sink),
         Kind::Http => http(&table, sink),
         Kind::File => file(&table, sink),
         Kind::Dns => dns(&table, sink),
+        Kind::Object(kind) => object(&table, kind, sink),
     };
     let eventually = table.table("eventually", sink).and_then(|t| eventually(&t, sink));
     Some(Check {
@@ -98,6 +127,39 @@ fn read(
         skip: table.skips(ENGINES, sink),
         line: table.line,
     })
+}
+
+/// Reads `wanted`, `unit` and `values`.
+fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Sink<'_>) {
+    if !["wanted", "unit", "values"].iter().any(|key| table.has(key)) {
+        return;
+    }
+    let feedback = &mut expect.get_or_insert_with(Predicate::anything).feedback;
+    feedback.wanted = table.text("wanted", sink);
+    feedback.unit = table.text("unit", sink);
+    let Some(values) = table.table("values", sink) else { return };
+    if values.entries().count() > limits::VALUES {
+        sink.say(values.line, format!("{} is too long", values.name), format!("at most {} values", limits::VALUES));
+        return;
+    }
+    feedback.values = values.entries().filter_map(|(key, _)| Some((key.to_owned(), values.text(key, sink)?))).collect();
+}
+
+fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Option<CheckKind> {
+    let mut name = String::new();
+    if kind != ObjectKind::Swarm {
+        let expected = format!("the name of the {}, such as `name = \"web\"`", kind.name());
+        if !table.has("name") {
+            table.missing("name", &expected, sink);
+        }
+        name = table.text("name", sink)?;
+        if !plain(&name) {
+            table.wrong("name", table.raw("name")?, &expected, sink);
+            return None;
+        }
+    }
+    let path = Object { kind, name: &name }.path();
+    Some(CheckKind::Api { path, status: 200, select: Pointer::default(), filter: Vec::new() })
 }
 
 /// Reads `{ timeout, interval, stable_for }`.

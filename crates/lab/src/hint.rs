@@ -1,7 +1,7 @@
 //! A hint made from what is wrong right now: it comes before any that an author wrote.
 
 use crate::model::{Check, CheckKind, LAB_NODE, Location};
-use crate::{CheckResult, Status};
+use crate::{CheckResult, Object, Status};
 
 /// Says what differs and which command shows it; `None` where the check holds.
 pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
@@ -13,13 +13,24 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         return Some(check.words.clone());
     }
     let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
-    let look = look.or_else(|| look_at(check));
+    let look = look.or_else(|| look_at_object(check, result)).or_else(|| look_at(check));
     let trouble = if result.status == Status::Error { "could not be checked: " } else { "" };
     let mut hint = format!("{}\n  wanted  {}\n  now     {trouble}{}", check.words, result.expected, result.seen);
+    if let Some(advice) = check.expect.as_ref().and_then(|predicate| predicate.feedback.advice(&result.seen)) {
+        hint.push_str(&format!("\n  why     {advice}"));
+    }
     if let Some(look) = look {
         hint.push_str(&format!("\n  look at it yourself: {look}"));
     }
     Some(hint)
+}
+
+/// The command that shows the first property that is wrong, or the list of objects if this one is missing.
+fn look_at_object(check: &Check, result: &CheckResult) -> Option<String> {
+    let object = Object::of(check)?;
+    let label = result.seen.split_once(": ").map(|(label, _)| label);
+    let wrong = object.kind.properties().iter().find(|property| Some(property.label) == label);
+    Some(format!("{}$ {}", check.node, wrong.map_or_else(|| object.list(), |property| object.look(property))))
 }
 
 /// The command by which a learner sees what the check reads.
@@ -34,7 +45,9 @@ fn look_at(check: &Check) -> Option<String> {
                 ("nodes", Some(id), _) => format!("docker node inspect --pretty {id}"),
                 ("services", None, _) => "docker service ls".to_owned(),
                 ("services", Some(name), None) => format!("docker service inspect --pretty {name}"),
-                ("tasks", None, _) => format!("docker service ps {}", service_in(full).unwrap_or("SERVICE")),
+                ("tasks", None, _) => {
+                    format!("docker service ps {}", service_in(full).unwrap_or("$(docker service ls -q)"))
+                }
                 ("swarm" | "info", None, _) => "docker info".to_owned(),
                 ("containers", Some("json"), None) => "docker ps -a".to_owned(),
                 ("containers", Some(name), _) => format!("docker inspect {name}"),

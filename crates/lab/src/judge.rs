@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::model::{Check, CheckKind, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
 use crate::predicate::show;
-use crate::{Command, Pointer, limits, people, recording};
+use crate::{Command, Object, Pointer, Predicate, feedback, limits, people, recording};
 
 /// How a check, a step or a report ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,20 +138,37 @@ impl CheckResult {
 
 /// Judges one observation of a check.
 pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
+    let mut observed = None;
     let (status, seen) = match seen_value(check, observation) {
         Seen::Value(value) => {
-            let good = match &check.expect {
+            let good = match conditions(check) {
                 Some(predicate) => predicate.test(value.as_ref()),
                 None => !matches!(check.kind, CheckKind::File { .. }) || value.is_some(),
             };
-            let told = people::there(check, value.as_ref());
-            let seen = told.unwrap_or_else(|| value.as_ref().map_or_else(|| "nothing there".to_owned(), show));
-            (if good { Status::Pass } else { Status::Fail }, seen)
+            observed = value;
+            (if good { Status::Pass } else { Status::Fail }, seen_in_words(check, observed.as_ref()))
         }
         Seen::Other(text) => (Status::Fail, text),
         Seen::Trouble(text) => (Status::Error, text),
     };
-    CheckResult { status, expected: expected(check), seen: cut(&seen), asked: asked(check) }
+    CheckResult { status, expected: expected_of(check, observed.as_ref()), seen: cut(&seen), asked: asked(check) }
+}
+
+/// The check's predicate, unless that only carries feedback.
+fn conditions(check: &Check) -> Option<&Predicate> {
+    check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
+}
+
+fn seen_in_words(check: &Check, value: Option<&Value>) -> String {
+    let feedback = check.expect.as_ref().map(|predicate| &predicate.feedback);
+    match (Object::of(check).and(value), conditions(check), feedback.filter(|feedback| feedback.words_values())) {
+        (Some(object), Some(predicate), _) => feedback::seen_properties(predicate, object),
+        (Some(_), None, _) => "it exists".to_owned(),
+        (None, _, Some(feedback)) => feedback.value(value),
+        (None, _, None) => {
+            people::there(check, value).unwrap_or_else(|| value.map_or_else(|| "nothing there".to_owned(), show))
+        }
+    }
 }
 
 enum Seen {
@@ -204,7 +221,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
     }
 }
 
-fn keep(value: Value, filter: &[(Pointer, crate::Predicate)]) -> Value {
+fn keep(value: Value, filter: &[(Pointer, Predicate)]) -> Value {
     match value {
         Value::Array(list) if !filter.is_empty() => Value::Array(
             list.into_iter().filter(|v| filter.iter().all(|(p, want)| want.test(p.select(v).as_ref()))).collect(),
@@ -319,10 +336,26 @@ pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> 
 }
 
 fn expected(check: &Check) -> String {
+    expected_of(check, None)
+}
+
+/// Of an object that was observed, only the properties that are wrong are named.
+fn expected_of(check: &Check, observed: Option<&Value>) -> String {
+    if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
+        return wanted;
+    }
+    match (Object::of(check), conditions(check)) {
+        (Some(_), Some(predicate)) => return feedback::expected_properties(predicate, observed),
+        (Some(object), None) => return format!("a {} `{}`", object.kind.name(), object.name),
+        (None, Some(predicate)) if predicate.feedback.words_values() => {
+            return predicate.feedback.expectation(predicate);
+        }
+        (None, _) => {}
+    }
     if let Some(wanted) = people::wanted(check) {
         return wanted;
     }
-    let value = check.expect.as_ref().map(crate::Predicate::words);
+    let value = conditions(check).map(Predicate::words);
     let (subject, default) = match &check.kind {
         CheckKind::Api { status, select, .. } => {
             let subject = if select.is_whole() { "the answer".to_owned() } else { people::subject(select) };
@@ -359,6 +392,9 @@ fn asked(check: &Check) -> String {
         Location::Container(name) => format!(" in container {name}"),
     };
     let repeated = |times: u32| if times > 1 { format!(", {times} times") } else { String::new() };
+    if let Some(object) = Object::of(check) {
+        return format!("{node}: GET {}", object.sources().join(", "));
+    }
     match &check.kind {
         CheckKind::Api { path, .. } => format!("{node}: GET {path}"),
         CheckKind::Command { run, times, .. } => format!("{node}: {run}{}", repeated(*times)),

@@ -10,7 +10,7 @@ use crate::chapter::{ID_EXPECTED, is_id, prompt};
 use crate::diagnostic::{Diagnostic, Lines};
 use crate::model::{Check, ClusterNeeds, Command, ENGINES, Eventually, FEATURES, NodeNeeds, RecordingMode, StepKind};
 use crate::table::{Sink, Table, cut, describe, integer};
-use crate::{FORMAT_VERSION, check_file, limits};
+use crate::{Examples, FORMAT_VERSION, check_file, example, limits};
 
 /// The keys of `lab.toml` itself.
 pub const TOP_KEYS: &[&str] = &["format_version", "title", "slug", "cluster", "step"];
@@ -38,6 +38,9 @@ pub const STEP_KEYS: &[&str] = &[
     "skip",
     "given",
     "check",
+    "wrong",
+    "alternative",
+    "survivor",
 ];
 /// The keys of one command of `solution` or `reset` that is written as a table.
 pub const LINE_KEYS: &[&str] = &["run", "node", "exit", "save"];
@@ -73,6 +76,7 @@ pub(crate) struct StepFile {
     pub(crate) skip: BTreeMap<String, String>,
     pub(crate) given: Vec<Check>,
     pub(crate) checks: Vec<Check>,
+    pub(crate) examples: Examples,
 }
 
 /// Reads `lab.toml`; `None` where it is no TOML or too large. One that was handed out may lack what would give exercises away.
@@ -130,7 +134,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
     let tables = top.tables("step", limits::STEPS, &mut sink);
     let mut steps: Vec<StepFile> = Vec::new();
     for table in tables {
-        if let Some(step) = step(table, handed_out, &mut sink) {
+        if let Some(step) = step(table, &cluster.nodes(), handed_out, &mut sink) {
             if let Some(first) = steps.iter().find(|s| s.id == step.id) {
                 let (id, line) = (step.id.clone(), first.line);
                 sink.say(
@@ -187,7 +191,7 @@ fn pairs(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Vec<String> {
     texts
 }
 
-fn step(mut table: Table<'_, '_>, handed_out: bool, sink: &mut Sink<'_>) -> Option<StepFile> {
+fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut Sink<'_>) -> Option<StepFile> {
     if !table.has("id") {
         table.missing("id", "the id of a block in the chapter, such as `id = \"create-service\"`", sink);
         return None;
@@ -211,7 +215,19 @@ fn step(mut table: Table<'_, '_>, handed_out: bool, sink: &mut Sink<'_>) -> Opti
     let solution = commands(&table, "solution", node.as_deref(), sink);
     let reset = commands(&table, "reset", node.as_deref(), sink);
     let given = check_file::list(&table, "given", &id, sink);
-    let checks = check_file::list(&table, "check", &id, sink);
+    let mistakes = sink.found.len();
+    let mut checks = check_file::list(&table, "check", &id, sink);
+    // Wrong answers refer to checks by number, which means nothing while a check can't be read.
+    let examples = match sink.found.len() == mistakes {
+        true => example::read(
+            &table,
+            &example::Nodes { default: node.as_deref(), all: nodes },
+            &mut checks,
+            handed_out,
+            sink,
+        ),
+        false => Examples::default(),
+    };
     let read = StepFile {
         line: table.line,
         title: table.text("title", sink),
@@ -232,6 +248,7 @@ fn step(mut table: Table<'_, '_>, handed_out: bool, sink: &mut Sink<'_>) -> Opti
         skip: table.skips(ENGINES, sink),
         given,
         checks,
+        examples,
         id,
     };
     only_for_its_kind(&table, &read, handed_out, sink);
@@ -243,7 +260,9 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
     let id = &step.id;
     match step.kind {
         StepKind::Demo => {
-            for key in ["solution", "hints", "given"].into_iter().filter(|k| table.has(k)) {
+            for key in
+                ["solution", "hints", "given", "wrong", "alternative", "survivor"].into_iter().filter(|k| table.has(k))
+            {
                 let line = table.line_of(key, sink);
                 sink.say(
                     line,
@@ -302,7 +321,7 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
 }
 
 /// `solution = "cmd"`, `["manager1$ cmd", { run = "cmd", node = "worker1", save = "TOKEN", exit = 1 }]`
-fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sink: &mut Sink<'_>) -> Vec<Command> {
+pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sink: &mut Sink<'_>) -> Vec<Command> {
     let Some(value) = table.raw(key) else { return Vec::new() };
     let entries: Vec<&Spanned<DeValue<'_>>> = match value.get_ref() {
         DeValue::Array(list) => list.iter().collect(),

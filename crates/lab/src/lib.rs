@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! chapter.md + lab.toml --parse--> Lab --> Step --(the runner executes)--> Observation
-//!     --judge--> CheckResult --Watch (eventually)--> CheckResult --report--> Report, points
+//!     --judge--> CheckResult --StepJudge--> verdict --report--> Report, points
 //! ```
 //!
 //! Everything here is pure: no clock, files, sockets or processes. Times are passed in as a [`core::time::Duration`]
@@ -21,11 +21,15 @@ mod check_file;
 mod diagnostic;
 mod duration;
 mod eventually;
+mod example;
+mod feedback;
 mod hint;
 mod judge;
 mod lab_file;
 pub mod limits;
 mod model;
+mod mutate;
+mod object;
 mod people;
 mod predicate;
 mod readonly;
@@ -33,6 +37,7 @@ pub mod recording;
 pub mod report;
 mod rewrite;
 mod source;
+mod step_judge;
 pub mod table;
 mod tracker;
 mod twin;
@@ -44,21 +49,27 @@ pub use check_file::list as checks;
 pub use diagnostic::{Diagnostic, nearest, suggestion};
 pub use duration::{parse_duration, show_duration};
 pub use eventually::{Held, Verdict, Watch};
+pub use example::{Example, ExampleKind, Examples};
 pub use hint::state_hint;
 pub use judge::{CheckResult, Observation, Ran, Reply, Status, judge, judge_exit, judge_recording};
 pub use model::{
     Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT, NodeNeeds,
     Parse, RecordKind, Recording, RecordingMode, Step, StepKind, Stream,
 };
+pub use object::Object;
 pub use predicate::Predicate;
 pub use rewrite::{NewOutput, rewrite};
 pub use source::Source;
+pub use step_judge::{PROPAGATION, Round, Standing, StepJudge, WaitPolicy};
 pub use tracker::{Found, Known, Tracker};
 
 /// The keys that each table of `lab.toml` knows, in the order of the documentation. The published JSON schema is
 /// tested against them.
 pub mod keys {
-    pub use crate::check_file::{API_KEYS, CHECK_KEYS, COMMAND_KEYS, DNS_KEYS, EVENTUALLY_KEYS, FILE_KEYS, HTTP_KEYS};
+    pub use crate::check_file::{
+        API_KEYS, CHECK_KEYS, COMMAND_KEYS, DNS_KEYS, EVENTUALLY_KEYS, FILE_KEYS, HTTP_KEYS, OBJECT_KEYS,
+    };
+    pub use crate::example::{ALTERNATIVE_KEYS, SURVIVOR_KEYS, WRONG_KEYS};
     pub use crate::lab_file::{CLUSTER_KEYS, LINE_KEYS, NODE_KEYS, STEP_KEYS, TOP_KEYS};
     pub use crate::model::{ENGINES, FEATURES};
     pub use crate::predicate::PREDICATE_KEYS;

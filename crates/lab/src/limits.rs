@@ -11,6 +11,10 @@ pub const LAB_BYTES: usize = 256 << 10;
 pub const STEPS: usize = 100;
 /// Checks of one step.
 pub const CHECKS: usize = 20;
+/// Wrong answers of one exercise; likewise its alternatives and its recorded survivors.
+pub const EXAMPLES: usize = 50;
+/// Entries of a check's `values`.
+pub const VALUES: usize = 50;
 /// Commands of one step, solution or reset.
 pub const COMMANDS: usize = 50;
 /// Bytes of one command.

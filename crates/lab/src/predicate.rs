@@ -8,6 +8,8 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::diagnostic::Diagnostic;
+use crate::feedback::Feedback;
+use crate::object::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 
@@ -24,6 +26,8 @@ pub const PREDICATE_KEYS: &[&str] = &[
 #[derive(Debug, Clone)]
 pub struct Predicate {
     conditions: Vec<Condition>,
+    /// How the check that it belongs to is worded.
+    pub(crate) feedback: Feedback,
 }
 
 #[derive(Debug, Clone)]
@@ -45,6 +49,8 @@ pub(crate) enum Condition {
     All(Predicate),
     Any(Predicate),
     None(Predicate),
+    /// A condition on one property of an object.
+    Property(&'static Property, Predicate),
 }
 
 impl Table<'_, '_> {
@@ -56,7 +62,48 @@ impl Table<'_, '_> {
 impl Predicate {
     /// Equal to this value.
     pub fn equals(value: Value) -> Self {
-        Self { conditions: vec![Condition::Eq(value)] }
+        Self::of(vec![Condition::Eq(value)])
+    }
+
+    fn of(conditions: Vec<Condition>) -> Self {
+        Self { conditions, feedback: Feedback::default() }
+    }
+
+    /// No condition: for a check that has feedback but no `expect`.
+    pub(crate) fn anything() -> Self {
+        Self::of(Vec::new())
+    }
+
+    /// Reads the `expect` of an object check, which has a predicate for each property.
+    pub(crate) fn read_properties(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Self {
+        let known = kind.properties();
+        table.only(&known.iter().map(|property| property.key).collect::<Vec<_>>(), sink);
+        let condition = |property: &'static Property| {
+            let mut predicate = table.predicate(property.key, sink)?;
+            predicate.sort_lists();
+            Some(Condition::Property(property, predicate))
+        };
+        Self::of(known.iter().filter_map(condition).collect())
+    }
+
+    /// An object's lists are sorted, so an author's list matches in any order once it is too.
+    fn sort_lists(&mut self) {
+        let values = self.conditions.iter_mut().flat_map(|condition| match condition {
+            Condition::Eq(value) | Condition::Ne(value) => core::slice::from_mut(value),
+            Condition::OneOf(values) => values.as_mut_slice(),
+            _ => &mut [],
+        });
+        for list in values.filter_map(Value::as_array_mut) {
+            list.sort_by_key(|value| (value.as_u64(), value.as_str().map(str::to_owned)));
+        }
+    }
+
+    /// The properties that it has conditions on.
+    pub(crate) fn properties(&self) -> impl Iterator<Item = (&'static Property, &Predicate)> {
+        self.conditions.iter().filter_map(|condition| match condition {
+            Condition::Property(property, inner) => Some((*property, inner)),
+            _ => None,
+        })
     }
 
     /// Whether `value` satisfies it; `None` is a value that does not exist.
@@ -102,7 +149,7 @@ impl Predicate {
             }
             conditions.extend(Condition::read(name, entry, what, depth, sink));
         }
-        (!conditions.is_empty()).then_some(Self { conditions })
+        (!conditions.is_empty()).then(|| Self::of(conditions))
     }
 }
 
@@ -192,6 +239,7 @@ impl Condition {
             }
             Self::Any(inner) => elements(value).into_iter().any(|v| inner.test(Some(v))),
             Self::None(inner) => !elements(value).into_iter().any(|v| inner.test(Some(v))),
+            Self::Property(property, inner) => inner.test(value.and_then(|object| object.get(property.key))),
         }
     }
 
@@ -215,6 +263,7 @@ impl Condition {
             Self::All(inner) => format!("each {}", inner.words()),
             Self::Any(inner) => format!("at least one {}", inner.words()),
             Self::None(inner) => format!("none {}", inner.words()),
+            Self::Property(property, inner) => format!("{}: {}", property.label, inner.words()),
         }
     }
 }

@@ -1,6 +1,8 @@
 //! A lab's two files as they are, not yet parsed.
 
-use crate::{Diagnostic, Lab};
+use std::collections::BTreeMap;
+
+use crate::{Diagnostic, Examples, Lab};
 
 /// The texts that [`crate::parse`] joins.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,5 +27,11 @@ impl Source {
     pub fn parse(&self, handed_out: bool) -> Result<Lab, Vec<Diagnostic>> {
         let parse = if handed_out { crate::parse_handout } else { crate::parse };
         parse(&self.chapter_path, &self.chapter, &self.lab_path, &self.lab)
+    }
+
+    /// The example answers of each exercise, by step id. Mistakes in them are reported by [`parse`](Self::parse).
+    pub fn examples(&self) -> BTreeMap<String, Examples> {
+        let file = crate::lab_file::read(&self.lab_path, &self.lab, false, &mut Vec::new());
+        file.into_iter().flat_map(|file| file.steps).map(|step| (step.id, step.examples)).collect()
     }
 }

@@ -34,6 +34,10 @@ fn the_schema_has_the_keys_of_the_parser() {
     same(&defs["http_check"], &[keys::CHECK_KEYS, keys::HTTP_KEYS]);
     same(&defs["file_check"], &[keys::CHECK_KEYS, keys::FILE_KEYS]);
     same(&defs["dns_check"], &[keys::CHECK_KEYS, keys::DNS_KEYS]);
+    same(&defs["object_check"], &[keys::CHECK_KEYS, keys::OBJECT_KEYS]);
+    same(&defs["wrong"], &[keys::WRONG_KEYS]);
+    same(&defs["alternative"], &[keys::ALTERNATIVE_KEYS]);
+    same(&defs["survivor"], &[keys::SURVIVOR_KEYS]);
 }
 
 #[test]

@@ -1,0 +1,216 @@
+//! The example answers of an exercise: wrong ones that its checks must catch, other correct ones that they must accept, and the
+//! mutants of its solution that are known to be correct.
+
+use crate::feedback::Advice;
+use crate::lab_file::commands;
+use crate::report::CheckReport;
+use crate::table::{Sink, Table, cut, integer};
+use crate::{Check, Command, LAB_NODE, Predicate, Status, limits};
+
+/// The keys of `[[step.wrong]]`.
+pub const WRONG_KEYS: &[&str] = &["name", "run", "fails", "when", "say"];
+/// The keys of `[[step.alternative]]`.
+pub const ALTERNATIVE_KEYS: &[&str] = &["name", "run"];
+/// The keys of `[[step.survivor]]`.
+pub const SURVIVOR_KEYS: &[&str] = &["mutant", "reason"];
+
+/// What `lab.toml` lists for one exercise.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Examples {
+    /// The wrong answers, then the alternatives.
+    pub answers: Vec<Example>,
+    /// Patterns of mutant names, each with the reason why such a mutant is correct.
+    survivors: Vec<(String, String)>,
+}
+
+/// An answer whose verdict is known, or is to be found out.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Example {
+    /// A few words that identify it within its exercise.
+    pub name: String,
+    /// What is typed. A command may fail, and the next one still runs.
+    pub commands: Vec<Command>,
+    /// The verdict that it must get.
+    pub kind: ExampleKind,
+}
+
+/// The verdict that an example must get.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExampleKind {
+    /// The exercise's own solution, which must pass.
+    Solution,
+    /// Another correct answer, which must pass.
+    Alternative,
+    /// A wrong answer.
+    Wrong {
+        /// The checks that must fail, numbered from 1.
+        fails: Vec<usize>,
+        /// The sentence that the learner must see.
+        say: Option<String>,
+    },
+    /// A change to the solution, which must fail unless there is a reason why it's correct.
+    Mutant {
+        /// The author's reason.
+        correct_because: Option<String>,
+    },
+}
+
+impl ExampleKind {
+    /// `solution`, `alternative`, `wrong` or `mutant`.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Solution => "solution",
+            Self::Alternative => "alternative",
+            Self::Wrong { .. } => "wrong",
+            Self::Mutant { .. } => "mutant",
+        }
+    }
+}
+
+impl Examples {
+    /// The exercise's solution and the listed answers.
+    pub fn with_solution(&self, step: &crate::Step) -> Vec<Example> {
+        let solution = Example {
+            name: "the model answer".to_owned(),
+            commands: step.solution.clone(),
+            kind: ExampleKind::Solution,
+        };
+        std::iter::once(solution).chain(self.answers.iter().cloned()).collect()
+    }
+
+    /// The mutants of the exercise's solution, on a cluster of these nodes.
+    pub fn mutants(&self, step: &crate::Step, nodes: &[String]) -> Vec<Example> {
+        let mutant = |(name, commands): (String, Vec<Command>)| {
+            let known = self.survivors.iter().find(|(pattern, _)| matches(pattern, &name));
+            Example { name, commands, kind: ExampleKind::Mutant { correct_because: known.map(|(_, why)| why.clone()) } }
+        };
+        crate::mutate::mutants(&step.solution, nodes).into_iter().map(mutant).collect()
+    }
+}
+
+impl Example {
+    /// Why these results of the exercise's checks are not the verdict that the example must get; `None` if they are.
+    pub fn objection(&self, checks: &[CheckReport]) -> Option<String> {
+        let failed = checks.iter().any(|check| !matches!(check.status, Status::Pass | Status::Skip));
+        match &self.kind {
+            ExampleKind::Solution | ExampleKind::Alternative => failed.then(|| "a correct answer fails".to_owned()),
+            ExampleKind::Mutant { correct_because } => (!failed && correct_because.is_none())
+                .then(|| "this mutant passes: add a check, or say why it's correct in [[step.survivor]]".to_owned()),
+            ExampleKind::Wrong { fails, say } => {
+                let check = |number: &usize| checks.get(number - 1);
+                let has = |number: &usize, status| check(number).is_some_and(|check| check.status == status);
+                if let Some(number) = fails.iter().find(|number| has(number, Status::Pass)) {
+                    return Some(match failed {
+                        true => format!("check {number} must catch this answer, but passes"),
+                        false => "a wrong answer passes".to_owned(),
+                    });
+                }
+                let first = fails.first().filter(|number| has(number, Status::Fail)).and_then(check)?;
+                let shown = |say: &str| first.hint.as_deref().is_some_and(|hint| hint.contains(say));
+                say.as_deref().filter(|say| !shown(say)).map(|_| {
+                    "`say` isn't shown: `when` must be in the \"now\" line, and no earlier `when` may be".to_owned()
+                })
+            }
+        }
+    }
+}
+
+/// Whether a name fits a pattern in which `*` stands for any text.
+fn matches(pattern: &str, name: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let Some(mut rest) = name.strip_prefix(parts.next().unwrap_or_default()) else { return false };
+    let Some(last) = parts.next_back() else { return rest.is_empty() };
+    for part in parts {
+        let Some((_, after)) = rest.split_once(part) else { return false };
+        rest = after;
+    }
+    rest.ends_with(last)
+}
+
+/// Where an exercise's commands run.
+pub(crate) struct Nodes<'n> {
+    /// For a command without a prompt.
+    pub(crate) default: Option<&'n str>,
+    pub(crate) all: &'n [String],
+}
+
+/// Reads the examples of a `[[step]]`, and attaches the wrong answers' advice to the checks that catch them. A handout has the
+/// advice without the commands.
+pub(crate) fn read(
+    step: &Table<'_, '_>,
+    nodes: &Nodes<'_>,
+    checks: &mut [Check],
+    handed_out: bool,
+    sink: &mut Sink<'_>,
+) -> Examples {
+    let mut examples = Examples::default();
+    for (key, keys) in [("wrong", WRONG_KEYS), ("alternative", ALTERNATIVE_KEYS)] {
+        for mut table in step.tables(key, limits::EXAMPLES, sink) {
+            table.name = format!("{} of {}", table.name, step.name);
+            table.only(keys, sink);
+            let kind = if key == "wrong" { wrong(&table, checks, sink) } else { ExampleKind::Alternative };
+            if handed_out {
+                continue;
+            }
+            let Some(name) = required(&table, "name", "a few words, such as `name = \"no constraint\"`", sink) else {
+                continue;
+            };
+            if examples.answers.iter().any(|other| other.name == name) {
+                sink.say(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a name of its own");
+            }
+            if !table.has("run") {
+                table.missing("run", "`run = [\"manager1$ ...\"]`: the commands of the answer", sink);
+            }
+            let commands = commands(&table, "run", nodes.default, sink);
+            for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
+                sink.say(
+                    command.source_line,
+                    format!("the node `{}`", command.node),
+                    format!("one of {}", nodes.all.join(", ")),
+                );
+            }
+            examples.answers.push(Example { name, commands, kind });
+        }
+    }
+    for table in step.tables("survivor", limits::EXAMPLES, sink) {
+        table.only(SURVIVOR_KEYS, sink);
+        let mutant = required(&table, "mutant", "the name that `verify --mutate` prints", sink);
+        examples.survivors.extend(mutant.zip(required(&table, "reason", "why this mutant is a correct answer", sink)));
+    }
+    examples
+}
+
+fn required(table: &Table<'_, '_>, key: &str, expected: &str, sink: &mut Sink<'_>) -> Option<String> {
+    if !table.has(key) {
+        table.missing(key, expected, sink);
+    }
+    table.text(key, sink)
+}
+
+fn wrong(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
+    let expected = format!("the number of the check that must catch it, from 1 to {}, or a list of them", checks.len());
+    let mut fails = Vec::new();
+    match table.raw("fails") {
+        None => table.missing("fails", &expected, sink),
+        Some(value) => {
+            let entries = value.get_ref().as_array().map_or_else(|| vec![value], |list| list.iter().collect());
+            let numbers = entries.iter().filter_map(|entry| usize::try_from(integer(entry.get_ref())?).ok());
+            fails.extend(numbers.filter(|number| (1..=checks.len()).contains(number)));
+            if fails.is_empty() || fails.len() != entries.len() {
+                table.wrong("fails", value, &expected, sink);
+            }
+        }
+    }
+    let (when, say) = (table.text("when", sink), table.text("say", sink));
+    if when.is_some() && !table.has("say") {
+        table.missing("say", "the sentence to show when the \"now\" line contains `when`", sink);
+    }
+    if let (Some(say), Some(check)) = (&say, fails.first().and_then(|number| checks.get_mut(number - 1))) {
+        let advice = Advice { when: when.unwrap_or_default(), say: say.clone() };
+        check.expect.get_or_insert_with(Predicate::anything).feedback.advice.push(advice);
+    }
+    ExampleKind::Wrong { fails, say }
+}

@@ -1,0 +1,186 @@
+//! Words a check's expectation and its observed value for a learner: the author's `wanted`, `unit` and `values`, the properties
+//! of objects, and the advice for common mistakes.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use crate::object::Property;
+use crate::predicate::{Condition, Predicate, counts};
+
+/// What the author says about how a check is worded.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Feedback {
+    /// Replaces the generated expectation.
+    pub(crate) wanted: Option<String>,
+    /// What a number means, or what a list's elements are called.
+    pub(crate) unit: Option<String>,
+    /// Words for particular values. `""` also stands for nothing, and `"*"` for any other value.
+    pub(crate) values: BTreeMap<String, String>,
+    /// For common mistakes.
+    pub(crate) advice: Vec<Advice>,
+}
+
+/// A sentence for a learner who has made a particular mistake.
+#[derive(Debug, Clone)]
+pub(crate) struct Advice {
+    /// The mistake is recognised by this text in the observed value.
+    pub(crate) when: String,
+    pub(crate) say: String,
+}
+
+/// Units of time, largest first, in nanoseconds.
+const TIME: [(&str, f64); 5] =
+    [("day", 86_400e9), ("hour", 3_600e9), ("minute", 60e9), ("second", 1e9), ("millisecond", 1e6)];
+/// Units of size, largest first, in bytes.
+const SIZE: [(&str, f64); 3] = [("GiB", 1_073_741_824.0), ("MiB", 1_048_576.0), ("KiB", 1024.0)];
+/// The units that convert a number rather than count something.
+const MEASURES: [&str; 4] = ["nanoseconds", "bytes", "nanocpus", "mode"];
+
+/// `1 task`, `2 tasks`, `3 addresses`, `2 replies`.
+fn counted(number: f64, noun: &str) -> String {
+    match noun.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o'])) {
+        _ if number == 1.0 => format!("1 {noun}"),
+        Some(stem) => format!("{number} {stem}ies"),
+        None if noun.ends_with('s') => format!("{number} {noun}es"),
+        None => format!("{number} {noun}s"),
+    }
+}
+
+fn bare(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+impl Feedback {
+    /// Whether the author has said how to word values.
+    pub(crate) fn words_values(&self) -> bool {
+        self.unit.is_some() || !self.values.is_empty()
+    }
+
+    /// The noun for what is counted, if the unit is one.
+    fn noun(&self) -> Option<&str> {
+        self.unit.as_deref().filter(|unit| !MEASURES.contains(unit))
+    }
+
+    fn number(&self, number: f64) -> String {
+        let largest = |units: &[(&'static str, f64)]| {
+            units
+                .iter()
+                .find(|(_, size)| number >= *size && number % size == 0.0)
+                .map(|(name, size)| (number / size, *name))
+        };
+        match self.unit.as_deref() {
+            None => number.to_string(),
+            Some("nanoseconds") => {
+                let (number, unit) = largest(&TIME).unwrap_or((number / 1e9, "second"));
+                counted(number, unit)
+            }
+            Some("bytes") => largest(&SIZE).map_or_else(|| counted(number, "byte"), |(n, unit)| format!("{n} {unit}")),
+            Some("nanocpus") => counted(number / 1e9, "CPU"),
+            Some("mode") => format!("{:04o}", number as u64),
+            Some(noun) => counted(number, noun),
+        }
+    }
+
+    /// An observed or expected value.
+    pub(crate) fn value(&self, value: Option<&Value>) -> String {
+        let nothing = |default: &str| self.values.get("").map_or_else(|| default.to_owned(), Clone::clone);
+        match value {
+            None | Some(Value::Null) => nothing("none"),
+            Some(Value::String(text)) if text.is_empty() => nothing("none"),
+            Some(Value::Array(list)) if list.is_empty() => nothing("none"),
+            Some(Value::Array(list)) => self.list(list),
+            Some(Value::Object(_)) => self.values.get("*").map_or_else(|| "it exists".to_owned(), Clone::clone),
+            Some(value) => self.scalar(value),
+        }
+    }
+
+    fn scalar(&self, value: &Value) -> String {
+        if let Some(words) = self.values.get(&bare(value)) {
+            return words.clone();
+        }
+        let number = value.as_f64().or_else(|| bare(value).parse().ok().filter(|_| self.unit.is_some()));
+        let shown = match (value, number) {
+            (_, Some(number)) => self.number(number),
+            (Value::Bool(flag), _) => if *flag { "yes" } else { "no" }.to_owned(),
+            _ => bare(value),
+        };
+        self.values.get("*").map_or_else(|| shown.clone(), |words| words.replace("{}", &shown))
+    }
+
+    fn list(&self, list: &[Value]) -> String {
+        // The noun counts the elements, so it doesn't apply to each of them.
+        let inner = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
+        let each = counts(list).into_iter().map(|(value, count)| match count {
+            1 => inner.value(Some(value)),
+            _ => format!("{} ({count} times)", inner.value(Some(value))),
+        });
+        let each = each.collect::<Vec<_>>().join(", ");
+        match self.noun() {
+            Some(noun) if list.iter().any(Value::is_object) => counted(list.len() as f64, noun),
+            Some(noun) => format!("{}: {each}", counted(list.len() as f64, noun)),
+            None => each,
+        }
+    }
+
+    /// What a predicate asks for.
+    pub(crate) fn expectation(&self, predicate: &Predicate) -> String {
+        predicate.conditions().iter().map(|condition| self.condition(condition)).collect::<Vec<_>>().join(", and ")
+    }
+
+    fn condition(&self, condition: &Condition) -> String {
+        let plain = Self::default();
+        let element = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
+        let count = Self { unit: self.noun().map(str::to_owned), ..Self::default() };
+        match condition {
+            Condition::Eq(value) => self.value(Some(value)),
+            Condition::Ne(value) => format!("anything but {}", self.value(Some(value))),
+            Condition::Gt(number) => format!("more than {}", self.number(*number)),
+            Condition::Ge(number) => format!("at least {}", self.number(*number)),
+            Condition::Lt(number) => format!("less than {}", self.number(*number)),
+            Condition::Le(number) => format!("at most {}", self.number(*number)),
+            Condition::Contains(value) => format!("includes {}", element.value(Some(value))),
+            Condition::Lacks(value) => format!("doesn't include {}", element.value(Some(value))),
+            Condition::Matches(pattern) => format!("text that matches /{pattern}/"),
+            Condition::OneOf(values) => values.iter().map(|v| self.value(Some(v))).collect::<Vec<_>>().join(" or "),
+            Condition::Exists(true) => "any".to_owned(),
+            Condition::Exists(false) => self.value(None),
+            Condition::Count(inner) if self.noun().is_some() => count.expectation(inner),
+            Condition::Count(inner) => format!("{} in all", plain.expectation(inner)),
+            Condition::Distinct(inner) => format!("{} different ones", plain.expectation(inner)),
+            Condition::Share(_) => "evenly spread".to_owned(),
+            Condition::All(inner) => format!("only {}", element.expectation(inner)),
+            Condition::Any(inner) => format!("includes {}", element.expectation(inner)),
+            Condition::None(inner) => format!("doesn't include {}", element.expectation(inner)),
+            Condition::Property(property, inner) => format!("{}: {}", property.label, plain.expectation(inner)),
+        }
+    }
+
+    /// The sentence for the mistake that this observed value shows.
+    pub(crate) fn advice(&self, seen: &str) -> Option<&str> {
+        self.advice.iter().find(|advice| seen.contains(&advice.when)).map(|advice| advice.say.as_str())
+    }
+}
+
+/// The properties of an object to report: those that are wrong, or all that are checked if none is.
+fn relevant<'p>(predicate: &'p Predicate, object: Option<&Value>) -> Vec<(&'static Property, &'p Predicate)> {
+    let all: Vec<_> = predicate.properties().collect();
+    let is_wrong = |(property, inner): &(&Property, &Predicate)| !inner.test(object.and_then(|o| o.get(property.key)));
+    if object.is_some() && all.iter().any(is_wrong) { all.into_iter().filter(is_wrong).collect() } else { all }
+}
+
+/// What is expected of an object; `None` is an object that doesn't exist.
+pub(crate) fn expected_properties(predicate: &Predicate, object: Option<&Value>) -> String {
+    let plain = Feedback::default();
+    let each = relevant(predicate, object).into_iter();
+    each.map(|(property, inner)| format!("{}: {}", property.label, plain.expectation(inner)))
+        .collect::<Vec<_>>()
+        .join("; ")
+}
+
+/// The object's values for the same properties.
+pub(crate) fn seen_properties(predicate: &Predicate, object: &Value) -> String {
+    let each = relevant(predicate, Some(object)).into_iter();
+    let value = |property: &Property| predicate.feedback.value(object.get(property.key));
+    each.map(|(property, _)| format!("{}: {}", property.label, value(property))).collect::<Vec<_>>().join("; ")
+}

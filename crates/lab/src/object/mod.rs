@@ -1,0 +1,121 @@
+//! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself, described by the properties
+//! that a learner would name.
+//!
+//! Such a check is a [`CheckKind::Api`] check of a path that no daemon serves. The runner recognises it with [`Object::of`],
+//! fetches [`Object::sources`] from a manager and passes the responses to [`Object::observe`]. Only the standard Engine API is
+//! used, so these checks work on every engine.
+
+mod placement;
+mod properties;
+mod service;
+mod snapshot;
+
+use serde_json::Value;
+
+pub(crate) use properties::Property;
+use snapshot::Snapshot;
+
+use crate::{Check, CheckKind, Observation};
+
+/// The paths of object checks start with this.
+const PREFIX: &str = "/swarmlab/";
+
+/// What an object check describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ObjectKind {
+    Service,
+    Swarm,
+    Node,
+    Stack,
+    Network,
+    Secret,
+    Config,
+}
+
+impl ObjectKind {
+    /// Each kind with its name in `lab.toml`.
+    pub(crate) const ALL: [(&str, Self); 7] = [
+        ("service", Self::Service),
+        ("swarm", Self::Swarm),
+        ("node", Self::Node),
+        ("stack", Self::Stack),
+        ("network", Self::Network),
+        ("secret", Self::Secret),
+        ("config", Self::Config),
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        Self::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+    }
+}
+
+/// The object that a check is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Object<'c> {
+    pub(crate) kind: ObjectKind,
+    /// Empty for the swarm.
+    pub(crate) name: &'c str,
+}
+
+impl<'c> Object<'c> {
+    /// The object of this check; `None` for a check of another kind.
+    pub fn of(check: &'c Check) -> Option<Self> {
+        let CheckKind::Api { path, .. } = &check.kind else { return None };
+        let (kind, name) = path.strip_prefix(PREFIX)?.split_once('/')?;
+        let (_, kind) = ObjectKind::ALL.into_iter().find(|(known, _)| *known == kind)?;
+        Some(Self { kind, name })
+    }
+
+    pub(crate) fn path(&self) -> String {
+        format!("{PREFIX}{}/{}", self.kind.name(), self.name)
+    }
+
+    /// The Engine API paths whose responses [`observe`](Self::observe) needs.
+    pub fn sources(&self) -> &'static [&'static str] {
+        match self.kind {
+            ObjectKind::Service => &["/services", "/nodes", "/tasks", "/networks"],
+            ObjectKind::Swarm => &["/nodes", "/services", "/networks", "/secrets", "/configs", "/swarm"],
+            ObjectKind::Node => &["/nodes", "/services", "/tasks"],
+            ObjectKind::Stack | ObjectKind::Network => &["/services", "/networks"],
+            ObjectKind::Secret => &["/secrets", "/services"],
+            ObjectKind::Config => &["/configs", "/services"],
+        }
+    }
+
+    /// Describes the object. `responses` are the JSON bodies of [`sources`](Self::sources), in that order.
+    pub fn observe(&self, responses: &[Value]) -> Observation {
+        let snapshot = Snapshot::new(self.sources(), responses);
+        let name = self.name;
+        let described = match self.kind {
+            ObjectKind::Service => service::describe(&snapshot, name),
+            ObjectKind::Swarm => Some(snapshot.swarm()),
+            ObjectKind::Node => snapshot.node(name),
+            ObjectKind::Stack => snapshot.stack(name),
+            ObjectKind::Network => snapshot.network(name),
+            ObjectKind::Secret => snapshot.secret(name),
+            ObjectKind::Config => snapshot.config(name),
+        };
+        match described {
+            Some(properties) => Observation::Response { status: 200, body: properties.to_string() },
+            None => Observation::Missing(format!("there is no {} `{name}`", self.kind.name())),
+        }
+    }
+
+    /// The command that shows a learner this property of the object.
+    pub(crate) fn look(&self, property: &Property) -> String {
+        let name = self.name;
+        match (property.look, self.kind) {
+            (Some(look), _) => look.replace("{}", name),
+            (None, ObjectKind::Swarm) => "docker node ls".to_owned(),
+            (None, ObjectKind::Stack) => format!("docker stack services {name}"),
+            (None, ObjectKind::Network) => format!("docker network inspect {name}"),
+            (None, kind) => format!("docker {} inspect --pretty {name}", kind.name()),
+        }
+    }
+
+    /// The command that lists the objects of this kind.
+    pub(crate) fn list(&self) -> String {
+        let kind = if self.kind == ObjectKind::Swarm { ObjectKind::Node } else { self.kind };
+        format!("docker {} ls", kind.name())
+    }
+}

@@ -1,0 +1,58 @@
+//! Evaluates placement constraints against nodes as the Engine API shows them, by SwarmKit's rules: keys and values ignore case,
+//! except for the names of labels, and a missing label is the empty string.
+
+use serde_json::Value;
+
+use super::snapshot::text;
+
+/// One constraint, such as `node.role == worker`.
+pub(super) struct Constraint<'s> {
+    pub(super) key: &'s str,
+    equal: bool,
+    value: &'s str,
+}
+
+impl<'s> Constraint<'s> {
+    /// `None` for a text without an operator, which managers don't accept.
+    pub(super) fn parse(text: &'s str) -> Option<Self> {
+        let (equal, (key, value)) = match text.split_once("==") {
+            Some(parts) => (true, parts),
+            None => (false, text.split_once("!=")?),
+        };
+        Some(Self { key: key.trim(), equal, value: value.trim() })
+    }
+
+    /// The constraint without spaces around its operator.
+    pub(super) fn normalized(&self) -> String {
+        format!("{}{}{}", self.key, if self.equal { "==" } else { "!=" }, self.value)
+    }
+
+    pub(super) fn allows(&self, node: &Value) -> bool {
+        let label = |prefix: &str, labels: &str| {
+            let name =
+                self.key.get(prefix.len()..).filter(|_| self.key[..prefix.len()].eq_ignore_ascii_case(prefix))?;
+            Some(node.pointer(labels).and_then(|labels| labels[name].as_str()).unwrap_or_default())
+        };
+        let actual = match self.key.to_ascii_lowercase().as_str() {
+            "node.id" => Some(text(node, "/ID")),
+            "node.hostname" => Some(text(node, "/Description/Hostname")),
+            "node.ip" => Some(text(node, "/Status/Addr")),
+            "node.role" => Some(text(node, "/Spec/Role")),
+            "node.platform.os" => Some(text(node, "/Description/Platform/OS")),
+            "node.platform.arch" => Some(text(node, "/Description/Platform/Architecture")),
+            _ => {
+                label("node.labels.", "/Spec/Labels").or_else(|| label("engine.labels.", "/Description/Engine/Labels"))
+            }
+        };
+        // No node satisfies an unknown key, whatever the operator.
+        actual.is_some_and(|actual| actual.eq_ignore_ascii_case(self.value) == self.equal)
+    }
+}
+
+/// A node that has just joined: the same platform as `like`, a new name and no labels.
+pub(super) fn new_node(like: Option<&Value>, role: &str) -> Value {
+    let platform = like.and_then(|node| node.pointer("/Description/Platform"));
+    serde_json::json!({
+        "ID": "new", "Spec": { "Role": role }, "Description": { "Hostname": "new-node", "Platform": platform },
+    })
+}

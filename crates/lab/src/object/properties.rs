@@ -1,0 +1,135 @@
+//! The properties that each kind of object has: their names in `lab.toml`, and how a learner is told about them.
+
+use super::ObjectKind;
+
+/// One property of an object.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Property {
+    /// Its key in `expect`.
+    pub(crate) key: &'static str,
+    /// What messages call it.
+    pub(crate) label: &'static str,
+    /// The command that shows it, with `{}` for the object's name, if the object's `inspect` doesn't.
+    pub(crate) look: Option<&'static str>,
+}
+
+const fn spec(key: &'static str, label: &'static str) -> Property {
+    Property { key, label, look: None }
+}
+
+const fn shown_by(look: &'static str, key: &'static str, label: &'static str) -> Property {
+    Property { key, label, look: Some(look) }
+}
+
+const TASKS: &str = "docker service ps --no-trunc {}";
+const FULL_SPEC: &str = "docker service inspect {}";
+const SERVICES: &str = "docker service ls";
+
+const SERVICE: &[Property] = &[
+    spec("image", "image"),
+    spec("command", "command"),
+    spec("mode", "mode"),
+    spec("replicas", "replicas"),
+    shown_by(TASKS, "running", "running tasks"),
+    shown_by(TASKS, "nodes", "nodes with a running task"),
+    shown_by(TASKS, "running_images", "images of the running tasks"),
+    shown_by(TASKS, "running_commands", "commands of the running tasks"),
+    shown_by(TASKS, "tasks", "tasks so far"),
+    shown_by(TASKS, "completed", "completed tasks"),
+    shown_by(TASKS, "completed_on", "nodes with a completed task"),
+    spec("allowed_nodes", "nodes that it may run on"),
+    spec("allows_new_worker", "may run on a newly joined worker"),
+    spec("allows_new_manager", "may run on a newly joined manager"),
+    spec("constraints", "constraints"),
+    spec("placed_by", "constraints refer to"),
+    spec("spread", "spread by"),
+    spec("max_per_node", "limit of replicas per node"),
+    spec("networks", "networks"),
+    spec("unencrypted_networks", "unencrypted networks"),
+    spec("open_networks", "networks with a route to the outside"),
+    spec("peers", "services that share a network with it"),
+    shown_by(FULL_SPEC, "aliases", "network aliases"),
+    spec("ports", "ports in the routing mesh"),
+    spec("host_ports", "ports in host mode"),
+    spec("published", "published ports"),
+    spec("endpoint_mode", "endpoint mode"),
+    spec("mounts", "mounts"),
+    spec("secrets", "secrets"),
+    spec("secret_files", "secrets and their files"),
+    shown_by(FULL_SPEC, "secret_modes", "secret files and their modes"),
+    spec("configs", "configs"),
+    spec("config_files", "configs and their files"),
+    spec("env", "environment"),
+    spec("labels", "labels"),
+    spec("sysctls", "sysctls"),
+    shown_by("docker stack ls", "stack", "stack"),
+    shown_by(FULL_SPEC, "restart", "restart condition"),
+    shown_by(FULL_SPEC, "stop_grace_period", "stop grace period in seconds"),
+    spec("reserved_cpus", "reserved CPUs"),
+    spec("reserved_memory", "reserved memory in MiB"),
+    spec("cpu_limit", "CPU limit"),
+    spec("memory_limit", "memory limit in MiB"),
+    spec("update_order", "update order"),
+    spec("update_failure_action", "action when an update fails"),
+    spec("update_parallelism", "tasks updated at a time"),
+    spec("rollback_order", "rollback order"),
+    spec("update_state", "state of the last update"),
+    shown_by(FULL_SPEC, "updated", "updated since it was created"),
+];
+
+const SWARM: &[Property] = &[
+    spec("nodes", "nodes"),
+    spec("managers", "managers"),
+    spec("workers", "workers"),
+    spec("ready_nodes", "nodes that are ready"),
+    spec("down_nodes", "nodes that are down"),
+    spec("active_nodes", "active nodes"),
+    spec("drained_nodes", "drained nodes"),
+    spec("reachable_managers", "reachable managers"),
+    spec("leader", "leader"),
+    spec("fault_tolerance", "managers that may fail"),
+    shown_by(SERVICES, "services", "services"),
+    shown_by("docker stack ls", "stacks", "stacks"),
+    shown_by("docker network ls", "networks", "overlay networks"),
+    shown_by("docker secret ls", "secrets", "secrets"),
+    shown_by("docker config ls", "configs", "configs"),
+    shown_by("docker info", "certificate_days", "days that a certificate is valid"),
+    shown_by("docker info", "autolock", "autolock"),
+];
+
+const NODE: &[Property] = &[
+    shown_by("docker node ls", "role", "role"),
+    spec("state", "state"),
+    spec("availability", "availability"),
+    spec("labels", "labels"),
+    shown_by("docker node ps {}", "services", "services running on it"),
+];
+
+const STACK: &[Property] = &[spec("services", "services"), shown_by("docker network ls", "networks", "networks")];
+
+const NETWORK: &[Property] = &[
+    spec("services", "services attached to it"),
+    spec("driver", "driver"),
+    spec("encrypted", "encrypted"),
+    spec("internal", "internal"),
+    spec("attachable", "attachable"),
+];
+
+const SECRET: &[Property] = &[shown_by(SERVICES, "services", "services that hold it"), spec("labels", "labels")];
+
+const CONFIG: &[Property] =
+    &[shown_by(SERVICES, "services", "services that hold it"), spec("labels", "labels"), spec("text", "text")];
+
+impl ObjectKind {
+    pub(crate) fn properties(self) -> &'static [Property] {
+        match self {
+            Self::Service => SERVICE,
+            Self::Swarm => SWARM,
+            Self::Node => NODE,
+            Self::Stack => STACK,
+            Self::Network => NETWORK,
+            Self::Secret => SECRET,
+            Self::Config => CONFIG,
+        }
+    }
+}

@@ -1,0 +1,175 @@
+//! The properties of a service, with Docker's defaults filled in so that equivalent specs look the same.
+
+use serde_json::{Value, json};
+
+use super::placement::{Constraint, new_node};
+use super::snapshot::{
+    Snapshot, distinct, hostname, is_encrypted, is_running, list, name, pairs, scaled, sorted, stack_of, text,
+};
+
+const NANO: f64 = 1e9;
+const MIB: f64 = (1 << 20) as f64;
+
+/// `None` where there is no service of exactly this name.
+pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
+    let service = snapshot.all("/services").find(|service| name(service) == wanted)?;
+    let parts = [
+        declaration(service),
+        container(&service["Spec"]["TaskTemplate"]),
+        tasks(snapshot, service),
+        placement(snapshot, service),
+        networking(snapshot, service),
+    ];
+    let properties = parts.into_iter().flat_map(|part| match part {
+        Value::Object(properties) => properties,
+        _ => serde_json::Map::new(),
+    });
+    Some(Value::Object(properties.collect()))
+}
+
+fn text_or<'v>(value: &'v Value, at: &str, default: &'v str) -> &'v str {
+    Some(text(value, at)).filter(|text| !text.is_empty()).unwrap_or(default)
+}
+
+fn texts<'v>(value: &'v Value, at: &str) -> impl Iterator<Item = &'v str> + use<'v> {
+    list(value, at).filter_map(Value::as_str)
+}
+
+fn image(task_spec: &Value) -> &str {
+    text(task_spec, "/ContainerSpec/Image").split('@').next().unwrap_or_default()
+}
+
+fn command(task_spec: &Value) -> String {
+    texts(task_spec, "/ContainerSpec/Command")
+        .chain(texts(task_spec, "/ContainerSpec/Args"))
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn mode(service: &Value) -> &'static str {
+    let modes = [("Global", "global"), ("GlobalJob", "global-job"), ("ReplicatedJob", "replicated-job")];
+    let has = |key: &str| service["Spec"]["Mode"][key].is_object();
+    modes.into_iter().find(|(key, _)| has(key)).map_or("replicated", |(_, mode)| mode)
+}
+
+fn declaration(service: &Value) -> Value {
+    let spec = &service["Spec"];
+    let replicas = ["/Mode/Replicated/Replicas", "/Mode/ReplicatedJob/TotalCompletions"];
+    json!({
+        "mode": mode(service),
+        "replicas": replicas.into_iter().find_map(|at| spec.pointer(at)),
+        "labels": pairs(spec, "/Labels"),
+        "stack": stack_of(service),
+        "update_order": text_or(spec, "/UpdateConfig/Order", "stop-first"),
+        "update_failure_action": text_or(spec, "/UpdateConfig/FailureAction", "pause"),
+        "update_parallelism": spec["UpdateConfig"]["Parallelism"].as_u64().unwrap_or(1),
+        "rollback_order": text_or(spec, "/RollbackConfig/Order", "stop-first"),
+        "update_state": text_or(service, "/UpdateStatus/State", "none"),
+        // An automatic rollback clears the previous spec.
+        "updated": service["PreviousSpec"].is_object() || service["UpdateStatus"].is_object(),
+    })
+}
+
+fn container(template: &Value) -> Value {
+    let resource = |at: &str, per_unit: f64| scaled(&template["Resources"], at, per_unit).unwrap_or(json!(0));
+    let mount = |mount: &Value| {
+        let source = text_or(mount, "/Source", if text(mount, "/Type") == "tmpfs" { "tmpfs" } else { "" });
+        format!("{source}:{}{}", text(mount, "/Target"), if mount["ReadOnly"] == true { ":ro" } else { "" })
+    };
+    let file = |reference: &Value, folder: &str| match text(reference, "/File/Name") {
+        path if path.starts_with('/') => path.to_owned(),
+        path => format!("{folder}/{path}"),
+    };
+    let secrets =
+        list(template, "/ContainerSpec/Secrets").map(|s| (text(s, "/SecretName"), file(s, "/run/secrets"), s));
+    let configs = list(template, "/ContainerSpec/Configs").map(|c| (text(c, "/ConfigName"), file(c, "")));
+    let file_mode = |secret: &Value| secret["File"]["Mode"].as_u64().unwrap_or_default();
+    json!({
+        "image": image(template),
+        "command": command(template),
+        "env": sorted(texts(template, "/ContainerSpec/Env")),
+        "sysctls": pairs(template, "/ContainerSpec/Sysctls"),
+        "mounts": sorted(list(template, "/ContainerSpec/Mounts").map(mount)),
+        "secrets": distinct(secrets.clone().map(|(name, ..)| name)),
+        "secret_files": sorted(secrets.clone().map(|(name, file, _)| format!("{name}:{file}"))),
+        "secret_modes": sorted(secrets.map(|(_, file, secret)| format!("{file}:{:04o}", file_mode(secret)))),
+        "configs": distinct(configs.clone().map(|(name, _)| name)),
+        "config_files": sorted(configs.map(|(name, file)| format!("{name}:{file}"))),
+        "restart": text_or(template, "/RestartPolicy/Condition", "any"),
+        "stop_grace_period": scaled(template, "/ContainerSpec/StopGracePeriod", NANO).unwrap_or(json!(10)),
+        "reserved_cpus": resource("/Reservations/NanoCPUs", NANO),
+        "reserved_memory": resource("/Reservations/MemoryBytes", MIB),
+        "cpu_limit": resource("/Limits/NanoCPUs", NANO),
+        "memory_limit": resource("/Limits/MemoryBytes", MIB),
+    })
+}
+
+fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+    let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
+    let node = |task: &Value| snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"]);
+    // The last report from a node that is down says nothing about now.
+    let reachable = |task: &&Value| node(task).is_some_and(|node| text(node, "/Status/State") != "down");
+    let running = all.clone().filter(|task| is_running(task)).filter(reachable);
+    let completed = all.clone().filter(|task| text(task, "/Status/State") == "complete");
+    json!({
+        "tasks": all.count(),
+        "running": running.clone().count(),
+        "nodes": distinct(running.clone().filter_map(node).map(hostname)),
+        "running_images": distinct(running.clone().map(|task| image(&task["Spec"]))),
+        "running_commands": distinct(running.map(|task| command(&task["Spec"]))),
+        "completed": completed.clone().count(),
+        "completed_on": distinct(completed.filter_map(node).map(hostname)),
+    })
+}
+
+fn placement(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+    let placement = &service["Spec"]["TaskTemplate"]["Placement"];
+    let constraints: Vec<Constraint<'_>> = texts(placement, "/Constraints").filter_map(Constraint::parse).collect();
+    let allows = |node: &Value| constraints.iter().all(|constraint| constraint.allows(node));
+    let allows_new = |role: &str| allows(&new_node(snapshot.all("/nodes").next(), role));
+    let limit = placement["MaxReplicas"].as_u64().filter(|limit| *limit > 0);
+    json!({
+        "allowed_nodes": distinct(snapshot.all("/nodes").filter(|node| allows(node)).map(hostname)),
+        "allows_new_worker": allows_new("worker"),
+        "allows_new_manager": allows_new("manager"),
+        "constraints": distinct(constraints.iter().map(Constraint::normalized)),
+        "placed_by": distinct(constraints.iter().map(|constraint| constraint.key)),
+        "spread": distinct(list(placement, "/Preferences").map(|one| text(one, "/Spread/SpreadDescriptor"))),
+        "max_per_node": if mode(service).starts_with("global") { Some(1) } else { limit },
+    })
+}
+
+fn networking(snapshot: &Snapshot<'_>, service: &Value) -> Value {
+    let networks = snapshot.networks_of(service);
+    let names = |keep: &dyn Fn(&Value) -> bool| sorted(networks.iter().filter(|n| keep(n)).map(|n| text(n, "/Name")));
+    let is_peer = |other: &&Value| {
+        other["ID"] != service["ID"] && snapshot.networks_of(other).iter().any(|network| networks.contains(network))
+    };
+    let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));
+    let ports = list(service, "/Spec/EndpointSpec/Ports");
+    let published = |port: &Value| port["PublishedPort"].as_u64().filter(|number| *number > 0);
+    let mapping = |port: &Value| {
+        let protocol = match text_or(port, "/Protocol", "tcp") {
+            "tcp" => String::new(),
+            other => format!("/{other}"),
+        };
+        let outside = published(port).map_or_else(|| "any".to_owned(), |number| number.to_string());
+        format!("{outside}:{}{protocol}", port["TargetPort"])
+    };
+    let in_host_mode = |port: &&Value| text(port, "/PublishMode") == "host";
+    // The endpoint also has the ports that the managers chose.
+    let mut numbers: Vec<u64> = ports.clone().chain(list(service, "/Endpoint/Ports")).filter_map(published).collect();
+    numbers.sort_unstable();
+    numbers.dedup();
+    json!({
+        "networks": names(&|_| true),
+        "unencrypted_networks": names(&|network| !is_encrypted(network)),
+        "open_networks": names(&|network| network["Internal"] != true),
+        "peers": sorted(snapshot.all("/services").filter(is_peer).map(name)),
+        "aliases": distinct(attachments.flat_map(|attachment| texts(attachment, "/Aliases"))),
+        "ports": sorted(ports.clone().filter(|port| !in_host_mode(port)).map(mapping)),
+        "host_ports": sorted(ports.filter(in_host_mode).map(mapping)),
+        "published": numbers,
+        "endpoint_mode": text_or(service, "/Spec/EndpointSpec/Mode", "vip"),
+    })
+}

@@ -1,0 +1,181 @@
+//! A manager's responses at one moment, and the properties of every object but a service.
+
+use serde_json::{Value, json};
+
+const STACK_LABEL: &str = "com.docker.stack.namespace";
+const NANOSECONDS_PER_DAY: f64 = 86_400e9;
+
+/// Responses of the Engine API, by path.
+pub(super) struct Snapshot<'r> {
+    paths: &'static [&'static str],
+    responses: &'r [Value],
+}
+
+/// The text at a JSON pointer; empty where there is none.
+pub(super) fn text<'v>(value: &'v Value, at: &str) -> &'v str {
+    value.pointer(at).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// The elements of the list at a JSON pointer.
+pub(super) fn list<'v>(value: &'v Value, at: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
+    value.pointer(at).and_then(Value::as_array).into_iter().flatten()
+}
+
+/// A sorted list, so that neither checks nor messages depend on the API's order.
+pub(super) fn sorted<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
+    let mut all: Vec<String> = all.into_iter().map(Into::into).collect();
+    all.sort();
+    all
+}
+
+/// As [`sorted`], without duplicates.
+pub(super) fn distinct<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
+    let mut all = sorted(all);
+    all.dedup();
+    all
+}
+
+/// The map at a JSON pointer as a list of `NAME=value`.
+pub(super) fn pairs(value: &Value, at: &str) -> Vec<String> {
+    let map = value.pointer(at).and_then(Value::as_object).into_iter().flatten();
+    sorted(map.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())))
+}
+
+/// The number at a JSON pointer in another unit, as an integer where it is one.
+pub(super) fn scaled(value: &Value, at: &str, per_unit: f64) -> Option<Value> {
+    let number = value.pointer(at)?.as_f64()? / per_unit;
+    Some(if number.fract() == 0.0 { json!(number as i64) } else { json!(number) })
+}
+
+pub(super) fn name(object: &Value) -> &str {
+    text(object, "/Spec/Name")
+}
+
+pub(super) fn hostname(node: &Value) -> &str {
+    text(node, "/Description/Hostname")
+}
+
+pub(super) fn stack_of(service: &Value) -> Option<&str> {
+    service["Spec"]["Labels"][STACK_LABEL].as_str()
+}
+
+pub(super) fn is_running(task: &Value) -> bool {
+    text(task, "/Status/State") == "running" && matches!(text(task, "/DesiredState"), "running" | "complete")
+}
+
+pub(super) fn is_encrypted(network: &Value) -> bool {
+    // Docker looks only at whether the option is present, so `encrypted=false` encrypts too.
+    network.pointer("/Options/encrypted").is_some()
+}
+
+impl<'r> Snapshot<'r> {
+    pub(super) fn new(paths: &'static [&'static str], responses: &'r [Value]) -> Self {
+        Self { paths, responses }
+    }
+
+    fn response(&self, path: &str) -> &'r Value {
+        let at = self.paths.iter().position(|known| *known == path);
+        at.and_then(|at| self.responses.get(at)).unwrap_or(&Value::Null)
+    }
+
+    /// The objects that a path lists.
+    pub(super) fn all(&self, path: &str) -> impl Iterator<Item = &'r Value> + Clone + use<'r> {
+        list(self.response(path), "")
+    }
+
+    /// The networks that a service is attached to, except the ingress network.
+    pub(super) fn networks_of(&self, service: &Value) -> Vec<&'r Value> {
+        let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));
+        let targets: Vec<&str> = attachments.map(|attachment| text(attachment, "/Target")).collect();
+        let attached =
+            |network: &&Value| targets.contains(&text(network, "/Id")) || targets.contains(&text(network, "/Name"));
+        self.all("/networks").filter(attached).filter(|network| network["Ingress"] != true).collect()
+    }
+
+    pub(super) fn swarm(&self) -> Value {
+        let nodes = |at: &str, value: &str| sorted(self.all("/nodes").filter(|n| text(n, at) == value).map(hostname));
+        let names = |path: &str| sorted(self.all(path).map(name));
+        let members = self.all("/nodes").filter(|node| node["ManagerStatus"].is_object()).count();
+        let is_reachable = |node: &&Value| text(node, "/ManagerStatus/Reachability") == "reachable";
+        let reachable = sorted(self.all("/nodes").filter(is_reachable).map(hostname));
+        let overlays = self.all("/networks").filter(|n| text(n, "/Driver") == "overlay" && n["Ingress"] != true);
+        let swarm = self.response("/swarm");
+        json!({
+            "nodes": sorted(self.all("/nodes").map(hostname)),
+            "managers": nodes("/Spec/Role", "manager"),
+            "workers": nodes("/Spec/Role", "worker"),
+            "ready_nodes": nodes("/Status/State", "ready"),
+            "down_nodes": nodes("/Status/State", "down"),
+            "active_nodes": nodes("/Spec/Availability", "active"),
+            "drained_nodes": nodes("/Spec/Availability", "drain"),
+            "fault_tolerance": reachable.len().saturating_sub(members / 2 + 1),
+            "reachable_managers": reachable,
+            "leader": self.all("/nodes").find(|node| node["ManagerStatus"]["Leader"] == true).map(hostname),
+            "services": names("/services"),
+            "stacks": distinct(self.all("/services").filter_map(stack_of)),
+            "networks": sorted(overlays.map(|network| text(network, "/Name"))),
+            "secrets": names("/secrets"),
+            "configs": names("/configs"),
+            "certificate_days": scaled(swarm, "/Spec/CAConfig/NodeCertExpiry", NANOSECONDS_PER_DAY),
+            "autolock": swarm["Spec"]["EncryptionConfig"]["AutoLockManagers"] == true,
+        })
+    }
+
+    /// A machine that left and joined again is listed twice; the entry that is ready is the machine.
+    pub(super) fn node(&self, host: &str) -> Option<Value> {
+        let entries = self.all("/nodes").filter(|node| hostname(node) == host);
+        let node = entries.max_by_key(|node| text(node, "/Status/State") == "ready")?;
+        let runs_here = |service: &&Value| {
+            self.all("/tasks").any(|t| is_running(t) && t["NodeID"] == node["ID"] && t["ServiceID"] == service["ID"])
+        };
+        Some(json!({
+            "role": text(node, "/Spec/Role"),
+            "state": text(node, "/Status/State"),
+            "availability": text(node, "/Spec/Availability"),
+            "labels": pairs(node, "/Spec/Labels"),
+            "services": sorted(self.all("/services").filter(runs_here).map(name)),
+        }))
+    }
+
+    pub(super) fn stack(&self, stack: &str) -> Option<Value> {
+        let services = sorted(self.all("/services").filter(|service| stack_of(service) == Some(stack)).map(name));
+        let networks = self.all("/networks").filter(|network| network["Labels"][STACK_LABEL] == stack);
+        let networks = sorted(networks.map(|network| text(network, "/Name")));
+        (!services.is_empty()).then(|| json!({ "services": services, "networks": networks }))
+    }
+
+    pub(super) fn network(&self, wanted: &str) -> Option<Value> {
+        let network = self.all("/networks").find(|network| text(network, "/Name") == wanted)?;
+        let attached = self.all("/services").filter(|service| self.networks_of(service).contains(&network));
+        Some(json!({
+            "services": sorted(attached.map(name)),
+            "driver": text(network, "/Driver"),
+            "encrypted": is_encrypted(network),
+            "internal": network["Internal"] == true,
+            "attachable": network["Attachable"] == true,
+        }))
+    }
+
+    pub(super) fn secret(&self, wanted: &str) -> Option<Value> {
+        let secret = self.all("/secrets").find(|secret| name(secret) == wanted)?;
+        Some(json!({ "services": self.holders(secret, "Secret"), "labels": pairs(secret, "/Spec/Labels") }))
+    }
+
+    pub(super) fn config(&self, wanted: &str) -> Option<Value> {
+        use base64::Engine;
+        let config = self.all("/configs").find(|config| name(config) == wanted)?;
+        let data = base64::engine::general_purpose::STANDARD.decode(text(config, "/Spec/Data")).unwrap_or_default();
+        Some(json!({
+            "services": self.holders(config, "Config"),
+            "labels": pairs(config, "/Spec/Labels"),
+            "text": String::from_utf8_lossy(&data).trim(),
+        }))
+    }
+
+    /// The services that refer to a secret or config. `noun` is `Secret` or `Config`, as in the API's field names.
+    fn holders(&self, object: &Value, noun: &str) -> Vec<String> {
+        let (references, id) = (format!("/Spec/TaskTemplate/ContainerSpec/{noun}s"), format!("{noun}ID"));
+        let holds = |service: &&Value| list(service, &references).any(|reference| reference[&id] == object["ID"]);
+        sorted(self.all("/services").filter(holds).map(name))
+    }
+}
