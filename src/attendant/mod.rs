@@ -93,10 +93,10 @@ fn follow(lesson: &Lesson, cluster: &dyn Cluster, tracker: &mut Tracker) -> Resu
         Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
     };
     let lacks = |feature: &str| lesson.lacks(feature);
-    let executor = Executor::at_a_glance(cluster, &lacks);
+    let executor = Executor::new(cluster, &lacks);
     let (mut seen, mut found) = (Vec::new(), Vec::new());
     for (step, checks) in Tracker::asks(lab, &known) {
-        let holds = executor.all_hold(&checks);
+        let holds = executor.first_failing(checks).is_none();
         seen.push((step.id.clone(), holds));
         found.extend(tracker.observe(step, holds));
     }

@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
-use lab::{Status, Step, StepKind};
+use lab::{Status, Step, StepKind, WaitPolicy};
 
 use super::step;
 use crate::engine::Cluster;
+use crate::executor::LEARNER_WAIT;
 use crate::lab_line::down_words;
 use crate::lesson::homework::Homework;
 use crate::lesson::{Lesson, heading};
@@ -18,6 +19,9 @@ use crate::support::{Failure, StepArgs};
 pub struct Args {
     #[command(flatten)]
     of: StepArgs,
+    /// Wait for each check as long as `swarmlab run` would, even if the swarm looks idle
+    #[arg(long)]
+    wait: bool,
     /// Plain lines without colours
     #[arg(long)]
     plain: bool,
@@ -57,7 +61,8 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     say!("{}", heading(&step));
     let mut live = Live::new(if args.plain { Format::Plain } else { Format::Pretty }).brief();
-    let judged = lesson.judge(&*cluster, &step, &mut |event| live.event(&event));
+    let policy = if args.wait { WaitPolicy::Timeouts } else { LEARNER_WAIT };
+    let judged = lesson.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
     let status = judged.status();
     let forgotten = if status == Status::Pass { Vec::new() } else { lesson.forgotten(&*cluster, &step) };

@@ -89,7 +89,7 @@ enum Command {
     Net(net::Args),
     /// Write the answers to an assignment from what you typed, and pack them
     Submit(submit::Args),
-    /// For authors: prove every check of a chapter both ways
+    /// For authors: prove a chapter's checks both ways, and against its wrong answers
     Verify(verify::Args),
     /// For authors: write what commands print into the chapter
     Record(record::Args),

@@ -7,7 +7,7 @@ use lab::report::StepReport;
 use lab::{Check, Status, Step};
 
 use super::step;
-use crate::executor::{Event, Executor, MOMENT};
+use crate::executor::{Event, Executor};
 use crate::lesson::pace::PAUSE;
 use crate::lesson::{Lesson, heading, restore};
 use crate::report::{self, Format, Live};
@@ -74,7 +74,7 @@ fn missing_at_rest<'s>(lesson: &Lesson, step: &'s Step) -> Result<Option<&'s Che
         {
             say!("One moment: {what}.");
         }
-        if busy.is_none_or(|last| last.elapsed() > MOMENT) || began.elapsed() > SETTLING {
+        if busy.is_none_or(|last| last.elapsed() > lab::PROPAGATION) || began.elapsed() > SETTLING {
             return Ok(Some(missing));
         }
         std::thread::sleep(PAUSE);
@@ -93,8 +93,7 @@ fn attempt(lesson: &Lesson, step: &Step) -> Result<StepReport, Failure> {
                 live.event(&event);
             }
         };
-        let under_way = |step: &Step| lesson.under_way(&*cluster, step);
-        let mut executor = Executor::new(&*cluster, &lacks).in_a_hurry(&under_way);
+        let mut executor = Executor::new(&*cluster, &lacks).in_a_hurry();
         executor.know_tokens(&lesson.lab, step);
         executor.step(step, &mut listen)
     };

@@ -1,14 +1,47 @@
-//! `swarmlab verify`: proves every check of a chapter both ways, and prints a table.
+//! `swarmlab verify`: proves every check of a chapter both ways, and grades its exercises' example answers.
 
 use std::process::ExitCode;
+use std::sync::Arc;
+
+use classroom::assignment::{Exercise, Weighed};
+use lab::{Lab, Source, Step, StepKind};
 
 use crate::content::Content;
-use crate::engine;
+use crate::engine::{self, Engine};
 use crate::executor::{Event, Options, verify_chapter};
+use crate::grader::Site;
+use crate::grader::crew::Jobs;
+use crate::grader::examples::{self, Trial};
 use crate::report;
-use crate::support::Failure;
+use crate::support::{ChapterArgs, Failure, find_step};
 
-pub use crate::support::ChapterArgs as Args;
+/// Arguments of `swarmlab verify`.
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(flatten)]
+    of: ChapterArgs,
+    /// Only prove the checks both ways; skip the example answers
+    #[arg(long, conflicts_with_all = ["answers", "mutate", "step", "only"])]
+    checks: bool,
+    /// Only grade the example answers: solutions, wrong answers and alternatives
+    #[arg(long)]
+    answers: bool,
+    /// Also derive wrong answers from each solution, and list those that pass
+    #[arg(long)]
+    mutate: bool,
+    /// Only grade the answers of this exercise; may be repeated
+    #[arg(long, value_name = "STEP")]
+    step: Vec<String>,
+    /// Only grade the answers whose kind or name contains this text
+    #[arg(long, value_name = "TEXT")]
+    only: Option<String>,
+    /// Grade each answer this many times, and require identical results
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=20))]
+    repeat: u8,
+    /// How many answers to grade at the same time [default: as many as the machine can take]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=96))]
+    jobs: Option<u16>,
+}
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
@@ -16,28 +49,108 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
-    let content = Content::find(args.labs.path())?;
-    let labs = if args.chapter == "all" { content.all()? } else { vec![content.lab(&args.chapter)?] };
-    let engine = engine::by_name(&args.engine)?;
+    let content = Content::find(args.of.labs.path())?;
+    let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
+    let engine = engine::by_name(&args.of.engine)?;
     crate::interrupt::watch();
+    let only_answers = args.answers || !args.step.is_empty() || args.only.is_some();
     let mut wrong = 0;
-    for (source, lab) in &labs {
-        let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
-        let fixtures = content.fixtures(&source.id, scratch.path())?;
-        let options = Options { fixtures, ..Options::default() };
-        let proofs = verify_chapter(lab, &*engine, &options, &mut |event| {
-            if let Event::Step(step) = event {
-                eprintln!("{}: {}", lab.id, step.id);
-            }
-        })?;
-        say!("{}: {}", lab.id, lab.title);
-        say!("{}", report::proofs(&proofs).trim_end());
-        let here = proofs.iter().filter(|p| p.wrong.is_some()).count();
+    for (source, lab) in labs {
+        let lab = Arc::new(lab);
+        let mut here = 0;
+        if only_answers {
+            say!("{}: {}", lab.id, lab.title);
+        } else {
+            here += prove_checks(&content, &lab, &*engine)?;
+        }
+        if !args.checks {
+            here += grade_answers(args, &content, &source, &lab, &*engine)?;
+        }
         match here {
+            0 if only_answers => say!("every answer gets its verdict\n"),
             0 => say!("every check holds both ways\n"),
             n => say!("{} wrong\n", report::count(n, "line")),
         }
         wrong += here;
     }
     Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
+}
+
+/// Prints the table of checks, and returns how many of its lines are wrong.
+fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usize, Failure> {
+    let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+    let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
+    let proofs = verify_chapter(lab, engine, &options, &mut |event| {
+        if let Event::Step(step) = event {
+            eprintln!("{}: {}", lab.id, step.id);
+        }
+    })?;
+    say!("{}: {}", lab.id, lab.title);
+    say!("{}", report::proofs(&proofs).trim_end());
+    Ok(proofs.iter().filter(|proof| proof.wrong.is_some()).count())
+}
+
+/// Prints each answer's verdict, and returns how many got the wrong one.
+fn grade_answers(
+    args: &Args,
+    content: &Content,
+    source: &Source,
+    lab: &Arc<Lab>,
+    engine: &dyn Engine,
+) -> Result<usize, Failure> {
+    let steps: Vec<&Step> = match args.step.is_empty() {
+        true => lab.steps.iter().collect(),
+        false => args.step.iter().map(|name| find_step(lab, name)).collect::<Result<_, _>>()?,
+    };
+    let exercises: Vec<Exercise> =
+        steps.into_iter().filter(|step| step.kind == StepKind::Exercise).map(|step| exercise(lab, step)).collect();
+    let listed = source.examples();
+    let mut trials = Vec::new();
+    for exercise in &exercises {
+        let Some(listed) = listed.get(&exercise.step) else { continue };
+        // Without other answers to compare it with, the proof of the checks has said all about the solution.
+        let mut answers =
+            if listed.answers.is_empty() && !args.answers { Vec::new() } else { listed.with_solution(exercise.step()) };
+        if args.mutate {
+            answers.extend(listed.mutants(exercise.step(), &lab.cluster.nodes()));
+        }
+        answers.retain(|one| {
+            args.only.as_deref().is_none_or(|text| one.kind.name().contains(text) || one.name.contains(text))
+        });
+        trials.extend(answers.into_iter().map(|example| Trial { exercise, fixtures: None, example }));
+    }
+    if trials.is_empty() {
+        return match args.only.is_some() || !args.step.is_empty() {
+            true if args.of.chapter != "all" => {
+                Err(Failure::usage(format!("no answer of {} matches --step and --only", lab.id)))
+            }
+            _ => Ok(0),
+        };
+    }
+    let site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+    let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
+    let outcomes = examples::run(&site, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
+        done += 1;
+        let note = if outcome.objection.is_some() { ": WRONG" } else { "" };
+        eprintln!("{}: {done} of {all}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);
+    });
+    for outcome in &outcomes {
+        say!("{}", examples::lines(outcome));
+    }
+    say!("{}", examples::summary(&outcomes));
+    Ok(outcomes.iter().filter(|outcome| outcome.objection.is_some()).count())
+}
+
+/// A step of the book as an assignment would have it.
+fn exercise(lab: &Arc<Lab>, step: &Step) -> Exercise {
+    Exercise {
+        id: step.id.clone(),
+        title: step.title.clone(),
+        points: classroom::Points::hundredths(step.points.saturating_mul(100)),
+        lab: Arc::clone(lab),
+        of_book: true,
+        step: step.id.clone(),
+        checks: step.checks.iter().map(|check| Weighed { check: check.clone(), weight: 1, hidden: false }).collect(),
+        read_on: None,
+    }
 }

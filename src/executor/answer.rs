@@ -1,24 +1,16 @@
-//! Replays a student's answer to an exercise: brings a fresh cluster to where the exercise begins, runs the commands as they
-//! were typed, however they end, and makes every check.
-//!
-//! What the answer does is the student's; what keeps the cluster from being ready for it is trouble of the machine. Points are
-//! none of this module's business.
+//! Runs the commands of a student's answer as they were typed, however they end.
 
 use std::time::{Duration, Instant};
 
 use classroom::grade::{End, Ran};
-use lab::report::CheckReport;
-use lab::{Check, Command, LAB_NODE, Status, Step, recording};
+use lab::{Command, LAB_NODE, Step, recording};
 use serde_json::Value;
 
 use super::answer_shell;
-use super::{Executor, Judged};
-use super::{motion, names};
+use super::{Executor, motion};
 use crate::engine::{self, EngineError, ExecOptions, ExecResult, api};
 use crate::lab_line;
 
-/// How long a starting situation may take to show itself once the steps before it are through.
-const BEGINS: Duration = Duration::from_secs(20);
 /// The longest time for a command that only looks, and would look on for ever.
 const LOOKS_ON: Duration = Duration::from_secs(10);
 /// All commands of an answer together may take so many times what one may.
@@ -27,8 +19,6 @@ const TIMES: u32 = 4;
 const AGAIN: u32 = 5;
 /// The longest pause between two commands.
 const BREATH: Duration = Duration::from_secs(5);
-/// What a step before the exercise has brought about is seen for so long at most before the next one.
-const STAYS: Duration = Duration::from_secs(1);
 /// Between two tries.
 const A_MOMENT: Duration = Duration::from_millis(300);
 /// Other objects that a copied id may have meant.
@@ -40,69 +30,11 @@ const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// Bytes of what a command printed that are kept.
 const KEPT: usize = 16 << 10;
 
-/// Why an exercise cannot begin.
-#[derive(Debug)]
-pub enum NoStart {
-    /// This engine, or this machine, cannot do what it is about.
-    Lacks(String),
-    /// Something went wrong that should not.
-    Trouble(String),
-}
-
-impl From<EngineError> for NoStart {
-    fn from(error: EngineError) -> Self {
-        Self::Trouble(error.to_string())
-    }
-}
-
 impl Executor<'_> {
-    /// Does the steps before an exercise on a fresh cluster, and waits until its starting situation is there.
-    pub fn begin(&mut self, before: &[&Step], step: &Step) -> Result<(), NoStart> {
-        for one in before.iter().copied().chain([step]) {
-            if let Some(reason) = self.skips(&one.skip, &one.requires) {
-                return Err(NoStart::Lacks(reason));
-            }
-        }
-        self.saved.extend(patience());
-        let mut loses = before.iter().any(|one| one.way().iter().any(|command| command.node == LAB_NODE));
-        for one in before {
-            loses = loses && !self.quicken();
-            let wrong = |why: &str| NoStart::Trouble(format!("the step `{}` before it did not work: {why}", one.id));
-            // what its commands print is looked at only where nothing else tells that it worked
-            if one.checks.is_empty() || one.settle.is_some() {
-                let report = self.step(one, &mut |_| {});
-                if !report.holds() {
-                    let failed = report.checks.iter().find(|check| check.status != Status::Pass);
-                    let seen = failed.map(|check| format!("{}: {}", check.words, check.seen));
-                    return Err(wrong(&report.reason.or(seen).unwrap_or_default()));
-                }
-                continue;
-            }
-            if let Err(done) = self.commands(one.way(), one.timeout)? {
-                return Err(wrong(&format!("{}$ {}: {}", done.node, done.command, done.output.trim())));
-            }
-            let results = one.checks.iter().map(|check| (check, self.check(&soon(check))));
-            let failed = results.into_iter().find(|(_, result)| !matches!(result.status, Status::Pass | Status::Skip));
-            if let Some((check, result)) = failed {
-                return Err(wrong(&format!("{} Seen: {}", check.words, result.seen)));
-            }
-        }
-        let end = Instant::now() + BEGINS;
-        loop {
-            let missing = step.given.iter().find(|check| !self.all_hold(&[check])).map(|check| check.words.clone());
-            // a learner who comes here has read for a while: by then no node is still changing its role
-            let Some(missing) = missing.or_else(|| motion::of_nodes(self.cluster)) else { return Ok(()) };
-            if Instant::now() > end {
-                return Err(NoStart::Trouble(format!("its starting situation did not come about: {missing}")));
-            }
-            std::thread::sleep(Duration::from_millis(200));
-        }
-    }
-
     /// Has the managers notice a lost node after some seconds instead of fifteen. Answers that wait for that, and exercises that
     /// begin with it, are graded so much sooner. Only for these: on a busy machine nodes are that late now and then, and what
     /// they run is then not what the managers say. `false` while there is no swarm.
-    fn quicken(&self) -> bool {
+    pub(super) fn quicken(&self) -> bool {
         let Some(manager) = self.cluster.nodes().first() else { return false };
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
         let call = |method, path: &str, body: Option<&Value>| api::call(&socket, method, path, body, API_TIMEOUT).ok();
@@ -170,6 +102,7 @@ impl Executor<'_> {
             }
         }
         self.loose.extend(recording::values(&recording::tidy(&done.output)));
+        self.saved.extend(command.save.clone().map(|name| (name, done.output.trim().to_owned())));
         Ok(done)
     }
 
@@ -188,7 +121,7 @@ impl Executor<'_> {
             let output = format!("no node `{}` here: there are {}\n", command.node, known.join(", "));
             return Ok(ran(command, End::Exit(127), output));
         }
-        let env = patience().into_iter().collect();
+        let env = self.saved.clone().into_iter().chain(patience()).collect();
         let options =
             ExecOptions { timeout, env, output_limit: answer_shell::MOST_OUTPUT + 1, ..ExecOptions::default() };
         let argv = ["swarmlab", answer_shell::MODE, line].map(str::to_owned).into();
@@ -198,27 +131,6 @@ impl Executor<'_> {
         let end = how(&result, timeout);
         Ok(ran(command, end, String::from_utf8_lossy(&result.output).into_owned()))
     }
-
-    /// Makes the checks of a step as soon as they have their verdict: what does not hold is waited for only while the swarm is
-    /// busy with something that could change it.
-    pub fn verdicts(&self, step: &Step) -> Judged {
-        let mut judged = self.judge(step, &|| motion::under_way(self.cluster, step), &mut |_| {});
-        let known = std::cell::OnceCell::new();
-        for check in judged.checks.iter_mut().filter(|check: &&mut CheckReport| check.status != Status::Pass) {
-            names::tell(check, &|| known.get_or_init(|| names::Names::of(self.cluster)));
-        }
-        judged
-    }
-}
-
-/// A check whose author wants the reader to see that nothing changes for a while: here a moment of that is enough, since what the
-/// exercise begins with is looked at in the end.
-fn soon(check: &Check) -> Check {
-    let mut check = check.clone();
-    if let Some(rule) = &mut check.eventually {
-        rule.stable_for = rule.stable_for.min(STAYS);
-    }
-    check
 }
 
 /// Refusals that may be over in a moment: something has changed between the client's two requests, or a manager has not been heard of
@@ -242,7 +154,7 @@ pub(super) fn until_unchanged<T>(
 }
 
 /// `docker service create` watches tasks that run for some seconds before it calls them stable. Checks do that better.
-fn patience() -> Option<(String, String)> {
+pub(super) fn patience() -> Option<(String, String)> {
     Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
 }
 

@@ -6,31 +6,33 @@
 mod answer;
 pub mod answer_shell;
 mod chapter;
+mod judge;
 mod loss;
 pub mod motion;
-pub mod names;
+mod names;
 mod observe;
-mod patience;
+mod prepare;
 mod reach;
 mod tokens;
 mod verify;
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use lab::report::{CheckReport, CommandReport, StepReport};
-use lab::{
-    Check, CheckKind, CheckResult, LAB_NODE, Observation, RecordingMode, Status, Step, Verdict, Watch, recording,
-};
+use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, WaitPolicy, Watch, recording};
 
-pub use answer::NoStart;
 pub use chapter::{Options, boot, cluster_spec, run_chapter};
-pub use patience::{Judged, MOMENT};
+pub use judge::{Judged, LEARNER_WAIT};
+use observe::Observer;
+pub use prepare::NoStart;
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use crate::engine::{self, Cluster, EngineError, ExecOptions, Progress};
 use crate::lab_line;
+
+/// What reports say about a command that was repeated.
+const RETRIED: &str = "Docker refused the command, so it was repeated.";
 
 /// What happens during a run, for whoever shows it.
 #[derive(Debug)]
@@ -53,9 +55,6 @@ pub enum Event<'a> {
     StepDone(&'a StepReport),
 }
 
-/// Says what the swarm is busy with that concerns a step, if anything.
-pub type UnderWay<'u> = dyn Fn(&Step) -> Option<String> + 'u;
-
 /// Takes events.
 pub type Listener<'l> = dyn FnMut(Event<'_>) + 'l;
 
@@ -73,10 +72,10 @@ pub struct Executor<'a> {
     conceals: bool,
     /// Whether answers are replayed, with others at the same time.
     grades: bool,
-    /// What the swarm is busy with that concerns a step, if a command that fails is not to be waited for in vain.
-    under_way: Option<&'a UnderWay<'a>>,
-    /// What nodes have answered, by node and path, if all is to be seen as it is at one moment.
-    glance: Option<RefCell<BTreeMap<(String, String), Observation>>>,
+    /// Whether a learner is waiting: a command that fails is then repeated only while the swarm is converging.
+    hurries: bool,
+    /// Commands that Docker refused for a transient reason and that were repeated, until they are reported.
+    retries: Vec<CheckResult>,
     began: Instant,
 }
 
@@ -91,8 +90,8 @@ impl<'a> Executor<'a> {
             loose: Vec::new(),
             conceals: false,
             grades: false,
-            under_way: None,
-            glance: None,
+            hurries: false,
+            retries: Vec::new(),
             began: Instant::now(),
         }
     }
@@ -102,19 +101,14 @@ impl<'a> Executor<'a> {
         Self { conceals: true, ..Self::new(cluster, lacks) }
     }
 
-    /// An executor for one look at many checks: what several of them ask for is asked once.
-    pub fn at_a_glance(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
-        Self { glance: Some(RefCell::default()), ..Self::new(cluster, lacks) }
-    }
-
     /// An executor that grades.
     pub fn for_grades(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { grades: true, ..Self::new(cluster, lacks) }
     }
 
     /// The same for whoever waits for the step: a command that fails is tried again only while something is under way.
-    pub fn in_a_hurry(self, under_way: &'a UnderWay<'a>) -> Self {
-        Self { under_way: Some(under_way), ..self }
+    pub fn in_a_hurry(self) -> Self {
+        Self { hurries: true, ..self }
     }
 
     /// Runs a step's way (a demo's commands, an exercise's solution) and makes its checks.
@@ -126,7 +120,7 @@ impl<'a> Executor<'a> {
         }
         let mut report = StepReport::new(step, Status::Pass, None);
         match self.way(step, &mut report, listen) {
-            Ok(true) => report.checks.extend(self.checks(step, listen)),
+            Ok(true) => report.checks.extend(self.judge(step, WaitPolicy::Timeouts, listen).checks),
             Ok(false) => {}
             Err(error) => report.reason = Some(error.to_string()),
         }
@@ -146,6 +140,13 @@ impl<'a> Executor<'a> {
             let settle = step.settle.filter(|_| number == last);
             let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&done));
+            for retry in std::mem::take(&mut self.retries) {
+                self.tell(
+                    CheckReport::implied(&format!("{}/retry-{number}", step.id), "retry", RETRIED, retry),
+                    report,
+                    listen,
+                );
+            }
             let exit = lab::judge_exit(command, done.exit, timed_out, step.timeout);
             let exit_good = exit.status == Status::Pass || (step.continue_on_error && !timed_out);
             if let Some(recording) = &command.recording
@@ -189,10 +190,10 @@ impl<'a> Executor<'a> {
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
                 return Ok((done, timed_out, None));
             };
-            if done.exit == command.exit || self.under_way.is_none_or(|under_way| under_way(step).is_some()) {
+            if done.exit == command.exit || !self.hurries || motion::under_way(self.cluster, step).is_some() {
                 quiet_since = Instant::now();
             }
-            if held || quiet_since.elapsed() >= patience::MOMENT {
+            if held || quiet_since.elapsed() >= lab::PROPAGATION {
                 return Ok((done, timed_out, Some(compared)));
             }
             match watch.observe(self.began.elapsed(), compared) {
@@ -265,7 +266,18 @@ impl<'a> Executor<'a> {
             };
             let shell = engine::Command::Shell(line.clone());
             let once = || self.cluster.exec(&command.node, &shell, &options);
-            answer::until_unchanged(once, |done| std::str::from_utf8(&done.output).unwrap_or_default())
+            let mut attempts = Vec::new();
+            let once = || once().inspect(|done| attempts.push(String::from_utf8_lossy(&done.output).trim().to_owned()));
+            let result = answer::until_unchanged(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
+            attempts.pop();
+            let retry = |seen| CheckResult {
+                status: Status::Pass,
+                expected: "one attempt".to_owned(),
+                seen,
+                asked: line.clone(),
+            };
+            self.retries.extend(attempts.into_iter().map(retry));
+            result
         };
         crate::interrupt::hold_if_stopping();
         let result = result?;
@@ -286,56 +298,24 @@ impl<'a> Executor<'a> {
         Ok((report, result.timed_out))
     }
 
-    /// Makes every check of a step, each with its `eventually`.
-    fn checks(&self, step: &Step, listen: &mut Listener<'_>) -> Vec<CheckReport> {
-        let mut reports = Vec::new();
-        for check in &step.checks {
-            listen(Event::Check(&check.words));
-            let report = CheckReport::new(check, self.check(check));
-            listen(Event::CheckDone(&report));
-            reports.push(report);
-        }
-        reports
-    }
-
-    /// Makes a check until it has its verdict.
-    pub fn check(&self, check: &Check) -> CheckResult {
-        let mut watch = Watch::new(check.eventually);
-        loop {
-            match watch.observe(self.began.elapsed(), self.look(check)) {
-                Verdict::Done(result) => return result,
-                Verdict::Again(at) => self.wait_until(at),
-            }
-        }
-    }
-
-    /// Makes a check once.
+    /// Observes a check once.
     pub fn look(&self, check: &Check) -> CheckResult {
-        match self.skips(&check.skip, &check.requires) {
-            Some(reason) => CheckResult::skipped(check, &reason),
-            None => {
-                let observed = self.observe(check);
-                crate::interrupt::hold_if_stopping();
-                let result = lab::judge(check, &observed);
-                if self.conceals { result.concealed(check) } else { result }
-            }
-        }
+        self.look_with(&Observer::new(self.cluster), check)
     }
 
-    fn observe(&self, check: &Check) -> Observation {
-        let observe = || observe::observe(self.cluster, check);
-        match (&self.glance, &check.kind) {
-            (Some(seen), CheckKind::Api { path, .. }) => {
-                let asked = (check.node.clone(), path.clone());
-                seen.borrow_mut().entry(asked).or_insert_with(observe).clone()
-            }
-            _ => observe(),
+    fn look_with(&self, observer: &Observer<'_>, check: &Check) -> CheckResult {
+        if let Some(reason) = self.skips(&check.skip, &check.requires) {
+            return CheckResult::skipped(check, &reason);
         }
+        let observed = observer.observe(check);
+        crate::interrupt::hold_if_stopping();
+        lab::judge(check, &observed)
     }
 
-    /// Whether all of these hold right now; none is no condition.
-    pub fn all_hold(&self, checks: &[&Check]) -> bool {
-        checks.iter().all(|check| matches!(self.look(check).status, Status::Pass | Status::Skip))
+    /// The first of these checks that fails in one look. This is no verdict: see [`judge`](Self::judge) for that.
+    pub fn first_failing<'c>(&self, checks: impl IntoIterator<Item = &'c Check>) -> Option<&'c Check> {
+        let observer = Observer::new(self.cluster);
+        checks.into_iter().find(|check| !matches!(self.look_with(&observer, check).status, Status::Pass | Status::Skip))
     }
 
     fn skips(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {

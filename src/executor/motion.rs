@@ -15,9 +15,12 @@ const ELECTION: Duration = Duration::from_secs(30);
 
 /// One thing that is under way and concerns this step; `None` where all is at rest, or nobody can tell.
 pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
-    match View::of_any(cluster) {
+    let Some((manager, nodes)) = nodes(cluster) else {
+        return can_elect(cluster).then(|| "no manager answers yet, as happens during a leader election".to_owned());
+    };
+    match View::of(cluster, &manager, nodes) {
         Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
-        None => can_elect(cluster).then(|| "the managers are choosing a leader".to_owned()),
+        None => Some("the managers are slow to answer".to_owned()),
     }
 }
 
@@ -31,8 +34,8 @@ pub fn have_left(cluster: &dyn Cluster) -> bool {
 
 /// `GET /nodes` of the first manager that answers it, and that manager's name; `None` where there is no leader.
 pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
-    let mut managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
-    managers.find_map(|node| {
+    // Roles change during a lab: a machine that started as a worker may be the only manager by now.
+    cluster.nodes().iter().find_map(|node| {
         let nodes = api::call(&cluster.socket(&node.name).ok()?, "GET", "/nodes", None, TIMEOUT).ok()?;
         Some((node.name.clone(), nodes))
     })
@@ -67,7 +70,7 @@ pub fn can_elect(cluster: &dyn Cluster) -> bool {
 
 /// What is under way with the nodes alone.
 pub fn of_nodes(cluster: &dyn Cluster) -> Option<String> {
-    View::of_any(cluster)?.nodes(cluster)
+    View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
 }
 
 /// A node whose own daemon has not yet taken up the role that it was given: until then it refuses what the new role allows.
@@ -99,7 +102,11 @@ impl View {
     /// The view of the first manager that answers.
     pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
         let (manager, nodes) = nodes(cluster)?;
-        let socket = cluster.socket(&manager).ok()?;
+        Self::of(cluster, &manager, nodes)
+    }
+
+    fn of(cluster: &dyn Cluster, manager: &str, nodes: Value) -> Option<Self> {
+        let socket = cluster.socket(manager).ok()?;
         let get = |path: &str| api::call(&socket, "GET", path, None, TIMEOUT).ok();
         Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
     }
@@ -121,6 +128,7 @@ impl View {
             }
             let leads = node.pointer("/ManagerStatus").is_some();
             match (text(node, "/Spec/Role"), leads) {
+                _ if state != "ready" => None,
                 ("manager", false) => Some(format!("{name} is becoming a manager")),
                 ("worker", true) => Some(format!("{name} is giving up its post as a manager")),
                 _ => None,
@@ -132,7 +140,8 @@ impl View {
     fn fails_again(&self, task: &Value) -> bool {
         // a global service has one for each node, and no slots
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
-        let same = |other: &Value| (&other["ServiceID"], &other[field]) == (&task["ServiceID"], &task[field]);
+        // Failures of an earlier spec say nothing about a task that is meant to fix them.
+        let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let ended = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
         list(&self.tasks).filter(|other| ended(other) && same(other)).count() >= FAILURES
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab::report::CheckReport;
+use lab::CheckResult;
 use serde_json::Value;
 
 use crate::engine::{Cluster, Role, api};
@@ -64,8 +64,8 @@ impl Names {
 }
 
 /// Puts names into what a check says; they are only asked for where there is an id.
-pub fn tell<'n>(check: &mut CheckReport, names: &dyn Fn() -> &'n Names) {
-    for text in [Some(&mut check.seen), Some(&mut check.expected), check.hint.as_mut()].into_iter().flatten() {
+pub fn substitute<'n>(result: &mut CheckResult, names: &dyn Fn() -> &'n Names) {
+    for text in [&mut result.seen, &mut result.expected] {
         let has_id = |text: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.len() == ID);
         if has_id(text) {
             *text = names().put(text);

@@ -1,8 +1,11 @@
 //! Looks at a cluster as a check asks for it. Nothing here judges, and nothing changes anything.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab::{Check, CheckKind, Location, Observation, Ran, RecordKind};
+use lab::{Check, CheckKind, Location, Object, Observation, Ran, RecordKind};
+use serde_json::Value;
 
 use crate::engine::api::{self, ApiError};
 use crate::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
@@ -13,32 +16,72 @@ use crate::probe::{Answer, ask};
 /// Longest time for one answer of the Docker API.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The HTTP status of a swarm request to a worker or to a node outside a swarm.
+const NOT_A_MANAGER: u16 = 503;
+
 /// Longest time for reading a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Exit code of `docker exec` when the daemon refused, and no program ran.
 const DOCKER_FAILED: i32 = 125;
 
-/// Observes what `check` asks for; trouble of the machinery is an observation too.
-pub fn observe(cluster: &dyn Cluster, check: &Check) -> Observation {
-    let node = &check.node;
-    let seen = match &check.kind {
-        CheckKind::Api { path, .. } => response(cluster, node, path),
-        CheckKind::Command { run, timeout, times, exit, .. } => runs(cluster, node, run, *timeout, *times, *exit),
-        CheckKind::Http { from, url, requests, .. } => replies(cluster, node, from, url, *requests),
-        CheckKind::File { source, path } => file(cluster, node, source, path),
-        CheckKind::Dns { container, name, record } => records(cluster, node, container, name, *record),
-    };
-    seen.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
+/// One look at a cluster. Each API path is fetched once, so all checks of a round see the same state.
+pub struct Observer<'c> {
+    cluster: &'c dyn Cluster,
+    /// By node and path: the body, or the observation that stands for its absence.
+    responses: RefCell<BTreeMap<(String, String), Result<Value, Observation>>>,
 }
 
-fn response(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Observation, EngineError> {
-    let socket = cluster.socket(node)?;
-    Ok(match api::call(&socket, "GET", path, None, API_TIMEOUT) {
-        Ok(value) => Observation::Response { status: 200, body: value.to_string() },
-        Err(ApiError::Refused { status, message }) => {
+impl<'c> Observer<'c> {
+    /// Nothing is fetched until a check asks for it.
+    pub fn new(cluster: &'c dyn Cluster) -> Self {
+        Self { cluster, responses: RefCell::default() }
+    }
+
+    /// Observes what `check` asks for. An infrastructure error is an observation too.
+    pub fn observe(&self, check: &Check) -> Observation {
+        let (cluster, node) = (self.cluster, &check.node);
+        if let Some(object) = Object::of(check) {
+            return self.object(node, object);
+        }
+        let seen = match &check.kind {
+            CheckKind::Api { path, .. } => Ok(match self.get(node, path) {
+                Ok(body) => Observation::Response { status: 200, body: body.to_string() },
+                Err(other) => other,
+            }),
+            CheckKind::Command { run, timeout, times, exit, .. } => runs(cluster, node, run, *timeout, *times, *exit),
+            CheckKind::Http { from, url, requests, .. } => replies(cluster, node, from, url, *requests),
+            CheckKind::File { source, path } => file(cluster, node, source, path),
+            CheckKind::Dns { container, name, record } => records(cluster, node, container, name, *record),
+        };
+        seen.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
+    }
+
+    /// Any manager can describe an object, so an answer that demotes the check's node is judged by the others.
+    fn object(&self, node: &str, object: Object<'_>) -> Observation {
+        let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
+        let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
+        let responses = ask(node).or_else(|refusal| match refusal {
+            Observation::Response { status: NOT_A_MANAGER, .. } => {
+                others.find_map(|other| ask(&other.name).ok()).ok_or(refusal)
+            }
+            refusal => Err(refusal),
+        });
+        responses.map_or_else(|refusal| refusal, |responses| object.observe(&responses))
+    }
+
+    fn get(&self, node: &str, path: &str) -> Result<Value, Observation> {
+        let key = (node.to_owned(), path.to_owned());
+        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path)).clone()
+    }
+}
+
+fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Value, Observation> {
+    let socket = cluster.socket(node).map_err(|error| Observation::Trouble(error.to_string()))?;
+    api::call(&socket, "GET", path, None, API_TIMEOUT).map_err(|error| match error {
+        ApiError::Refused { status, message } => {
             Observation::Response { status, body: serde_json::json!({ "message": message }).to_string() }
         }
-        Err(ApiError::Transport(why)) => {
+        ApiError::Transport(why) => {
             let down = cluster.broken().unwrap_or_default().nodes.into_iter().find(|down| down.name == *node);
             Observation::Trouble(down.map_or_else(|| format!("{node}: GET {path}: {why}"), |down| down_words(&down)))
         }

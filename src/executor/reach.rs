@@ -15,7 +15,18 @@ const OF_MACHINES: [&str; 4] = ["node update", "node rm", "node promote", "node 
 const OF_A_NETWORK: [&str; 5] = ["netview", "curl", "wget", "ping", "tcpdump"];
 
 /// Words of steps that count machines.
-const COUNTED: [&str; 6] = ["/nodes", "NodeID", "node ls", "--mode global", "node.hostname", "{{.Node}}"];
+const COUNTED: [&str; 10] = [
+    "/nodes",
+    "/node/",
+    "nodes\"",
+    "managers\"",
+    "workers\"",
+    "NodeID",
+    "node ls",
+    "--mode global",
+    "node.hostname",
+    "{{.Node}}",
+];
 
 /// How the names of a lab's machines begin, before their numbers.
 const MACHINES: [&str; 2] = ["manager", "worker"];

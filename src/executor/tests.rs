@@ -167,8 +167,8 @@ fn a_command_that_fails_is_not_waited_for_in_vain_by_whoever_is_in_a_hurry() {
     let steps = "[[step]]\nid = \"a\"\nsettle = { timeout = \"10m\", interval = \"100ms\" }\n";
     let lab = lab("```console {step=a}\nmanager1$ ls\nDown\n```\n", steps);
     let script = Script::new(&[("ls", 1, "no such service")]);
-    let (lacks, under_way) = (|_: &str| None, |_: &Step| None);
-    let report = Executor::new(&script, &lacks).in_a_hurry(&under_way).step(&lab.steps[0], &mut |_| {});
+    let lacks = |_: &str| None;
+    let report = Executor::new(&script, &lacks).in_a_hurry().step(&lab.steps[0], &mut |_| {});
     assert_eq!(report.status, Status::Fail);
 }
 
@@ -199,26 +199,12 @@ fn what_an_engine_lacks_is_skipped_and_what_cannot_be_asked_is_trouble() {
 }
 
 #[test]
-fn what_does_not_hold_is_waited_for_while_something_is_under_way() {
-    let check = |words: &str| {
-        format!(
-            "[[step.check]]\nkind = \"command\"\nrun = \"cat state\"\nexpect = \"joined\"\nwords = \"{words}\"\n\
-             eventually = {{ timeout = \"10m\", interval = \"10ms\" }}\n"
-        )
-    };
-    let steps = format!("[[step]]\nid = \"a\"\n{}{}", check("One."), check("Two."));
-    let lab = lab("```console {step=a}\nmanager1$ x\n```\n", &steps);
-    let script = Script::new(&[("cat state", 0, "left")]);
-    let lacks = |_: &str| None;
-    let executor = Executor::new(&script, &lacks);
-    let busy = std::cell::Cell::new(3);
-    let under_way = || {
-        busy.set(busy.get() - 1);
-        (busy.get() > 0).then(|| "something".to_owned())
-    };
-    let judged = executor.judge(&lab.steps[0], &under_way, &mut |_| {});
-    assert_eq!((judged.status(), judged.under_way), (Status::Fail, None));
-    assert!(busy.get() < 0, "it is waited for while something is under way, and a moment longer");
+fn every_retry_of_a_refused_command_is_reported() {
+    let lab = lab("```console {step=a}\nmanager1$ update\n```\n", "[[step]]\nid = \"a\"\n");
+    let script = Script::new(&[("update", 1, "rpc error: update out of sequence"), ("update", 0, "")]);
+    let report = &run(&lab, &script)[0];
+    let retries: Vec<&str> = report.checks.iter().filter(|c| c.kind == "retry").map(|c| c.seen.as_str()).collect();
+    assert_eq!((report.status, retries), (Status::Pass, vec!["rpc error: update out of sequence"]));
 }
 
 #[test]

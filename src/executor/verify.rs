@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use lab::{Check, Lab, Status, Step, StepKind};
+use lab::{Check, Lab, Status, Step, StepKind, WaitPolicy};
 
 use super::chapter::{boot, cluster_spec, own_name};
 use super::{Event, Executor, Listener, Options};
@@ -75,14 +75,12 @@ impl Credit {
     fn before(&mut self, executor: &Executor<'_>, lab: &Lab, now: &Step) -> Vec<Proof> {
         let mut proofs = Vec::new();
         for step in lab.steps.iter().filter(|s| s.number >= now.number && s.kind == StepKind::Exercise) {
-            let seen = |check: &Check| match step.id == now.id {
-                // it may take its time, as managers do before they give a machine up
-                true => executor.check(check).status,
-                false => executor.look(check).status,
+            let is_there = || match step.id == now.id {
+                // It may take time, such as the time that managers need to mark a node as down.
+                true => executor.await_given(step, WaitPolicy::Timeouts).is_none(),
+                false => executor.first_failing(&step.given).is_none(),
             };
-            if !self.begun.contains(&step.id)
-                && step.given.iter().all(|check| matches!(seen(check), Status::Pass | Status::Skip))
-            {
+            if !self.begun.contains(&step.id) && is_there() {
                 self.begun.insert(step.id.clone());
             }
             let why = if !self.begun.contains(&step.id) {
@@ -104,20 +102,10 @@ impl Credit {
     }
 }
 
-/// Whether all checks hold, and go on to as long as they must; those that cost little are asked first. A task that crashes again and
-/// again runs for a moment each time.
+/// Whether the step passes. Its API checks are asked first, because they cost little and usually settle the question.
 fn holds(executor: &Executor<'_>, step: &Step) -> bool {
-    let (cheap, dear): (Vec<&Check>, Vec<&Check>) =
-        step.checks.iter().partition(|check| matches!(check.kind, lab::CheckKind::Api { .. }));
-    let long = step.checks.iter().filter_map(|check| Some(check.eventually?.stable_for)).max().unwrap_or_default();
-    let began = Instant::now();
-    while executor.all_hold(&cheap) && executor.all_hold(&dear) {
-        if began.elapsed() >= long {
-            return true;
-        }
-        std::thread::sleep(BETWEEN);
-    }
-    false
+    let cheap = step.checks.iter().filter(|check| matches!(check.kind, lab::CheckKind::Api { .. }));
+    executor.first_failing(cheap).is_none() && executor.passes_now(step)
 }
 
 /// Goes through one step, whose starting situation is there.
@@ -126,7 +114,8 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
     let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
     let report = executor.step(step, listen);
-    let again: Vec<Status> = step.checks.iter().map(|c| executor.check(c).status).collect();
+    let again: Vec<Status> =
+        executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).checks.iter().map(|c| c.status).collect();
     let mut proofs: Vec<Proof> = Vec::new();
     for (at, check) in step.checks.iter().enumerate() {
         let after = report.checks.iter().find(|r| r.id == check.id).map_or(Status::Skip, |r| r.status);
@@ -149,6 +138,15 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         && let Err(why) = undo_and_redo(executor, step, &mut proofs)
     {
         proofs.push(only_wrong(step, "reset", report.status, why));
+    }
+    let retried = report
+        .checks
+        .iter()
+        .filter(|check| check.kind == "retry")
+        .map(|check| (check.command.clone(), check.seen.clone()));
+    for (command, refusal) in retried.chain(executor.retries.drain(..).map(|retry| (retry.asked, retry.seen))) {
+        let what = format!("retried `{command}` after: {refusal}");
+        proofs.push(Proof { wrong: None, ..only_wrong(step, &what, Status::Skip, String::new()) });
     }
     for proof in &mut proofs {
         proof.wrong = proof.wrong.take().or_else(|| objection(proof));
@@ -210,7 +208,7 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
         "commands, run again after the reset,"
     };
     run(executor, step.way(), what)?;
-    match step.checks.iter().map(|c| executor.check(c)).find(|r| !matches!(r.status, Status::Pass | Status::Skip)) {
+    match executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure() {
         None => Ok(()),
         Some(result) => {
             Err(format!("solved again after the reset: expected {}, seen {}", result.expected, result.seen))

@@ -10,6 +10,7 @@
 
 pub mod ci;
 pub mod crew;
+pub mod examples;
 pub mod folder;
 mod known_replays;
 pub mod progress;

@@ -14,7 +14,7 @@ use classroom::Files;
 use classroom::assignment::Exercise;
 use classroom::grade::Replay;
 use lab::report::CheckReport;
-use lab::{CheckResult, Command, Status, Step};
+use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 
 use super::crew::{self, Gate};
 use super::known_replays;
@@ -25,6 +25,15 @@ use crate::executor::{Executor, NoStart, Proof, boot, cluster_spec, verify_step}
 
 /// How often an answer is replayed at most before what was seen last counts.
 const ATTEMPTS: u32 = 3;
+
+/// A grader waits longer than a learner would, because nobody can ask again. DNS and connections converge last.
+fn wait_policy(step: &Step) -> WaitPolicy {
+    let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
+    WaitPolicy::WhileConverging {
+        grace: Duration::from_secs(if only_api { 4 } else { 12 }),
+        limit: Duration::from_secs(60),
+    }
+}
 
 /// Where answers are replayed.
 pub struct Site<'a> {
@@ -98,9 +107,9 @@ impl<'a> Site<'a> {
                 *start += took;
                 hand_out(cluster, answer)?;
                 let (commands, ran) = executor.answer(&step, answer.commands);
-                let judged = executor.verdicts(&step);
+                let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
                 let holds = judged.checks.iter().all(|check| check.status == Status::Pass);
-                let sure = holds || (ran && judged.under_way.is_none() && !judged.slow);
+                let sure = holds || (ran && !judged.slow);
                 Ok((commands, judged.checks, sure))
             });
             match began {
@@ -150,7 +159,7 @@ impl<'a> Site<'a> {
         };
         let lacks = |feature: &str| self.engine.lacks(feature);
         let mut executor = Executor::for_grades(&*cluster, &lacks);
-        let result = match executor.begin(&exercise.before(), exercise.step()) {
+        let result = match executor.prepare(&exercise.before(), Some(exercise.step()), &mut |_| {}) {
             Ok(()) => work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from),
             Err(why) => Err(why),
         };

@@ -12,7 +12,6 @@ use lab::report::CheckReport;
 use lab::{Held, Step, StepKind};
 
 use super::news::{News, holds};
-use crate::executor::MOMENT;
 use crate::lesson::pace::{PAUSE, Pace, WITH_EVENTS, WITHOUT_EVENTS, longest_for, respite};
 use crate::lesson::{Lesson, typed};
 use crate::session::{StepProgress, StepState};
@@ -182,7 +181,7 @@ fn look(
     if busy.is_some() {
         sight.busy = Some(Instant::now());
     }
-    all &= !denies || sight.busy.is_none_or(|busy| busy.elapsed() >= MOMENT);
+    all &= !denies || sight.busy.is_none_or(|busy| busy.elapsed() >= lab::PROPAGATION);
     let seen = Some(News::Checks(at, checks, busy));
     if sight.said != seen {
         sight.said.clone_from(&seen);

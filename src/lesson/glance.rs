@@ -6,7 +6,7 @@ use lab::{Check, Step};
 use super::{Lesson, TOKEN};
 use crate::engine::Cluster;
 use crate::executor::Executor;
-use crate::executor::{motion, names};
+use crate::executor::motion;
 use crate::own_client::as_reached;
 use crate::session::Session;
 use crate::support::Failure;
@@ -21,9 +21,8 @@ impl Lesson {
     /// Makes a check once. Ids are told by their names.
     pub fn look(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
         let lacks = |feature: &str| self.lacks(feature);
-        let mut told = CheckReport::new(check, Executor::for_learner(cluster, &lacks).look(check));
-        let names = std::cell::OnceCell::new();
-        names::tell(&mut told, &|| names.get_or_init(|| names::Names::of(cluster)));
+        let executor = Executor::for_learner(cluster, &lacks);
+        let mut told = executor.reports(std::slice::from_ref(check), vec![executor.look(check)]).remove(0);
         told.hint = told.hint.map(|hint| as_reached(cluster, &hint));
         told
     }

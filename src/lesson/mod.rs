@@ -11,11 +11,11 @@ pub mod typed;
 use std::path::Path;
 use std::sync::Arc;
 
-use lab::{Check, Lab, Step, StepKind};
+use lab::{Check, Lab, Step, StepKind, WaitPolicy};
 
 use crate::content::Content;
 use crate::engine::{self, Cluster, DownNode, EngineError};
-use crate::executor::{Executor, Judged, Listener, motion, names};
+use crate::executor::{Executor, Judged, Listener, motion};
 use crate::own_client::as_reached;
 use crate::session::{Session, StepState, cluster_name};
 use crate::support::{Failure, LabsDir, find_step};
@@ -200,17 +200,12 @@ impl Lesson {
         engine::by_name(&self.engine).ok().and_then(|e| e.lacks(feature))
     }
 
-    /// Judges a step as the cluster is now, with as much patience as the swarm needs. Ids are told by their names.
-    pub fn judge(&self, cluster: &dyn Cluster, step: &Step, listen: &mut Listener<'_>) -> Judged {
+    /// Judges a step, with hints that name this machine's ports.
+    pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
-        let executor = Executor::for_learner(cluster, &lacks);
-        let under_way = || motion::under_way(cluster, step);
-        let names = std::cell::OnceCell::new();
-        executor.judge(step, &under_way, &mut |event| match event {
+        Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
             crate::executor::Event::CheckDone(check) => {
                 let mut told = check.clone();
-                let names = || names.get_or_init(|| names::Names::of(cluster));
-                names::tell(&mut told, &names);
                 told.hint = told.hint.map(|hint| as_reached(cluster, &hint));
                 listen(crate::executor::Event::CheckDone(&told));
             }
@@ -257,14 +252,13 @@ impl Lesson {
     /// Whether everything that a step asks for holds right now.
     pub fn holds(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let lacks = |feature: &str| self.lacks(feature);
-        Executor::new(cluster, &lacks).all_hold(&step.checks.iter().collect::<Vec<_>>())
+        Executor::new(cluster, &lacks).first_failing(&step.checks).is_none()
     }
 
     /// What of an exercise's starting situation is not there right now.
     pub fn missing<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
         let lacks = |feature: &str| self.lacks(feature);
-        let executor = Executor::new(cluster, &lacks);
-        step.given.iter().find(|check| !executor.all_hold(&[check]))
+        Executor::new(cluster, &lacks).first_failing(&step.given)
     }
 
     /// Points of the steps that the learner did, and of all.

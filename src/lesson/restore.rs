@@ -160,7 +160,7 @@ fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let asked: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();
     let end = Instant::now() + SETTLE;
-    while !asked.is_empty() && executor.all_hold(&asked) {
+    while !asked.is_empty() && executor.first_failing(asked.iter().copied()).is_none() {
         if Instant::now() > end {
             return false;
         }

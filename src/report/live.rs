@@ -156,6 +156,9 @@ impl Live {
     fn check(&mut self, check: &CheckReport) {
         let mark = self.mark(check.status);
         match check.status {
+            Status::Pass if check.kind == "retry" => {
+                self.line(&format!("    {} {} {}", self.paint("retry", "33"), check.words, check.seen));
+            }
             Status::Pass => {
                 let told = match check.kind.as_str() {
                     "exit" | "recording" if self.brief => return,
@@ -182,12 +185,11 @@ impl Live {
                 let (wanted, now) = if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
                 self.line(&format!("          {wanted}  {}", check.expected));
                 self.line(&format!("          {now}  {}", check.seen.replace('\n', "\n            ")));
-                let look = check
-                    .hint
-                    .as_deref()
-                    .and_then(|h| h.lines().find_map(|l| l.trim().strip_prefix("look at it yourself: ")));
-                if let Some(look) = look {
-                    self.line(&format!("          look      {look}"));
+                let hint = check.hint.as_deref().unwrap_or_default();
+                for (label, prefix) in [("why ", "why     "), ("look", "look at it yourself: ")] {
+                    if let Some(text) = hint.lines().find_map(|line| line.trim().strip_prefix(prefix)) {
+                        self.line(&format!("          {label}      {text}"));
+                    }
                 }
             }
         }
