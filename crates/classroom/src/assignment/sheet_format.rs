@@ -17,7 +17,7 @@ pub fn check_format(path: &str, text: &str) -> Result<(), Diagnostic> {
             path,
             line,
             format!("a newer swarmlab wrote this sheet (format version {found})"),
-            &format!("format version {FORMAT_VERSION}; upgrade swarmlab to use this sheet"),
+            format!("format version {FORMAT_VERSION}; upgrade swarmlab to use this sheet"),
         )),
         _ => Ok(()),
     }
