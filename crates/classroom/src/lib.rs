@@ -69,6 +69,7 @@ mod points;
 pub mod report;
 pub mod room;
 mod roster;
+pub mod shell;
 pub mod submission;
 mod text;
 pub mod variant;

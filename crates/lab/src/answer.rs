@@ -73,9 +73,12 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
         if command.trim().is_empty() {
             continue;
         }
-        if command.len() > limits::COMMAND_BYTES || commands.len() == limits::COMMANDS {
-            let found =
-                format!("more than {} commands, or one of more than {} bytes", limits::COMMANDS, limits::COMMAND_BYTES);
+        if command.len() > limits::ANSWER_COMMAND_BYTES || commands.len() == limits::ANSWER_COMMANDS {
+            let found = format!(
+                "more than {} commands, or one of more than {} bytes",
+                limits::ANSWER_COMMANDS,
+                limits::ANSWER_COMMAND_BYTES
+            );
             sink.say(source_line, found, "fewer and shorter ones; long texts go into files beside the sheet");
             break;
         }

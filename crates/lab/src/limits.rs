@@ -19,6 +19,10 @@ pub const VALUES: usize = 50;
 pub const COMMANDS: usize = 50;
 /// Bytes of one command.
 pub const COMMAND_BYTES: usize = 4096;
+/// Commands of a student's answer to one exercise, which includes every look and every failed try.
+pub const ANSWER_COMMANDS: usize = 500;
+/// Bytes of one command of an answer, which may write a file.
+pub const ANSWER_COMMAND_BYTES: usize = 24 << 10;
 /// Bytes of one recorded output.
 pub const RECORDING_BYTES: usize = 64 << 10;
 /// Bytes of any other text in `lab.toml`: a hint, words, a title.

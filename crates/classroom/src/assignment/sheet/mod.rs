@@ -17,12 +17,19 @@
 //! ```
 //! ````
 
+pub mod annotation;
+mod block;
+mod prompt;
+mod update;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use lab::{Command, Diagnostic};
+use lab::{Answer, Command, Diagnostic};
 
 use super::{Assignment, Edition};
 use crate::text::cut;
+use block::Block;
+pub use update::update;
 
 pub use super::sheet_format::check_format;
 
@@ -53,13 +60,15 @@ pub struct Typed {
     pub line: String,
 }
 
+impl From<&Command> for Typed {
+    fn from(command: &Command) -> Self {
+        Self { node: command.node.clone(), line: command.line.clone() }
+    }
+}
+
 impl Sheet {
     /// Reads a sheet, and says what is wrong with it. What can be used is used all the same. `edition` may be anybody's.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
-        let node = |id: &str| {
-            let exercise = edition.exercises.iter().find(|exercise| exercise.id == id);
-            exercise.map_or_else(|| "manager1".to_owned(), |exercise| exercise.node())
-        };
         let (text, mut found) = mended(path, text);
         let text = text.as_str();
         if let Err(newer) = check_format(path, text) {
@@ -67,7 +76,7 @@ impl Sheet {
             sheet.read_head(text);
             return (sheet, vec![newer]);
         }
-        let (answers, more) = lab::answers(path, text, &node);
+        let (answers, more) = Self::read_answers(path, text, edition);
         found.extend(more);
         let mut sheet = Self::default();
         sheet.read_head(text);
@@ -93,9 +102,11 @@ impl Sheet {
                 what.to_owned(),
                 &format!("a block ```console {{step={first}}} for each exercise"),
             );
-        } else if let Some(line) = stray_command(text, assignment, edition) {
-            let what = "a command outside the blocks of the exercises, which is not run".to_owned();
-            say(line, what, "its block to begin as in the sheet that was handed out, with `{step=...}`");
+        } else {
+            for line in stray_commands(text, assignment, edition) {
+                let what = "a command outside the blocks of the exercises, which is not run".to_owned();
+                say(line, what, "its block to begin as in the sheet that was handed out, with `{step=...}`");
+            }
         }
         let known: Vec<&str> = assignment.exercises().collect();
         for answer in answers {
@@ -105,12 +116,6 @@ impl Sheet {
                 let diagnostic = Diagnostic::new(path, answer.line, what, expected);
                 found.push(diagnostic.did_you_mean(&answer.step, known.iter().copied()));
                 continue;
-            }
-            for command in &answer.commands {
-                if let Some(odd) = command.line.chars().find(|c| "“”„‘’«»–—\u{a0}".contains(*c)) {
-                    let what = format!("`{odd}` in a command: a word processor put it there, and no shell knows it");
-                    found.push(Diagnostic::new(path, command.source_line, what, "plain quotes, `-` and blanks"));
-                }
             }
             if let Some(before) = sheet.answers.get_mut(&answer.step) {
                 if !before.is_empty() && !answer.commands.is_empty() {
@@ -127,16 +132,36 @@ impl Sheet {
         (sheet, found)
     }
 
+    /// The blocks of a text whose fences are all closed.
+    fn read_answers(path: &str, text: &str, edition: &Edition) -> (Vec<Answer>, Vec<Diagnostic>) {
+        let mut found = Vec::new();
+        let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        visit_blocks(path, text, edition, |_, block| {
+            let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
+            if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
+                let what = "text on the line that opens the block, which is not run";
+                found.push(Diagnostic::new(path, block.first_line - 1, what, "commands on the lines below it"));
+            }
+            for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut found)) {
+                *line = normal;
+            }
+        });
+        // every command names its node by now
+        let (answers, more) = lab::answers(path, &lines.join("\n"), &|_| String::new());
+        found.extend(more);
+        (answers, found)
+    }
+
     /// What stands above the first exercise: `- Student: ada`, with or without marks around it.
     fn read_head(&mut self, text: &str) {
         let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
         for line in head {
-            let Some((key, value)) = line.trim_start_matches(['-', '*', ' ', '|']).split_once(':') else { continue };
-            let value = value.trim_matches(['`', '*', ' ', '|', '_']).to_owned();
+            let Some((key, value)) = head_key(line) else { continue };
+            let value = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned();
             let value = Some(value).filter(|value| !value.is_empty());
             // the teacher's own words come after ours, and may begin as ours do
             let first = |own: &mut Option<String>| *own = own.take().or_else(|| value.clone());
-            match key.trim_matches(['`', '*', ' ', '_']).to_lowercase().as_str() {
+            match key.as_str() {
                 "assignment" => first(&mut self.assignment),
                 "edition" => first(&mut self.edition),
                 "student" => first(&mut self.student),
@@ -159,13 +184,37 @@ impl Sheet {
     }
 }
 
-/// The first line, from 1, with a prompt and a command that is in no exercise's block, and is no example of the teacher's.
-fn stray_command(text: &str, assignment: &Assignment, edition: &Edition) -> Option<usize> {
+/// A line of the sheet's head as its key, in lower case, and its value.
+fn head_key(line: &str) -> Option<(String, &str)> {
+    let (key, value) = line.split_once(':')?;
+    Some((key.trim_matches(|c: char| c.is_whitespace() || "-*|`_".contains(c)).to_lowercase(), value))
+}
+
+/// Calls `visit` with the exercise's id and the content of each block.
+fn visit_blocks(path: &str, text: &str, edition: &Edition, mut visit: impl FnMut(&str, &Block<'_>)) {
+    let lines: Vec<&str> = text.lines().collect();
+    for answer in lab::answers(path, text, &|_| String::new()).0 {
+        let Some([opening, rest @ ..]) = lines.get(answer.line - 1..) else { continue };
+        let fence = opening.get(..opening.len() - opening.trim_start_matches(['`', '~']).len()).unwrap_or_default();
+        let closes = |line: &&str| line.starts_with(fence) && line.trim_end().trim_matches(['`', '~']).is_empty();
+        let Some(inner) = rest.iter().position(closes).and_then(|end| rest.get(..end)) else { continue };
+        let exercise = edition.exercises.iter().find(|exercise| exercise.id == answer.step);
+        let nodes = exercise.map(|exercise| exercise.lab.cluster.nodes()).unwrap_or_default();
+        let node = exercise.map_or_else(|| "manager1".to_owned(), |exercise| exercise.node());
+        let block = Block { path, first_line: answer.line + 1, lines: inner, nodes: &nodes, default_node: &node };
+        visit(&answer.step, &block);
+    }
+}
+
+/// The lines, from 1, with a command that is in no exercise's block and is no example of the teacher's: the first of each section.
+fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec<usize> {
+    let nodes: Vec<String> = edition.exercises.iter().flat_map(|exercise| exercise.lab.cluster.nodes()).collect();
     let tasks = edition.exercises.iter().map(|exercise| &exercise.step().task).chain([&assignment.text]);
     let examples: BTreeSet<&str> = tasks.flat_map(|task| task.lines()).map(str::trim).collect();
     // the fence of the exercise's block that is open
     let mut open: Option<&str> = None;
-    let is_stray = |line| {
+    let mut noted = false;
+    let mut is_stray = |line| {
         let line: &str = str::trim(line);
         let info = line.trim_start_matches(['`', '~']);
         let fence = line.strip_suffix(info).filter(|fence| fence.len() >= 3);
@@ -174,10 +223,14 @@ fn stray_command(text: &str, assignment: &Assignment, edition: &Edition) -> Opti
             (Some(first), Some(last)) if info.is_empty() && last.starts_with(first) => open = None,
             _ => {}
         }
-        let is_command = line.split_once("$ ").is_some_and(|(node, _)| node.chars().all(|c| c.is_ascii_alphanumeric()));
-        open.is_none() && is_command && !examples.contains(line)
+        noted &= !line.starts_with("## ");
+        let prompted = prompt::any(line, &nodes).is_some_and(|prompt| !prompt.command.is_empty());
+        let is_command = prompted || prompt::runs_docker(line.trim_matches('`')) && !line.ends_with('.');
+        let stray = open.is_none() && !noted && is_command && !examples.contains(line);
+        noted |= stray;
+        stray
     };
-    text.lines().position(is_stray).map(|at| at + 1)
+    text.lines().zip(1..).filter(|(line, _)| is_stray(*line)).map(|(_, number)| number).collect()
 }
 
 /// The text with a fence where one was forgotten. Without it, a block would take in all answers up to the next fence. No line is
@@ -231,10 +284,8 @@ pub fn write(
         Some(student) => out.push_str(&format!("- Student: `{student}`\n")),
         None => out.push_str("- Student:\n"),
     }
-    let taken: Vec<String> =
-        hints.iter().filter(|(_, count)| **count > 0).map(|(id, count)| format!("`{id}` {count}")).collect();
-    if !taken.is_empty() {
-        out.push_str(&format!("- Hints: {}\n", taken.join(", ")));
+    if let Some(line) = hints_line(hints) {
+        out.push_str(&format!("{line}\n"));
     }
     if let Some(due) = &assignment.due {
         out.push_str(&format!("\n**Due {}.**\n", due.shown()));
@@ -254,12 +305,23 @@ pub fn write(
             Some(typed) if !typed.is_empty() => typed.iter().map(prompted).collect(),
             _ => vec![format!("{}$ ", exercise.node())],
         };
-        let block = lines.join("\n");
-        let ticks = block.lines().map(|line| line.chars().take_while(|c| *c == '`').count()).max().unwrap_or(0);
-        let fence = "`".repeat((ticks + 1).max(3));
-        out.push_str(&format!("{fence}console {{step={}}}\n{block}\n{fence}\n", exercise.id));
+        out.push_str(&format!("{}\n", fenced(&exercise.id, &lines.join("\n"))));
     }
     out
+}
+
+/// The line of the sheet's head that counts hints; `None` if none were taken.
+fn hints_line(hints: &BTreeMap<String, u32>) -> Option<String> {
+    let taken: Vec<String> =
+        hints.iter().filter(|(_, count)| **count > 0).map(|(id, count)| format!("`{id}` {count}")).collect();
+    (!taken.is_empty()).then(|| format!("- Hints: {}", taken.join(", ")))
+}
+
+/// An exercise's block, with a fence that no line of it can close.
+fn fenced(id: &str, body: &str) -> String {
+    let ticks = body.lines().map(|line| line.chars().take_while(|c| *c == '`').count()).max().unwrap_or(0);
+    let fence = "`".repeat((ticks + 1).max(3));
+    format!("{fence}console {{step={id}}}\n{body}\n{fence}")
 }
 
 /// A typed command as a terminal shows it.

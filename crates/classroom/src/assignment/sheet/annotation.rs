@@ -1,0 +1,76 @@
+//! Comments in a sheet that tell the replay how a command ran in the student's terminal.
+//!
+//! ```text
+//! manager1$ docker service create --name t busybox  # Ctrl-C after 2.5 s
+//! manager1$ docker node rm worker2  # waited 12 s
+//! manager1$ # shell 2
+//! ```
+//!
+//! They are shell comments, so a grader that doesn't know them still runs the commands.
+
+use core::time::Duration;
+
+const SHELL: &str = "# shell ";
+
+/// What a comment at the end of a command says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Annotation {
+    /// The student interrupted the command after this time.
+    Interrupted(Duration),
+    /// The command succeeded after the student had waited this long, so it may fail if it is run sooner.
+    Waited(Duration),
+}
+
+impl Annotation {
+    /// The annotation that a command ends with.
+    pub fn of(command: &str) -> Option<Self> {
+        let (before, comment) = command.trim_end().strip_suffix(" s")?.rsplit_once("# ")?;
+        let (words, seconds) = comment.rsplit_once(' ')?;
+        let time = Duration::try_from_secs_f64(seconds.parse().ok()?).ok()?;
+        match words {
+            _ if !before.ends_with(char::is_whitespace) => None,
+            "Ctrl-C after" => Some(Self::Interrupted(time)),
+            "waited" => Some(Self::Waited(time)),
+            _ => None,
+        }
+    }
+
+    /// The command with this annotation at its end.
+    pub fn append_to(self, command: &str) -> String {
+        // the last line of a here-document must hold nothing but its delimiter
+        let gap = if command.contains('\n') { "\n" } else { "  " };
+        match self {
+            Self::Interrupted(time) => format!("{command}{gap}# Ctrl-C after {:.1} s", time.as_secs_f64()),
+            Self::Waited(time) => format!("{command}{gap}# waited {} s", time.as_secs()),
+        }
+    }
+}
+
+/// The command that switches a node to another shell, which has its own directory and variables. A replay starts in shell 1.
+pub fn switch_to_shell(number: usize) -> String {
+    format!("{SHELL}{number}")
+}
+
+/// The shell that a command switches to, if it is such a command.
+pub fn shell_of(command: &str) -> Option<usize> {
+    command.strip_prefix(SHELL)?.trim_end().parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn annotations_are_read_back_and_other_comments_are_none() {
+        for one in [Annotation::Interrupted(Duration::from_millis(2500)), Annotation::Waited(Duration::from_secs(12))] {
+            for command in ["docker ps # mine", "cat <<E\nx\nE"] {
+                assert_eq!(Annotation::of(&one.append_to(command)), Some(one));
+            }
+        }
+        for command in ["a # took 3 s", "a# waited 3 s", "a # waited -1 s", "a # waited 1e99 s", "a"] {
+            assert_eq!(Annotation::of(command), None, "{command}");
+        }
+        assert_eq!((shell_of(&switch_to_shell(2)), shell_of("# shell script")), (Some(2), None));
+    }
+}

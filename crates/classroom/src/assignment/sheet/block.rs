@@ -1,0 +1,289 @@
+//! Rewrites an exercise's block, as a person typed or pasted it, in the form that [`lab::answers`] reads: `node$ command`,
+//! `> ` before each further line of a command, and no output.
+//!
+//! Every line keeps its number. A line that may be a command is either read as one or gets a note.
+
+use core::time::Duration;
+
+use lab::{Diagnostic, LAB_NODE};
+
+use super::annotation::Annotation;
+use super::prompt::{self, Prompt};
+use crate::shell::{self, Script};
+use crate::text::cut;
+
+/// How many lines are searched for the end of a loop or a quoted text.
+const MAX_CONTINUATION: usize = 200;
+/// A pasted `^C` doesn't say how long the command had run.
+const PASTED_INTERRUPT: Duration = Duration::from_secs(10);
+/// Characters that word processors put in place of `"`, `'` and `-`. Which was meant is ambiguous: `–` can be `-` or `--`.
+const TYPOGRAPHIC: &str = "“”„‘’«»–—−";
+
+/// One block of a sheet.
+pub(super) struct Block<'a> {
+    pub(super) path: &'a str,
+    /// The number of its first line, from 1.
+    pub(super) first_line: usize,
+    pub(super) lines: &'a [&'a str],
+    /// The nodes of the exercise's lab; empty if the exercise is unknown.
+    pub(super) nodes: &'a [String],
+    /// Where commands run until a prompt names a node.
+    pub(super) default_node: &'a str,
+}
+
+/// A command that was found.
+struct Found {
+    /// The index of its first line.
+    at: usize,
+    node: String,
+    text: String,
+}
+
+impl Block<'_> {
+    /// The block's lines in the standard form.
+    pub(super) fn normalize(&self, notes: &mut Vec<Diagnostic>) -> Vec<String> {
+        let before = notes.len();
+        let commands = self.commands(notes);
+        let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
+        if let Some(at) = self.lines.iter().position(is_filled).filter(|_| commands.is_empty() && notes.len() == before)
+        {
+            self.note(notes, at, "no command in this block", &self.expected_prompt());
+        }
+        let mut out = vec![String::new(); self.lines.len()];
+        for Found { at, node, text } in commands {
+            for (number, (line, part)) in out.iter_mut().skip(at).zip(text.split('\n')).enumerate() {
+                *line = if number == 0 { format!("{node}$ {part}") } else { format!("> {part}") };
+            }
+        }
+        out
+    }
+
+    /// Whether the block has no prompt at all. It then holds commands only, and no output.
+    pub(super) fn is_bare(&self) -> bool {
+        self.lines.iter().all(|line| self.prompt(line).is_none())
+    }
+
+    fn prompt<'l>(&self, line: &'l str) -> Option<Prompt<'l>> {
+        prompt::any(line.trim_start_matches(is_invisible), self.nodes)
+    }
+
+    fn commands(&self, notes: &mut Vec<Diagnostic>) -> Vec<Found> {
+        let bare = self.is_bare();
+        let mut commands: Vec<Found> = Vec::new();
+        let mut node = self.default_node.to_owned();
+        // whether the lines here follow a command, and whether its output may read like commands
+        let (mut in_output, mut ambiguous) = (false, false);
+        let mut next = 0;
+        while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
+            let at = next;
+            next += 1;
+            let text = line.trim();
+            let first = if let Some(mut prompt) = self.prompt(line) {
+                // a line that was pasted behind the sheet's own prompt brings another one
+                let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
+                let inner = self.prompt(prompt.command).filter(is_ours);
+                if let Some(inner) = inner.filter(|inner| prompt::is_command(inner.command)) {
+                    prompt = Prompt { host: inner.host.or(prompt.host), command: inner.command };
+                }
+                (in_output, ambiguous) = (false, false);
+                match prompt.host {
+                    Some(host) if self.is_node(&host) => node = host,
+                    Some(_) if prompt.command.starts_with("swarmlab ") => {}
+                    Some(host) => {
+                        let what = format!("`{}` is not a node of this lab, so this line is not run", cut(&host, 40));
+                        let note = self.diagnostic(at, &what, &format!("one of {}", self.nodes.join(", ")));
+                        notes.push(note.did_you_mean(&host, self.nodes.iter().map(String::as_str)));
+                        (in_output, ambiguous) = (true, true);
+                        continue;
+                    }
+                    None => self.default_node.clone_into(&mut node),
+                }
+                prompt.command
+            } else if text.starts_with("^C") || text.ends_with("^C") {
+                if let Some(last) = commands.last_mut().filter(|_| in_output) {
+                    interrupt(last);
+                }
+                continue;
+            } else if text.starts_with('#') {
+                if prompt::runs_docker(text.trim_start_matches('#')) && !ambiguous {
+                    self.note(notes, at, "a command after `#` is a comment, and is not run", &self.expected_prompt());
+                }
+                continue;
+            } else if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
+                // `docker swarm init` and `join-token` print this
+                continue;
+            } else if bare || !ambiguous && prompt::is_command(text) {
+                text
+            } else {
+                let follows_command = commands.last().is_some_and(|last| last.at + last.text.split('\n').count() == at);
+                if ambiguous && prompt::runs_docker(text) {
+                    let what = "this line has no prompt, so it is read as output of the command above and is not run";
+                    self.note(notes, at, what, &self.expected_prompt());
+                } else if !ambiguous && follows_command && text.starts_with("--") && !text.starts_with("---") {
+                    let what = "this line looks like the rest of the command above, but is not run";
+                    self.note(notes, at, what, "a `\\` at the end of the line above");
+                } else if !ambiguous && prompt::hides_command(text) {
+                    self.note(notes, at, "a command after an unknown prompt is not run", &self.expected_prompt());
+                }
+                continue;
+            };
+            let whole = self.whole_command(first, &mut next, notes);
+            if whole.trim().is_empty() {
+                continue;
+            }
+            let text = self.clean(&whole, at, notes);
+            if bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';']) {
+                self.note(
+                    notes,
+                    at,
+                    "the text before `docker` is read as part of the command",
+                    &self.expected_prompt(),
+                );
+            }
+            (in_output, ambiguous) = (true, !bare && prompt::may_print_commands(&text));
+            commands.extend(self.place(Found { at, node: node.clone(), text }, &mut node));
+        }
+        commands
+    }
+
+    /// Adds the lines from `next` on that belong to the command.
+    fn whole_command(&self, first: &str, next: &mut usize, notes: &mut Vec<Diagnostic>) -> String {
+        let mut script = Script::of(first);
+        let mut lines = vec![first];
+        // where the command ends if its loop or quote is never closed: one typo must not swallow the commands after it
+        let mut certain = 1;
+        while let Some(line) = self.lines.get(*next + lines.len() - 1) {
+            let marked = line.strip_prefix("> ").or((*line == ">").then_some(""));
+            let is_prompt =
+                prompt::standard(line).is_some() || !script.in_here_document() && self.prompt(line).is_some();
+            let unmarked = script.is_open() && !is_prompt && lines.len() < certain + MAX_CONTINUATION;
+            let Some(mut more) = marked.or(unmarked.then_some(*line)) else { break };
+            if marked.is_none() && !script.in_here_document() && more.trim_end().ends_with('\\') {
+                more = more.trim_end();
+            }
+            let sure = certain == lines.len() && (marked.is_some() || script.takes_next_line());
+            script.feed(more);
+            lines.push(more);
+            if sure || !script.is_open() {
+                certain = lines.len();
+            }
+        }
+        if script.in_here_document() || lines.iter().skip(certain).any(|line| !line.trim().is_empty()) {
+            let expected =
+                "its closing quote, `done` or `fi`, or the word that ends its here-document on a line of its own";
+            self.note(notes, *next - 1, "this command is not complete", expected);
+        }
+        lines.truncate(certain);
+        *next += certain - 1;
+        lines.join("\n")
+    }
+
+    /// Removes what can only be an accident (unusual blanks, `sudo`, a capital `Docker`), and notes what may be one.
+    fn clean(&self, text: &str, at: usize, notes: &mut Vec<Diagnostic>) -> String {
+        let script = Script::of(text);
+        let (mut out, mut line, mut skip_to, mut noted) = (String::new(), at, 0, false);
+        for (offset, c) in text.char_indices() {
+            line += usize::from(c == '\n');
+            let (syntax, rest) = (script.is_syntax(offset), text.get(offset..).unwrap_or_default());
+            let odd_blank = c.is_whitespace() && !c.is_ascii();
+            let starts = |word: &str| {
+                rest.strip_prefix(word).is_some_and(|after| after.starts_with(char::is_whitespace)) && starts_call(&out)
+            };
+            match c {
+                _ if offset < skip_to => {}
+                // nodes have no `sudo`, and every command runs as root
+                's' if syntax && starts("sudo") && after_sudo(rest).is_some() => {
+                    skip_to = text.len() - after_sudo(rest).map_or(0, str::len);
+                }
+                'D' if syntax && starts("Docker") => out.push('d'),
+                _ if syntax && odd_blank => out.push(' '),
+                _ if syntax && is_invisible(c) => {}
+                _ => {
+                    if !noted && syntax && TYPOGRAPHIC.contains(c) {
+                        let what = format!("`{c}` in a command: a word processor put it there, and no shell knows it");
+                        self.note(notes, line, &what, "plain quotes, `-` and blanks");
+                        noted = true;
+                    } else if !noted && odd_blank {
+                        let what = format!("a no-break or other special space (U+{:04X}) in a text", u32::from(c));
+                        self.note(notes, line, &what, "a plain space, unless you want this one");
+                        noted = true;
+                    }
+                    out.push(c);
+                }
+            }
+        }
+        out
+    }
+
+    /// Moves `swarmlab` commands to where they work. `swarmlab shell NODE` only changes the current `node`.
+    fn place(&self, found: Found, node: &mut String) -> Option<Found> {
+        let calls = shell::calls(&found.text);
+        let [call] = calls.as_slice() else { return Some(found) };
+        let moved = |node: &str, text: String| Some(Found { at: found.at, node: node.to_owned(), text });
+        match call.argv().as_slice() {
+            argv @ ["swarmlab", "fault" | "backup", ..] => moved(LAB_NODE, argv.join(" ")),
+            ["swarmlab", "shell", name] if self.is_node(name) => {
+                (*name).clone_into(node);
+                None
+            }
+            ["swarmlab", "shell", name, "--", _, ..] if self.is_node(name) => {
+                moved(name, found.text.split_once("--").map_or("", |(_, command)| command.trim_start()).to_owned())
+            }
+            // the prompt `lab$` above it doesn't mean that Docker runs on the student's machine
+            ["docker", ..]
+                if found.node == LAB_NODE && self.lines.get(found.at).is_some_and(|l| self.prompt(l).is_none()) =>
+            {
+                moved(self.default_node, found.text.clone())
+            }
+            _ => Some(found),
+        }
+    }
+
+    fn is_node(&self, name: &str) -> bool {
+        name == LAB_NODE || self.nodes.is_empty() || self.nodes.iter().any(|node| node == name)
+    }
+
+    fn expected_prompt(&self) -> String {
+        format!("each command after its node's prompt, such as `{}$ docker node ls`", self.default_node)
+    }
+
+    fn diagnostic(&self, at: usize, what: &str, expected: &str) -> Diagnostic {
+        Diagnostic::new(self.path, self.first_line + at, what, expected)
+    }
+
+    fn note(&self, notes: &mut Vec<Diagnostic>, at: usize, what: &str, expected: &str) {
+        notes.push(self.diagnostic(at, what, expected));
+    }
+}
+
+/// Marks a command whose pasted output ends with `^C`. The line of the `^C` leaves room for the annotation.
+fn interrupt(command: &mut Found) {
+    if command.node != LAB_NODE && Annotation::of(&command.text).is_none() {
+        command.text = Annotation::Interrupted(PASTED_INTERRUPT).append_to(&command.text);
+    }
+}
+
+/// Characters without width, which web pages and word processors leave in copied text.
+fn is_invisible(c: char) -> bool {
+    matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{ad}')
+}
+
+/// Whether a program's name comes next after this text.
+fn starts_call(before: &str) -> bool {
+    let before = before.trim_end_matches([' ', '\t']);
+    let keyword = before.rsplit([' ', '\t', '\n', ';']).next().unwrap_or_default();
+    before.is_empty()
+        || before.ends_with(['|', ';', '&', '(', '`', '\n']) && !before.ends_with("\\\n")
+        || ["do", "then", "else", "if", "while", "until", "!", "{", "xargs", "watch", "time"].contains(&keyword)
+        || shell::is_assignment(keyword) && !before.contains(' ')
+}
+
+/// The command after `sudo` and its harmless options; `None` if other options follow.
+fn after_sudo(text: &str) -> Option<&str> {
+    let blank = |c: char| c.is_whitespace() && c != '\n';
+    let mut rest = text.strip_prefix("sudo")?.trim_start_matches(blank);
+    while let Some(after) = ["-E ", "-H ", "-n ", "-u root "].iter().find_map(|option| rest.strip_prefix(option)) {
+        rest = after.trim_start_matches(blank);
+    }
+    (!rest.is_empty() && !rest.starts_with(['-', '\n'])).then_some(rest)
+}

@@ -1,0 +1,164 @@
+//! Classifies one line of a sheet: the prompt that it starts with, or whether it reads like a command without one.
+
+use lab::LAB_NODE;
+
+use crate::shell::{self, Call};
+
+/// The words that can follow `docker`.
+const DOCKER_COMMANDS: &[&str] = &[
+    "attach",
+    "build",
+    "commit",
+    "compose",
+    "config",
+    "container",
+    "context",
+    "cp",
+    "create",
+    "events",
+    "exec",
+    "image",
+    "images",
+    "info",
+    "inspect",
+    "kill",
+    "load",
+    "login",
+    "logout",
+    "logs",
+    "network",
+    "node",
+    "pause",
+    "ps",
+    "pull",
+    "push",
+    "rename",
+    "restart",
+    "rm",
+    "rmi",
+    "run",
+    "save",
+    "secret",
+    "service",
+    "stack",
+    "start",
+    "stop",
+    "swarm",
+    "system",
+    "tag",
+    "unpause",
+    "update",
+    "volume",
+    "wait",
+];
+/// Other words that start a command and rarely a line of output.
+const PROGRAMS: &[&str] = &[
+    "bash", "cat", "cd", "chmod", "cp", "curl", "echo", "export", "mkdir", "mv", "openssl", "printf", "rm", "sed",
+    "sh", "sleep", "source", "sudo", "tar", "tee", "touch", "unset",
+];
+/// Programs whose output can be any text, commands included. So can that of a script.
+const PRINTERS: &[&str] = &[
+    "awk", "base64", "bash", "cat", "curl", "cut", "diff", "echo", "env", "export", "grep", "head", "history", "jq",
+    "less", "man", "more", "printenv", "printf", "sed", "set", "sh", "sort", "swarmlab", "tail", "tee", "tr", "wget",
+];
+
+/// A prompt, and the command after it.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Prompt<'a> {
+    /// The machine that it names, in lower case; `None` for a lone `$`.
+    pub(super) host: Option<String>,
+    pub(super) command: &'a str,
+}
+
+/// The prompts that the sheet's format defines: `manager1$ ` and `$ `.
+pub(super) fn standard(line: &str) -> Option<Prompt<'_>> {
+    let (host, rest) = line.split_once('$')?;
+    let named = host.starts_with(|c: char| c.is_ascii_lowercase())
+        && host.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-');
+    let prompt = rest.starts_with(' ') && (named || host.is_empty()) || rest.is_empty() && named;
+    prompt.then(|| Prompt { host: named.then(|| host.to_owned()), command: rest.trim() })
+}
+
+/// A standard prompt, or one as other terminals and people write it: `root@manager1:~#`, `[root@manager1 ~]#`, `Manager1>`.
+pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
+    if let Some(prompt) = standard(line) {
+        return Some(prompt);
+    }
+    let line = line.trim();
+    let is_node = |name: &str| name == LAB_NODE || nodes.iter().any(|node| node == name);
+    let Some((before, command)) = line.split_once(['$', '#', '%', '>', '❯']) else {
+        let (host, command) = line.split_once(':')?;
+        let host = host.to_lowercase();
+        return (is_node(&host) && is_command(command)).then(|| Prompt { host: Some(host), command: command.trim() });
+    };
+    let (before, command) = (before.trim_end(), command.trim());
+    if before.is_empty() {
+        // `# docker ...` is more often a comment than root's prompt
+        let prompt = !line.starts_with('#') && is_command(command) || line == "$";
+        return prompt.then_some(Prompt { host: None, command });
+    }
+    let inner = before.trim_start_matches(['[', '(']).trim_end_matches([']', ')']);
+    let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || "-_.".contains(c));
+    let user = inner.split_once('@').filter(|(user, _)| is_name(user));
+    let place = user.map_or(inner, |(_, place)| place);
+    let (host, directory) = place.split_once([':', ' ']).unwrap_or((place, ""));
+    let (host, directory) = (host.to_lowercase(), directory.trim());
+    let is_path = directory.is_empty() || directory.starts_with(['~', '/']) || before.starts_with('[');
+    let prompt = is_name(&host) && is_path && !directory.contains(' ') && (is_node(&host) || user.is_some());
+    prompt.then_some(Prompt { host: Some(host), command })
+}
+
+/// Whether a line without a prompt reads like a command rather than like output.
+pub(super) fn is_command(line: &str) -> bool {
+    let words: Vec<&str> = line.split_whitespace().collect();
+    match words.as_slice() {
+        ["swarmlab", "fault" | "backup" | "shell", ..] | ["for", _, "in", ..] => true,
+        ["while" | "until" | "if", second, ..] => ["[", "[[", "!", "true", "docker", "test"].contains(second),
+        [first, ..] if PROGRAMS.contains(first) || shell::is_assignment(first) => true,
+        [first, ..] if first.starts_with("./") && first.ends_with(".sh") => true,
+        _ => runs_docker(line),
+    }
+}
+
+/// Whether a line starts with a `docker` command, even a misspelled one: the student should see the shell's error for it.
+pub(super) fn runs_docker(line: &str) -> bool {
+    let mut words = line.split_whitespace().skip_while(|word| *word == "sudo");
+    let (Some(first), Some(second)) = (words.next(), words.next()) else { return false };
+    let near = |word: &str, known: &[&str]| !lab::nearest(word, known.iter().copied()).is_empty();
+    match first {
+        "docker" => second.starts_with('-') || near(second, DOCKER_COMMANDS),
+        _ => {
+            let letters = first.len() > 4 && first.bytes().all(|b| b.is_ascii_alphabetic());
+            letters && DOCKER_COMMANDS.contains(&second) && near(&first.to_lowercase(), &["docker"])
+        }
+    }
+}
+
+/// Whether a `docker` command follows a few words that are no known prompt: `PS C:\> docker ...`, `1. docker ...`.
+pub(super) fn hides_command(line: &str) -> bool {
+    line.find("docker ").and_then(|at| line.split_at_checked(at)).is_some_and(|(before, command)| {
+        // Docker's own messages quote commands after a word: Run 'docker ...', Usage:  docker ...
+        let message =
+            before.trim_end().ends_with(':') || before.ends_with(['\'', '"', '`']) && before.trim().contains(' ');
+        before.split_whitespace().count() <= 3 && !message && runs_docker(command)
+    })
+}
+
+/// Whether the output of a command can contain lines that read like commands.
+pub(super) fn may_print_commands(command: &str) -> bool {
+    let prints = |call: &Call| {
+        let argv = call.argv();
+        let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
+        match call.program() {
+            "docker" => {
+                let attached = has(&["run", "exec"]) && !has(&["-d", "--detach"]);
+                attached || has(&["logs", "--help", "help", "--format", "--pretty"])
+            }
+            "sed" => !argv.iter().any(|word| word.starts_with("-i")),
+            "export" => argv.len() == 1,
+            program => PRINTERS.contains(&program) || argv.first().is_some_and(|path| path.contains('/')),
+        }
+    };
+    let to_lab = command.starts_with("swarmlab fault") || command.starts_with("swarmlab backup");
+    !to_lab && shell::calls(command).iter().any(|call| !call.piped && call.outputs.is_empty() && prints(call))
+}

@@ -1,0 +1,70 @@
+//! Changes answers in a sheet that exists, and leaves the rest of it as its student wrote it.
+
+use std::collections::BTreeMap;
+
+use super::{Sheet, Typed, fenced, head_key, hints_line, mended, prompted, visit_blocks};
+use crate::assignment::Edition;
+
+/// The sheet `text` with these answers, this student and these hints. An exercise that `answers` doesn't name keeps its block.
+/// So does one whose answer only grows: the new commands are added below the old ones.
+pub fn update(
+    text: &str,
+    edition: &Edition,
+    student: &str,
+    answers: &BTreeMap<String, Vec<Typed>>,
+    hints: &BTreeMap<String, u32>,
+) -> String {
+    let (text, _) = mended("", text);
+    let (old, _) = Sheet::read_answers("", &text, edition);
+    let mut blocks = Vec::new();
+    visit_blocks("", &text, edition, |id, block| {
+        blocks.push((id.to_owned(), block.first_line - 1..block.first_line - 1 + block.lines.len(), block.is_bare()));
+    });
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    let mut missing = answers.clone();
+    missing.retain(|_, typed| !typed.is_empty());
+    // from the end, so that the blocks above keep their places
+    for (at, (id, range, _)) in blocks.iter().enumerate().rev() {
+        let Some(typed) = answers.get(id) else { continue };
+        missing.remove(id);
+        let before = old.iter().filter(|answer| answer.step == *id).flat_map(|answer| &answer.commands);
+        let before: Vec<Typed> = before.map(Typed::from).collect();
+        let is_last = blocks.iter().skip(at + 1).all(|(other, ..)| other != id);
+        let added = typed.strip_prefix(before.as_slice()).filter(|_| !before.is_empty());
+        let all_prompted = blocks.iter().all(|(other, range, bare)| other != id || !bare || range.is_empty());
+        let body: Vec<String> = match added {
+            Some([]) => continue,
+            Some(_) if all_prompted && !is_last => continue,
+            Some(added) if all_prompted => {
+                lines.get(range.clone()).unwrap_or_default().iter().cloned().chain(added.iter().map(prompted)).collect()
+            }
+            _ if is_last => typed.iter().map(prompted).collect(),
+            _ => Vec::new(),
+        };
+        lines.splice(range.start - 1..=range.end, [fenced(id, &body.join("\n"))]);
+    }
+    for exercise in &edition.exercises {
+        let Some(typed) = missing.get(&exercise.id) else { continue };
+        let body: Vec<String> = typed.iter().map(prompted).collect();
+        lines.push(format!("\n## {}\n\n{}", exercise.title, fenced(&exercise.id, &body.join("\n"))));
+    }
+    set_head(&mut lines, "student", &format!("- Student: `{student}`"));
+    if let Some(line) = hints_line(hints) {
+        set_head(&mut lines, "hints", &line);
+    }
+    lines.join("\n") + "\n"
+}
+
+/// Replaces the line of the sheet's head that has this key, or adds it after the last of the known keys.
+fn set_head(lines: &mut Vec<String>, key: &str, line: &str) {
+    let head = lines.iter().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
+    let keys: Vec<Option<String>> = head.map(|line| Some(head_key(line)?.0)).collect();
+    let find = |key: &str| keys.iter().position(|own| own.as_deref() == Some(key));
+    match find(key).and_then(|at| lines.get_mut(at)) {
+        Some(own) => line.clone_into(own),
+        None => {
+            let last = ["assignment", "edition", "student"].into_iter().filter_map(find).max();
+            lines.insert(last.map_or(0, |at| at + 1), line.to_owned());
+        }
+    }
+}
