@@ -3,6 +3,8 @@
 use std::time::{Duration, Instant};
 
 use classroom::grade::{End, Ran};
+use classroom::sheet::annotation::Annotation;
+use classroom::shell;
 use lab::{Command, LAB_NODE, Step, recording};
 use serde_json::Value;
 
@@ -15,6 +17,14 @@ use crate::lab_line;
 const LOOKS_ON: Duration = Duration::from_secs(10);
 /// All commands of an answer together may take so many times what one may.
 const TIMES: u32 = 4;
+/// Interrupted commands don't count against that limit until they have taken at least this long together.
+const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
+/// A `docker` command isn't interrupted sooner than this, so that it sends its request on a busy machine too.
+const INTERRUPT_EARLIEST: Duration = Duration::from_secs(3);
+/// How long an interrupted command may take to exit before it is killed.
+const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
+/// How much longer than the student a replay waits for a command to succeed, because a grading machine is busier.
+const WAIT_MARGIN: Duration = Duration::from_secs(15);
 /// How often a command is typed again that came at a bad moment.
 const AGAIN: u32 = 5;
 /// The longest pause between two commands.
@@ -27,6 +37,8 @@ const OTHERS: usize = 4;
 const HEARTBEAT: Duration = Duration::from_millis(1500);
 /// Longest time for one answer of the Docker API.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
+/// The exit code of a command that Ctrl-C ended. Higher ones mean other signals.
+const INTERRUPTED: i32 = 130;
 /// Bytes of what a command printed that are kept.
 const KEPT: usize = 16 << 10;
 
@@ -51,7 +63,11 @@ impl Executor<'_> {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.quicken();
         }
-        let end = Instant::now() + step.timeout * TIMES;
+        let mut end = Instant::now() + step.timeout * TIMES;
+        let mut spare = INTERRUPTED_TOTAL.max(step.timeout * TIMES);
+        let interrupted = |command: &Command| matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)));
+        let share =
+            spare / u32::try_from(commands.iter().filter(|one| interrupted(one)).count().max(1)).unwrap_or(u32::MAX);
         let (mut all, mut sure) = (Vec::new(), true);
         for (at, command) in commands.iter().enumerate() {
             // who typed this had read what the last one did, and by then the nodes had their roles
@@ -66,13 +82,35 @@ impl Executor<'_> {
                 break;
             }
             let own = if looks_on(&command.line) { LOOKS_ON.min(step.timeout) } else { step.timeout };
-            all.push(self.typed(command, own.min(left)).unwrap_or_else(|error| {
+            // commands that hang must leave time for the ones after them
+            let left = if at + 1 < commands.len() { left / 2 } else { left };
+            let (began, timeout) = (Instant::now(), own.min(if interrupted(command) { share } else { left }));
+            all.push(self.annotated(command, timeout).unwrap_or_else(|error| {
                 sure = false;
                 ran(command, End::Stopped(format!("{} did not run it: {error}", command.node)), String::new())
             }));
+            if interrupted(command) {
+                let free = began.elapsed().min(spare);
+                (end, spare) = (end + free, spare - free);
+            }
             self.tell_losses_after(commands, at);
         }
         (all, sure)
+    }
+
+    /// Runs one command. If it succeeded in the lab only after a pause, it is tried again until that pause is over.
+    fn annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
+        let wait = match Annotation::of(&command.line) {
+            Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
+            _ => Duration::ZERO,
+        };
+        let began = Instant::now();
+        let mut done = self.typed(command, timeout)?;
+        while matches!(done.end, End::Exit(1..)) && began.elapsed() + A_MOMENT < wait {
+            std::thread::sleep(A_MOMENT);
+            done = self.typed(command, timeout)?;
+        }
+        Ok(done)
     }
 
     /// Runs one command. Ids and tokens in it were copied from another cluster's output: each stands for the newest of its kind
@@ -83,7 +121,7 @@ impl Executor<'_> {
         let mut done = until_unchanged(once, |done| &done.output)?;
         let copied =
             recording::values(&command.line).into_iter().find(|(_, quoted)| self.bindings.contains_key(quoted));
-        if let (End::Exit(1..), Some((class, quoted))) = (&done.end, copied) {
+        if let (End::Exit(1..INTERRUPTED), Some((class, quoted))) = (&done.end, copied) {
             let of_kind = self.loose.iter().rev().filter(|(own, _)| *own == class).map(|(_, value)| value.clone());
             let tried = self.bindings.get(&quoted).cloned();
             let mut others: Vec<String> = Vec::new();
@@ -122,13 +160,19 @@ impl Executor<'_> {
             return Ok(ran(command, End::Exit(127), output));
         }
         let env = self.saved.clone().into_iter().chain(patience()).collect();
+        let interrupt = interrupt_after(line, timeout);
+        let timeout = interrupt.map_or(timeout, |after| after + INTERRUPT_GRACE);
         let options =
             ExecOptions { timeout, env, output_limit: answer_shell::MOST_OUTPUT + 1, ..ExecOptions::default() };
-        let argv = ["swarmlab", answer_shell::MODE, line].map(str::to_owned).into();
+        let mut argv = vec!["swarmlab".to_owned(), answer_shell::MODE.to_owned()];
+        if let Some(after) = interrupt {
+            argv.extend([answer_shell::INTERRUPT.to_owned(), after.as_millis().to_string()]);
+        }
+        argv.push(without_terminal(line));
         let result = self.cluster.exec(&command.node, &engine::Command::Argv(argv), &options);
         crate::interrupt::hold_if_stopping();
         let result = result?;
-        let end = how(&result, timeout);
+        let end = if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { how(&result, timeout) };
         Ok(ran(command, end, String::from_utf8_lossy(&result.output).into_owned()))
     }
 }
@@ -180,6 +224,30 @@ fn how(result: &ExecResult, timeout: Duration) -> End {
     }
 }
 
+/// When to interrupt a command that the student interrupted. Anything but a single `docker` call gets exactly the student's time,
+/// because the part of it that never ran must not run now.
+fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
+    let Annotation::Interrupted(after) = Annotation::of(line)? else { return None };
+    let is_docker = matches!(shell::calls(line).as_slice(), [call] if call.program() == "docker");
+    Some(after.min(limit).max(if is_docker { INTERRUPT_EARLIEST } else { Duration::ZERO }))
+}
+
+/// A line with `docker run -i` in place of `docker run -it`, which Docker refuses without a terminal. The same goes for `exec`.
+fn without_terminal(line: &str) -> String {
+    let mut out = line.to_owned();
+    for call in shell::calls(line).iter().rev() {
+        let argv = call.argv();
+        let attaches = call.program() == "docker" && argv.iter().take(3).any(|word| ["run", "exec"].contains(word));
+        let Some(text) = line.get(call.range.clone()).filter(|_| attaches) else { continue };
+        let flags = [" -it ", " -ti ", " -i -t ", " -t -i ", " --interactive --tty "];
+        let found = flags.iter().filter_map(|flag| Some((text.find(flag)?, flag.len()))).min();
+        if let Some((at, length)) = found.filter(|_| !argv.iter().any(|word| ["-d", "--detach"].contains(word))) {
+            out.replace_range(call.range.start + at..call.range.start + at + length, " -i ");
+        }
+    }
+    out
+}
+
 /// Whether a command looks on until somebody presses Ctrl-C, as people do in a lab.
 fn looks_on(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
@@ -191,6 +259,23 @@ fn looks_on(line: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_single_docker_call_gets_more_time_than_its_student_gave_it() {
+        let after = |line: &str| interrupt_after(line, Duration::from_secs(60)).map(|after| after.as_millis());
+        assert_eq!(after("docker service create a  # Ctrl-C after 0.5 s"), Some(3000));
+        assert_eq!(after("sleep 2; docker service rm a  # Ctrl-C after 0.5 s"), Some(500));
+        assert_eq!(after("sleep 999  # Ctrl-C after 900 s"), Some(60_000));
+        assert_eq!(after("docker node rm a  # waited 3 s"), None);
+    }
+
+    #[test]
+    fn a_container_is_attached_without_a_terminal() {
+        assert_eq!(without_terminal("cd a; docker exec -it c ls -it x"), "cd a; docker exec -i c ls -it x");
+        for line in ["docker run -d -it a sh", "ls -it a", "echo 'docker run -it a'"] {
+            assert_eq!(without_terminal(line), line);
+        }
+    }
 
     #[test]
     fn who_looks_on_for_ever_is_not_waited_for() {

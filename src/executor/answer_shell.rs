@@ -9,14 +9,22 @@ use std::os::fd::AsFd;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
+use std::time::{Duration, Instant};
 
+use classroom::sheet::annotation;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::resource::{Resource, setrlimit};
+use nix::sys::signal::{SigHandler, Signal, kill, signal};
+use nix::unistd::Pid;
 
 /// The hidden mode's name.
 pub const MODE: &str = "answer";
 /// Asks it to unpack a tar archive from its input into the folder where commands run.
 pub const FILES: &str = "--files";
+/// Asks it to press Ctrl-C after so many milliseconds: `--interrupt MS LINE`.
+pub const INTERRUPT: &str = "--interrupt";
+/// Holds the number of the current shell, see [`annotation::shell_of`].
+const CURRENT_SHELL: &str = "/tmp/.shell-number";
 /// Bytes that one command may print.
 pub const MOST_OUTPUT: usize = lab::limits::OUTPUT_BYTES;
 /// Seconds that one process may compute.
@@ -28,11 +36,12 @@ const MOST_MEMORY: u64 = 768 << 20;
 /// Processes and threads of the whole cluster, its daemons and containers included: an honest one has some hundred.
 const MOST_PROCESSES: u64 = 800;
 
-/// Variables, functions and the folder are those of the shell before, as in the terminal where it was typed.
+/// Variables, functions, aliases and the folder are those of the shell before, as in the terminal where it was typed.
 const SHELL: &str = r#"
-was=/tmp/.shell
-[ -f "$was" ] && . "$was" 2>/dev/null
-trap 'code=$?; { declare -p | grep -v "^declare -[A-Za-z]*r"; declare -f; printf "cd %q\n" "$PWD"; } >"$was" 2>/dev/null; exit $code' EXIT
+_state=/tmp/.shell$2
+shopt -s expand_aliases
+[ -f "$_state" ] && . "$_state" 2>/dev/null
+trap '_code=$?; { declare -p | grep -v "^declare -[A-Za-z]*r"; declare -f; alias; printf "cd %q\n" "$PWD"; } >"$_state" 2>/dev/null; exit $_code' EXIT
 eval "$1"
 "#;
 
@@ -40,7 +49,13 @@ eval "$1"
 pub fn main(args: &[OsString]) -> ExitCode {
     let result = match args {
         [flag] if flag == FILES => tar::Archive::new(std::io::stdin()).unpack(".").map(|()| 0),
-        [line] => run(line),
+        [flag, after, line] if flag == INTERRUPT => {
+            run(line, after.to_str().and_then(|after| after.parse().ok()).map(Duration::from_millis))
+        }
+        [line] => match line.to_str().and_then(annotation::shell_of) {
+            Some(number) => std::fs::write(CURRENT_SHELL, number.to_string()).map(|()| 0),
+            None => run(line, None),
+        },
         _ => Err(std::io::Error::other("it is started by swarmlab itself")),
     };
     match result {
@@ -52,7 +67,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
-fn run(line: &OsString) -> std::io::Result<u8> {
+fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8> {
     for (what, most) in [
         (Resource::RLIMIT_NPROC, MOST_PROCESSES),
         (Resource::RLIMIT_DATA, MOST_MEMORY),
@@ -68,12 +83,16 @@ fn run(line: &OsString) -> std::io::Result<u8> {
     unsafe { nix::libc::nice(10) };
     let (mut output, ours) = std::io::pipe()?;
     let bash = ["/bin/bash", "/usr/bin/bash"].into_iter().find(|path| Path::new(path).exists());
+    let shell = std::fs::read_to_string(CURRENT_SHELL).unwrap_or_else(|_| "1".to_owned());
     let mut command = Command::new(bash.unwrap_or("/bin/sh"));
     match bash {
-        Some(_) => command.args(["-c", SHELL, "bash"]).arg(line),
+        Some(_) => command.args(["-c", SHELL, "bash"]).arg(line).arg(shell),
         None => command.arg("-c").arg(line),
     };
     command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
+    if let Some(after) = interrupt_after {
+        interrupt_at(Instant::now() + after)?;
+    }
     let mut child = command.spawn()?;
     // the command holds the writing ends: with them open here, reading would never end
     drop(command);
@@ -82,7 +101,11 @@ fn run(line: &OsString) -> std::io::Result<u8> {
     loop {
         let mut fds = [PollFd::new(output.as_fd(), PollFlags::POLLIN)];
         // what was left in the background may hold the output open for ever
-        if poll(&mut fds, PollTimeout::from(50u8))? == 0 {
+        let ready = match poll(&mut fds, PollTimeout::from(50u8)) {
+            Err(nix::errno::Errno::EINTR) => continue,
+            ready => ready?,
+        };
+        if ready == 0 {
             if child.try_wait()?.is_some() {
                 break;
             }
@@ -103,4 +126,16 @@ fn run(line: &OsString) -> std::io::Result<u8> {
     let status = child.wait()?;
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+/// Sends SIGINT to this process group, as a terminal does on Ctrl-C. This process survives it to pass the output on.
+fn interrupt_at(moment: Instant) -> std::io::Result<()> {
+    extern "C" fn survive(_: i32) {}
+    // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
+    unsafe { signal(Signal::SIGINT, SigHandler::Handler(survive)) }?;
+    let press = move || {
+        std::thread::sleep(moment.saturating_duration_since(Instant::now()));
+        let _ = kill(Pid::from_raw(0), Signal::SIGINT);
+    };
+    std::thread::Builder::new().spawn(press).map(drop)
 }
