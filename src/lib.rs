@@ -19,6 +19,7 @@ mod export;
 mod forward;
 mod grader;
 mod interrupt;
+mod journal;
 mod lab_line;
 mod learn;
 mod lesson;
@@ -67,6 +68,7 @@ pub fn main() -> ExitCode {
         (_, Some("preprocessor")) => preprocessor::main(rest),
         (_, Some("probe")) => probe::main(rest),
         (_, Some(executor::answer_shell::MODE)) => executor::answer_shell::main(rest),
+        (_, Some(journal::MODE)) => journal::main(rest),
         _ => commands::main(args),
     }
 }

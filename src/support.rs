@@ -74,7 +74,7 @@ pub struct RedoArgs {
 /// `--yes`
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct Consent {
-    /// Do not ask before what you made besides the steps is lost
+    /// Do not ask before your points, or what you made besides the steps, are lost
     #[arg(long)]
     yes: bool,
 }
@@ -98,6 +98,16 @@ impl Consent {
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return Err(Failure::usage(format!("{what}\nThe lab stays as it is. {MAY_GO}")));
         }
+        Self::ask(&what)
+    }
+
+    /// Asks before something is discarded that the command line asked to discard. Without a terminal nobody is asked.
+    pub fn confirm(self, what: &str) -> Result<(), Failure> {
+        let can_ask = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
+        if self.yes || !can_ask || std::env::var_os(AGREED).is_some() { Ok(()) } else { Self::ask(what) }
+    }
+
+    fn ask(what: &str) -> Result<(), Failure> {
         eprint!("{what}\nGo on? [y/N] ");
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0);

@@ -4,7 +4,9 @@
 use std::process::ExitCode;
 
 use crate::engine::{Cluster, EngineError};
+use crate::journal;
 use crate::lab_line::FaultAction;
+use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, open_cluster};
 use crate::session::Session;
 use crate::support::{Failure, LabsDir};
@@ -38,14 +40,36 @@ impl Target {
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
         let act = || -> Result<(), Failure> {
             let cluster = open_cluster(self.cluster.as_deref(), &self.labs)?;
-            say!("{}", action(&*cluster)?.trim_end());
-            if self.cluster.is_none() {
-                let words: Vec<String> = std::env::args().skip_while(|word| word != command).skip(1).collect();
-                let lesson = Lesson::open(self.labs.path())?;
-                Session::edit(|session| session.strike(&lesson.lab, &words.join(" ")))?;
+            if self.cluster.is_some() {
+                say!("{}", action(&*cluster)?.trim_end());
+                return Ok(());
             }
+            // a node's journal can't be read while the node is off
+            record_or_warn(Recorder::collect);
+            let began = journal::now();
+            say!("{}", action(&*cluster)?.trim_end());
+            let words = action_words(std::env::args(), command);
+            if words.split(' ').next() != Some("ls") {
+                record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
+            }
+            let lesson = Lesson::open(self.labs.path())?;
+            Session::edit(|session| session.strike(&lesson.lab, &words))?;
             Ok(())
         };
         act().map_or_else(Failure::report, |()| ExitCode::SUCCESS)
     }
+}
+
+/// The arguments after `command` as a chapter writes them: without `--labs`, which names a folder of this machine.
+fn action_words(args: impl Iterator<Item = String>, command: &str) -> String {
+    let mut args = args.skip_while(|word| word != command).skip(1);
+    let mut words = Vec::new();
+    while let Some(word) = args.next() {
+        if word == "--labs" {
+            args.next();
+        } else if !word.starts_with("--labs=") {
+            words.push(word);
+        }
+    }
+    words.join(" ")
 }

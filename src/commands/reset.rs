@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use super::step;
+use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, heading, restore};
 use crate::session::StepProgress;
 use crate::support::Failure;
@@ -19,7 +20,9 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let mut lesson = Lesson::open(args.labs.path())?;
     let named = args.step.clone().or_else(|| lesson.last().map(|step| step.id.clone()));
     let step = lesson.turn_to(named.as_deref())?;
+    record_or_warn(Recorder::collect);
     restore::begin_anew(&mut lesson, &step, args.consent)?;
+    record_or_warn(|recorder| recorder.reset(&step.reset));
     lesson.edit(|session, chapter| {
         *session.step_mut(chapter, &step.id) = StepProgress { begun: true, ..StepProgress::default() };
     })?;

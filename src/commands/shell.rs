@@ -3,6 +3,9 @@
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
+use crate::content::Content;
+use crate::journal;
+use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, typed};
 use crate::support::{Failure, LabsDir};
 use lab::suggestion;
@@ -36,7 +39,14 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         return Err(Failure::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
     }
     let cluster = lesson.cluster()?;
+    let is_homework = matches!(lesson.content, Content::Assignment(_));
+    // this switches the node's journal on if the attendant hasn't yet
+    record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {
+        // a shell that reads a script from a pipe runs no hooks
+        true if is_homework && !std::io::stdin().is_terminal() => {
+            cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
+        }
         true => match cluster.shell(&args.node) {
             Ok(KILLED) | Err(_) if std::io::stdin().is_terminal() => {
                 say!("\n{node} was switched off. You are on your own machine now;", node = args.node);
@@ -46,10 +56,12 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             ended => ended?,
         },
         false => {
-            let code = cluster.run(&args.node, &args.command)?;
+            let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };
+            let code = cluster.run(&args.node, &argv)?;
             typed::note(&*cluster, &args.node, &args.command);
             code
         }
     };
+    record_or_warn(Recorder::collect);
     Ok(ExitCode::from(u8::try_from(code).unwrap_or(1)))
 }

@@ -7,8 +7,9 @@ use lab::Step;
 use super::join::{Found, Join};
 use crate::content::Content;
 use crate::engine::{self, EngineError};
-use crate::lesson::homework::{Homework, Notes};
+use crate::lesson::homework::{Homework, Notes, Recorder, record_or_warn};
 use crate::lesson::{Lesson, belongings, restore};
+use crate::report::count;
 use crate::session::student::now;
 use crate::session::{Open, Session, StepState, cluster_name};
 use crate::support::{Consent, Failure, LabsDir, Listen, find_step, tell_forwards};
@@ -65,14 +66,33 @@ fn execute(args: &Args) -> Result<(), Failure> {
 
 /// Opens the lab, with its cluster where the learner is; also the step that was asked for.
 pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
+    let opened = prepare(args)?;
+    // this switches the journals on before the student can type anything
+    record_or_warn(Recorder::collect);
+    Ok(opened)
+}
+
+fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let class = args.join.find()?;
     let Wanted { content, lab, at, exercise } = wanted(args, class.as_ref())?;
     // two that start at the same moment: the second finds the first one's lab open
     let _alone = restore::alone()?;
     let before = Session::load()?;
+    // the open lab may be about to go, with commands that its attendant hasn't seen yet
+    record_or_warn(Recorder::collect);
+    let is_done = |step: &&Step| before.step(&lab.id, &step.id).state == StepState::Done;
+    let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
+    if args.fresh && points > 0 {
+        let points = count(points as usize, "point");
+        args.consent.confirm(&format!("`--fresh` discards your progress in {}, including {points}.", lab.id))?;
+    }
+    let mut leaves_other_lab = false;
     if let Ok(open) = before.open() {
         let runs = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
-        if open.chapter != lab.id && runs() {
+        leaves_other_lab = open.chapter != lab.id && runs();
+        // the exercises of one assignment can come from several labs
+        let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
+        if leaves_other_lab && !same_assignment {
             return Err(Failure::usage(format!("{} is open; `swarmlab stop` closes it first", open.chapter)));
         }
     }
@@ -103,6 +123,9 @@ pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     engine::by_name(&engine_name)?;
     if at.is_some() && !args.fresh && !unfinished {
         args.consent.to_lose(&belongings::of_lab(&lab, &before))?;
+    }
+    if leaves_other_lab {
+        super::stop::close(false)?;
     }
     if keeps.is_none()
         && let Some(cluster) = &running
@@ -178,7 +201,7 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
         let at = args.at.as_deref().map(|step| find_step(&lab, step).cloned()).transpose()?;
         return Ok(Wanted { content, lab, at, exercise: None });
     };
-    let now = Notes::read(&homework.folder).now;
+    let now = Notes::read(&homework.folder)?.now;
     let exercise = match (&args.chapter, &now) {
         (Some(name), _) => homework.named(name)?,
         (None, Some(now)) => homework.named(now)?,
@@ -225,11 +248,15 @@ fn tell_class(lesson: &Lesson) {
 
 fn tell_homework(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Result<(), Failure> {
     let assignment = &homework.class.assignment;
-    let notes = Notes::read(&homework.folder);
+    let notes = Notes::read(&homework.folder)?;
     say!("\n{}", assignment.title);
     for (number, exercise) in homework.exercises().iter().enumerate() {
         let here = if notes.now.as_deref() == Some(&exercise.id) { ">" } else { " " };
         say!("{here} {:>2}  {}  ({})", number + 1, exercise.title, exercise.id);
+    }
+    let attempts = notes.now.as_deref().map_or(0, |now| notes.attempts(now).len());
+    if at.is_some() && attempts > 1 {
+        say!("\nThese machines are fresh. Your earlier work on this exercise is kept for `swarmlab submit`.");
     }
     say!("\n  nodes           {}", lesson.lab.cluster.nodes().join(", "));
     say!("  enter one       swarmlab shell {}", lesson.lab.cluster.nodes().first().map_or("manager1", String::as_str));

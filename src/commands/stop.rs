@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use crate::engine;
 use crate::engine::EngineError;
+use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, belongings, restore};
 use crate::session::Session;
 use crate::support::Failure;
@@ -23,15 +24,24 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let _alone = restore::alone()?;
+    let (session, message) = close(args.discard)?;
+    say!("{message}");
+    crate::room::goodbye(&session);
+    Ok(())
+}
+
+/// Closes the open lab, and returns the new progress and what to tell the learner. The caller holds [`restore::alone`].
+pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
+    record_or_warn(Recorder::collect);
     let session = Session::load()?;
     let name = |chapter: &str| format!("lab-{chapter}");
     // The disks of a lab that is already closed can still be discarded.
-    let stopped = session.last().filter(|last| args.discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
+    let stopped = session.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
     let chapter = stopped.map_or_else(|| session.open(), Ok)?.chapter.clone();
-    match engine::attach(&name(&chapter)) {
-        Ok(cluster) if args.discard => {
+    let message = match engine::attach(&name(&chapter)) {
+        Ok(cluster) if discard => {
             cluster.shutdown()?;
-            say!("The cluster of {chapter} is gone; your progress is kept.");
+            format!("The cluster of {chapter} is gone; your progress is kept.")
         }
         Ok(cluster) => {
             // whoever wants fresh machines next is asked about it, and the lab cannot say then
@@ -40,22 +50,21 @@ fn execute(args: &Args) -> Result<(), Failure> {
                 Session::edit(|session| session.leave_behind(&chapter, own))?;
             }
             cluster.halt()?;
-            say!("The cluster of {chapter} is switched off. `swarmlab start` goes on where you are.");
+            format!("The cluster of {chapter} is switched off. `swarmlab start` goes on where you are.")
         }
         Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
             engine::discard(&name(&chapter))?;
-            say!("The cluster of {chapter} is gone; your progress is kept.");
+            format!("The cluster of {chapter} is gone; your progress is kept.")
         }
-        Err(EngineError::NoSuchCluster { .. }) => say!("The cluster of {chapter} was not running."),
+        Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),
-    }
+    };
     let session = Session::edit(|session| {
-        if args.discard {
+        if discard {
             session.forget_disks(&chapter);
         }
         session.leave();
         session.clone()
     })?;
-    crate::room::goodbye(&session);
-    Ok(())
+    Ok((session, message))
 }

@@ -30,7 +30,7 @@ use classroom::{Files, Roster};
 use lab::{Command, Diagnostic, Lab, Source, recording};
 
 pub use known_replays::{key, replace};
-pub use replay::{Site, Took, write};
+pub use replay::{Answer, Site, Took, write};
 
 use crate::content::Content;
 use crate::engine::Engine;
@@ -38,7 +38,7 @@ use crate::support::Failure;
 use crew::Jobs;
 use known_replays::Kept;
 use progress::Progress;
-use replay::{Answer, as_in};
+use replay::as_in;
 
 /// An assignment with its class.
 pub struct Class {

@@ -48,24 +48,11 @@ fn history(cluster: &dyn Cluster, node: &str) -> String {
 
 /// Has a command count as typed on a node, where it was run from outside: `swarmlab shell NODE -- COMMAND`.
 pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
-    let line = match command {
-        // that is how one says a line for a shell from outside
-        [sh, c, line] if sh.ends_with("sh") && c == "-c" => line.clone(),
-        words => words.iter().map(|word| quoted(word)).collect::<Vec<_>>().join(" "),
-    };
+    let line = crate::journal::command_line(command);
     let script = "printf '%s\\n' \"$1\" >>/root/.bash_history";
     let argv = ["sh", "-c", script, "sh", &line].map(str::to_owned).into();
     // on a node that has just died it is lost, with all else that was typed there
     let _ = cluster.exec(node, &Command::Argv(argv), &ExecOptions { timeout: TIMEOUT, ..ExecOptions::default() });
-}
-
-/// A word as a shell needs it to be typed.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_=+./,:@%".contains(c);
-    match !word.is_empty() && word.chars().all(plain) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', "'\\''")),
-    }
 }
 
 /// A command that an earlier step has as well must have been typed once more than it was for those.
@@ -95,12 +82,6 @@ fn gist(line: &str) -> Vec<&str> {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-
-    #[test]
-    fn words_are_quoted_where_a_shell_would_change_them() {
-        let all = ["docker", "--filter=name=web", "a b", "it's", "", "$HOME"].map(quoted);
-        assert_eq!(all.join(" "), r#"docker --filter=name=web 'a b' 'it'\''s' '' '$HOME'"#);
-    }
 
     #[test]
     fn a_command_is_known_by_its_first_words() {

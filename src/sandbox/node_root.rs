@@ -163,13 +163,14 @@ fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// What an interactive shell in a node begins with: its prompt, a history that is kept, and `docker` completed by Tab.
+/// What an interactive shell in a node begins with: its prompt, a history that is kept, the journal's hooks, and `docker` completed by Tab.
 fn bashrc(node: &str) -> String {
     format!(
         "PS1='{node}$ '\n\
          HISTFILE=/root/.bash_history HISTCONTROL=ignoredups\n\
          shopt -s histappend\n\
-         PROMPT_COMMAND='history -a'\n{}",
+         PROMPT_COMMAND='history -a'\n{}{}",
+        crate::journal::SHELL_HOOKS,
         include_str!("completion.bash")
     )
 }

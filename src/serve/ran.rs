@@ -51,8 +51,9 @@ impl Output {
 /// Begins a command in a cluster's node, with both outputs on one pipe. Nobody types anything for it.
 pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, PipeReader), EngineError> {
     // It counts as typed there: what the history has is how demos are known to be done.
-    let wrapped = "sh -c \"$1\"; code=$?; printf '%s\\n' \"$1\" >>/root/.bash_history; exit $code";
-    cluster.start(node, &["sh", "-c", wrapped, "sh", line].map(str::to_owned))
+    let wrapped = "line=$1; shift; \"$@\"; code=$?; printf '%s\\n' \"$line\" >>/root/.bash_history; exit $code";
+    let recorded = crate::journal::recorded(&["sh", "-c", line].map(str::to_owned));
+    cluster.start(node, &[&["sh", "-c", wrapped, "sh", line].map(str::to_owned)[..], &recorded].concat())
 }
 
 /// Reads until the command has ended or closed its outputs, and tells now and then what there is.

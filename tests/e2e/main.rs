@@ -17,6 +17,7 @@ mod elsewhere;
 mod encrypted;
 mod fault;
 mod forward;
+mod homework;
 mod hostile;
 mod image;
 mod laptops;

@@ -1,0 +1,239 @@
+//! `swarmlab submit`: updates the answer sheet from the work done in the lab, replays it, shows the result, and packs it.
+
+mod summary;
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{ErrorKind, IsTerminal, Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use classroom::sheet::{self, Sheet, Typed};
+use classroom::{Student, archive, limits};
+
+use crate::content::Content;
+use crate::grader::{folder, replace};
+use crate::interrupt;
+use crate::lesson::homework::candidates::{Origin, Work};
+use crate::lesson::homework::preview::{self, Choice};
+use crate::lesson::homework::{Homework, Notes, record_or_warn};
+use crate::report::count;
+use crate::session::{Session, StepState};
+use crate::support::Failure;
+
+/// A copy of the sheet from before `submit` last changed it. Files whose names start with a dot aren't packed.
+const BACKUP: &str = ".sheet.previous.md";
+
+/// Arguments of `swarmlab submit`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Run it in the folder that you were handed. It writes the commands that you typed in the lab, and the files that you edited there,
+into sheet.md. Answers that you edited by hand are kept. It then replays the sheet as your teacher will, shows the result, and
+packs the .zip that you hand in.")]
+pub struct Args {
+    /// The assignment's folder [default: the current one]
+    folder: Option<PathBuf>,
+    /// Your id, where the sheet does not name you
+    #[arg(long, value_name = "ID")]
+    student: Option<String>,
+    /// Replace answers that you edited by hand with what you typed in the lab
+    #[arg(long)]
+    anew: bool,
+    /// Hand in this attempt at an exercise that you started more than once
+    #[arg(long, value_name = "EXERCISE=N")]
+    attempt: Vec<String>,
+    /// Don't replay the answers before packing them
+    #[arg(long)]
+    no_replay: bool,
+    /// Pack it without asking
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// Runs the command.
+pub fn run(args: Args) -> ExitCode {
+    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+}
+
+fn execute(args: &Args) -> Result<(), Failure> {
+    let home = args.folder.clone().unwrap_or_else(|| PathBuf::from("."));
+    let none =
+        || Failure::usage(format!("{}: no assignment that was handed to you; run this in its folder", home.display()));
+    let content = Content::find(Some(&home)).map_err(|_| none())?;
+    let homework = Homework::of(&content)?.ok_or_else(none)?;
+    let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
+    let path = home.join(sheet::FILE);
+    let text = read_sheet(&path)?;
+    sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| Failure::usage(newer.to_string()))?;
+    let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
+    let student = args.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
+    let student = student
+        .or_else(|| ask("Your id, as your course system knows it: "))
+        .ok_or_else(|| Failure::usage("whose is it? Say --student ID, or write it after `Student:` in sheet.md"))?;
+    Notes::read(&home)?;
+    record_or_warn(|recorder| recorder.collect());
+    let (notes, session) = (Notes::read(&home)?, Session::load()?);
+    let work: Vec<Work<'_>> = assignment
+        .exercises()
+        .map(|id| Work {
+            written: answer_in(&own, id),
+            attempts: notes.attempts(id),
+            submitted: notes.submitted.get(id),
+        })
+        .collect();
+    let picked = picked_attempts(args, &homework)?;
+    let choices = choose(args, &homework, &session, &work, &picked)?;
+
+    let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
+    let changed = changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect();
+    let hints = hints(&homework, &session, &own);
+    let is_ours = !own.answers.is_empty() && own.assignment.as_ref().is_none_or(|id| *id == assignment.id);
+    let base = if is_ours { text.clone() } else { sheet::write(assignment, edition, None, &BTreeMap::new(), &hints) };
+    let updated = sheet::update(&base, edition, &student, &changed, &hints);
+    write_sheet(&home, &text, &updated)?;
+    let (written, mistakes) = Sheet::read(sheet::FILE, &updated, assignment, edition);
+    Notes::edit(&home, |notes| {
+        for (choice, work) in choices.iter().zip(&work) {
+            let id = &choice.exercise.id;
+            let read_back = Some(answer_in(&written, id)).filter(|_| !picked.contains_key(id));
+            let receipt = work.receipt(choice.candidates[0].origin, read_back.as_deref());
+            notes.submitted.extend(receipt.map(|receipt| (id.clone(), receipt)));
+        }
+    })?;
+
+    for (at, (choice, work)) in choices.iter().zip(&work).enumerate() {
+        let solved = session.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
+        summary::print(at + 1, choice, work, solved && assignment.show_checks);
+    }
+    for mistake in mistakes.iter().take(limits::NOTES) {
+        say!("\n{mistake}");
+    }
+    for node in notes.overflowing() {
+        say!(
+            "\nToo much was written on {node}, so its recording has stopped. Start the exercise again with `--fresh`."
+        );
+    }
+    if !assignment.show_checks {
+        say!("\nThis assignment doesn't show whether an exercise is solved, so your answers weren't replayed.");
+    }
+    let empty = choices.iter().filter(|choice| choice.candidates[0].commands.is_empty()).count();
+    if empty > 0 {
+        say!("\n{} without an answer.", count(empty, "exercise"));
+    }
+    if !args.yes && std::io::stdin().is_terminal() {
+        let answer = ask(&format!("\nIs {} as you want it? Pack it? [Y/n] ", path.display())).unwrap_or_default();
+        if answer.to_lowercase().starts_with('n') {
+            say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
+            return Ok(());
+        }
+    }
+    let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
+    let files = folder::beside(&home, &assignment.id)?;
+    let packed = home.join(format!("{name}.zip"));
+    replace(&packed, &archive::pack(&name, &files)).map_err(Failure::io("the .zip"))?;
+    say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
+    if let Some(due) = &assignment.due {
+        say!("It is due {}.", due.shown());
+    }
+    Ok(())
+}
+
+/// The possible answers to each exercise, with the one to hand in first.
+fn choose<'h>(
+    args: &Args,
+    homework: &'h Homework,
+    session: &Session,
+    work: &[Work<'_>],
+    picked: &BTreeMap<String, usize>,
+) -> Result<Vec<Choice<'h>>, Failure> {
+    let mut choices = Vec::new();
+    for (exercise, work) in homework.exercises().iter().zip(work) {
+        let candidates = match picked.get(&exercise.id) {
+            Some(number) => vec![work.attempt(*number).ok_or_else(|| {
+                let id = &exercise.id;
+                Failure::usage(format!("`{id}` has no attempt {number}; `swarmlab submit` shows how many there are"))
+            })?],
+            None => work.candidates(args.anew),
+        };
+        choices.push(Choice { exercise, candidates, replay: None });
+    }
+    if homework.class.assignment.show_checks && !args.no_replay {
+        interrupt::watch();
+        interrupt::farewell("nothing was packed; `swarmlab submit --no-replay` packs without the replay");
+        let mut files = classroom::Files::new();
+        for (path, content) in folder::beside(&homework.folder, &homework.class.assignment.id)?.iter() {
+            if path != sheet::FILE {
+                files.add(sheet::FILE, path, content.to_vec()).map_err(|found| Failure::usage(found.to_string()))?;
+            }
+        }
+        let engine = session.last().map_or("embedded", |open| &open.engine);
+        preview::replay(homework, engine, &files, &mut choices)?;
+    }
+    Ok(choices)
+}
+
+/// The numbers of `--attempt`, by exercise.
+fn picked_attempts(args: &Args, homework: &Homework) -> Result<BTreeMap<String, usize>, Failure> {
+    let pick = |text: &String| {
+        let wrong =
+            || Failure::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
+        let (name, number) = text.split_once('=').ok_or_else(wrong)?;
+        Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| wrong())?))
+    };
+    args.attempt.iter().map(pick).collect()
+}
+
+fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
+    sheet.answers.get(exercise).into_iter().flatten().map(Typed::from).collect()
+}
+
+/// How many hints were taken for each exercise.
+fn hints(homework: &Homework, session: &Session, sheet: &Sheet) -> BTreeMap<String, u32> {
+    let mut hints = sheet.hints.clone();
+    for exercise in homework.exercises() {
+        // the first call of `hint` tells only what differs, and none of the teacher's
+        let taken = session.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
+        let taken = u32::try_from(taken).unwrap_or(u32::MAX);
+        let before = hints.entry(exercise.id.clone()).or_insert(0);
+        *before = (*before).max(taken);
+    }
+    hints
+}
+
+/// The sheet's text in any encoding that the teacher's side reads; empty if there is no sheet.
+fn read_sheet(path: &Path) -> Result<String, Failure> {
+    let mut bytes = Vec::new();
+    match File::open(path).and_then(|file| file.take(limits::TEXT_BYTES as u64 + 1).read_to_end(&mut bytes)) {
+        Err(error) if error.kind() != ErrorKind::NotFound => {
+            Err(Failure::usage(format!("{}: {error}", path.display())))
+        }
+        _ => classroom::decode(&path.display().to_string(), &bytes).map_err(|found| Failure::usage(found.to_string())),
+    }
+}
+
+fn write_sheet(home: &Path, old: &str, new: &str) -> Result<(), Failure> {
+    // a sheet that the teacher can't read would cost every exercise, not just one
+    classroom::decode(sheet::FILE, new.as_bytes()).map_err(|found| {
+        Failure::usage(format!(
+            "the recorded commands don't fit into a sheet ({}), so nothing was changed. Write the longest answer into sheet.md \
+             by hand, and put large files beside it",
+            found.found
+        ))
+    })?;
+    if new != old {
+        replace(&home.join(BACKUP), old.as_bytes()).map_err(Failure::io(BACKUP))?;
+        replace(&home.join(sheet::FILE), new.as_bytes()).map_err(Failure::io(sheet::FILE))?;
+    }
+    Ok(())
+}
+
+fn ask(question: &str) -> Option<String> {
+    if !std::io::stdin().is_terminal() {
+        return None;
+    }
+    print!("{question}");
+    let _ = std::io::stdout().flush();
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).ok()?;
+    Some(answer.trim().to_owned()).filter(|answer| !answer.is_empty())
+}

@@ -1,0 +1,107 @@
+//! What `swarmlab submit` prints about one exercise: the answer, where it comes from, and how its replay went.
+
+use classroom::grade::{End, Replay};
+use classroom::sheet::annotation::Annotation;
+use lab::Status;
+
+use crate::lesson::homework::candidates::{Origin, Work};
+use crate::lesson::homework::preview::{self, Choice};
+use crate::lesson::homework::transcript;
+use crate::report::Paint;
+
+/// Prints an exercise. `solved` is the lab's verdict: whether `swarmlab check` has passed.
+pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) {
+    let paint = Paint::stdout();
+    let (id, answer) = (&choice.exercise.id, &choice.candidates[0]);
+    say!("\n{}", paint.bold(&format!("{number}. {}", choice.exercise.title)));
+    if answer.commands.is_empty() {
+        say!("  (no answer: `swarmlab start {id}` begins it)");
+        if solved {
+            say!("  The lab counts this exercise as solved, but no commands were recorded for it in this folder.");
+        }
+        return;
+    }
+    for one in &answer.commands {
+        say!("  {} {}", paint.with(&format!("{}$", one.node), "36"), one.line.replace('\n', "\n  > "));
+    }
+    let attempts = work.attempts.iter().filter(|lines| transcript::changes_something(lines)).count();
+    match answer.origin {
+        Origin::Attempt(number) if attempts > 1 => {
+            say!(
+                "  This is attempt {number} of {attempts}. To hand in another, run `swarmlab submit --attempt {id}=N`."
+            );
+        }
+        Origin::SheetAndNewer => {
+            say!("  Your edits in sheet.md were kept, and the commands that you typed since were added.")
+        }
+        Origin::Sheet if work.has_unused_work() => {
+            say!("  This is the answer that you wrote in sheet.md. It leaves out commands that you typed in the lab.");
+            say!("  To hand in those instead, empty this answer in sheet.md, or run `swarmlab submit --anew`.");
+        }
+        _ => {}
+    }
+    let (lines, _) = work.recorded(answer.origin);
+    let gaps = if answer.origin == Origin::Sheet { Vec::new() } else { transcript::gaps(lines) };
+    for gap in &gaps {
+        say!("  {} {gap}", paint.with("Warning:", "33"));
+    }
+    let Some(replay) = &choice.replay else { return };
+    if print_replay(choice, replay) {
+        if !solved {
+            say!("  `swarmlab check` hasn't passed for this exercise in your lab, but the replay is what counts.");
+        }
+    } else if solved && replay.checks.iter().any(|check| check.status == Status::Fail) {
+        say!("  Your lab counted this exercise as solved, but the replay is what counts.");
+        say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
+        say!("  Fix the answer in sheet.md, or solve it again after `swarmlab start {id} --fresh`.");
+    }
+}
+
+/// Prints the result of a replay; `true` if all its checks passed.
+fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
+    let paint = Paint::stdout();
+    let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
+    if let Some(why) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen)) {
+        say!("  Replay: not possible on this machine, which doesn't affect your grade: {why}");
+        return false;
+    }
+    let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();
+    let verdict = if failed.is_empty() { paint.with("solved", "32") } else { paint.with("not solved", "31") };
+    say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
+    for check in &failed {
+        say!("    fails: {}", check.words);
+        // what a riddle's check saw would give its answer away
+        if choice.exercise.checks.iter().any(|own| own.check.id == check.id && !own.check.riddle) {
+            say!("      found: {}", check.seen);
+        }
+    }
+    failed.is_empty()
+}
+
+/// The most likely reason why a replay failed although the lab's check passed.
+fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) -> String {
+    let (_, recorded) = work.recorded(origin);
+    let failed_in_lab = |command: &str| recorded.iter().any(|entry| entry.typed.line == command && !entry.succeeded);
+    let interrupted = |command: &str| matches!(Annotation::of(command), Some(Annotation::Interrupted(_)));
+    let mut failed = replay.commands.iter().filter(|ran| ran.end != End::Exit(0));
+    if let Some(ran) = failed.find(|ran| !failed_in_lab(&ran.command) && !interrupted(&ran.command)) {
+        let why = match &ran.end {
+            End::Exit(code) => {
+                ran.output.trim().lines().last().map_or_else(|| format!("exit code {code}"), str::to_owned)
+            }
+            End::TimedOut(seconds) => format!("it didn't end within {seconds} s"),
+            End::Flooded(_) => "it printed too much".to_owned(),
+            End::Stopped(why) => why.clone(),
+        };
+        return format!("`{}` failed in the replay: {why}", ran.command.lines().next().unwrap_or_default());
+    }
+    match origin {
+        Origin::Sheet | Origin::SheetAndNewer => "The answer in sheet.md differs from what you typed in the lab.",
+        Origin::Attempt(_) if has_gaps => "Part of your work wasn't recorded; see the warning above.",
+        Origin::Attempt(_) => {
+            "Either a later command undid your solution, or the solution depends on something that differs on fresh machines, \
+             such as the node that a task runs on or a change made outside the lab's shells."
+        }
+    }
+    .to_owned()
+}

@@ -1,0 +1,179 @@
+//! What a command line means for a replay: whether it edits, only reads, never ends, or depends on its shell or on timing.
+
+use classroom::shell::{self, Call};
+
+const EDITORS: &[&str] = &[
+    "vi",
+    "vim",
+    "view",
+    "vimdiff",
+    "nvim",
+    "ex",
+    "nano",
+    "pico",
+    "emacs",
+    "emacsclient",
+    "ed",
+    "joe",
+    "jed",
+    "mg",
+    "ne",
+    "mc",
+    "mcedit",
+    "micro",
+    "hx",
+    "kak",
+    "editor",
+    "sensible-editor",
+    "sudoedit",
+    "$EDITOR",
+    "${EDITOR}",
+    "$VISUAL",
+];
+/// Programs that change nothing and print nothing that a later command needs.
+const VIEWERS: &[&str] = &[
+    "swarmlab", "clear", "reset", "exit", "logout", "history", "watch", "top", "htop", "less", "more", "man", "ls",
+    "pwd", "jobs", "bg",
+];
+const READERS: &[&str] =
+    &["cat", "cd", "curl", "cut", "echo", "grep", "head", "hostname", "jq", "netview", "ping", "sort", "tail", "wc"];
+const DOCKER_READS: &[&str] =
+    &["ls", "list", "ps", "inspect", "logs", "info", "version", "images", "services", "events"];
+
+/// Whether this is the name of an editor's program, such as `vim` or Debian's `vim.basic`.
+pub fn is_editor(program: &str) -> bool {
+    EDITORS.contains(&program.split('.').next().unwrap_or_default())
+}
+
+/// Whether a call writes files from what the student types. A replay gets these files instead of the call.
+pub fn edits(call: &Call) -> bool {
+    match call.program() {
+        "cat" => !call.has_input && !call.outputs.is_empty() && call.argv().iter().skip(1).all(|word| *word == "-"),
+        "tee" => !call.has_input,
+        // usually an editor that was suspended
+        "fg" => true,
+        program => is_editor(program),
+    }
+}
+
+/// Whether a line is left out of an answer: students look around a lot, and replaying that would only take time.
+pub fn only_looks(line: &str) -> bool {
+    let looks = |call: &Call| match call.argv().as_slice() {
+        _ if !call.outputs.is_empty() => false,
+        ["bash" | "sh"] => !call.has_input,
+        ["docker", "service" | "container", "logs", ..]
+        | ["docker", "logs" | "events" | "stats" | "top" | "info", ..] => true,
+        argv => VIEWERS.contains(&call.program()) || argv.last() == Some(&"--help"),
+    };
+    !line.contains("$(") && shell::calls(line).iter().all(looks)
+}
+
+/// Whether a line is known to leave the cluster and its files as they are.
+pub fn only_reads(line: &str) -> bool {
+    let reads = |call: &Call| match call.argv().as_slice() {
+        _ if !call.outputs.is_empty() => false,
+        ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
+        _ => READERS.contains(&call.program()),
+    };
+    only_looks(line) && !line.starts_with("swarmlab") || shell::calls(line).iter().all(reads)
+}
+
+/// Whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
+pub fn never_ends(line: &str) -> bool {
+    shell::calls(line).iter().any(|call| {
+        let argv = call.argv();
+        let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
+        let detached = has(&["-d", "--detach", "create", "update"]);
+        ["watch", "top"].contains(&call.program())
+            || matches!(argv.as_slice(), ["docker", "events" | "stats", ..]) && !has(&["--until", "--no-stream"])
+            || has(&["logs", "tail"]) && has(&["-f", "--follow"]) && !detached
+            || has(&["ping"]) && !argv.iter().any(|word| word.starts_with("-c") || word.starts_with("-w")) && !detached
+    })
+}
+
+/// Whether a line may change its shell's directory, variables, functions or aliases.
+pub fn changes_shell(line: &str) -> bool {
+    const BUILTINS: &[&str] = &[
+        "", "cd", "pushd", "popd", "export", "unset", "source", ".", "alias", "declare", "typeset", "read", "mapfile",
+        "eval", "for", "function", "let",
+    ];
+    line.contains("()") || shell::calls(line).iter().any(|call| BUILTINS.contains(&call.program()))
+}
+
+/// Whether a line can fail only because it comes too early, as `docker node rm` does before the node is down.
+pub fn needs_time(line: &str) -> bool {
+    const WORDS: &[&str] = &[
+        "rm", "remove", "leave", "join", "promote", "demote", "exec", "cp", "kill", "push", "pull", "login", "curl",
+        "wget",
+    ];
+    let needs = |call: &Call| {
+        call.argv().iter().take(3).any(|word| WORDS.contains(word)) && !["rm", "cp"].contains(&call.program())
+    };
+    line.contains("$(docker") || shell::calls(line).iter().any(needs)
+}
+
+/// Whether a line reads the input of its shell, such as `docker secret create NAME -`.
+pub fn reads_input(line: &str) -> bool {
+    shell::calls(line).iter().any(|call| match call.argv().as_slice() {
+        _ if call.has_input => false,
+        ["bash" | "sh"] | ["docker", "swarm", "unlock"] => true,
+        ["docker", rest @ ..] => {
+            rest.iter().any(|word| ["-", "-i", "--interactive", "--password-stdin"].contains(word))
+        }
+        _ => false,
+    })
+}
+
+/// Whether a line needs a person at the keyboard, whose input isn't recorded.
+pub fn needs_keyboard(line: &str) -> bool {
+    shell::calls(line).iter().any(|call| match call.argv().as_slice() {
+        _ if call.has_input => false,
+        ["read", ..] | ["docker", "attach", ..] => true,
+        ["docker", "login", rest @ ..] => {
+            !rest.iter().any(|word| word.starts_with("-p") || word.starts_with("--password"))
+        }
+        ["docker", rest @ .., "sh" | "bash" | "/bin/sh" | "/bin/bash"] => {
+            rest.iter().any(|word| ["-it", "-ti", "-i", "--interactive"].contains(word))
+        }
+        _ => false,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[track_caller]
+    fn tells(class: fn(&str) -> bool, yes: &[&str], no: &[&str]) {
+        assert_eq!(yes.iter().filter(|line| !class(line)).collect::<Vec<_>>(), Vec::<&&str>::new(), "missed");
+        assert_eq!(no.iter().filter(|line| class(line)).collect::<Vec<_>>(), Vec::<&&str>::new(), "mistaken");
+    }
+
+    #[test]
+    fn lines_are_classified_by_the_programs_that_they_run() {
+        tells(
+            |line| shell::calls(line).iter().any(edits),
+            &["vi a", "cd x && /usr/bin/vim.basic a", "cat > a", "cat >>a", "tee a", "$EDITOR a"],
+            &["cat a > b", "cat > a <<E\nx\nE", "echo vi | tee a", "docker run vi"],
+        );
+        tells(only_looks, &["ls -l", "docker service logs -f a", "swarmlab check", "bash"], &["ls > a", "ls; cd x"]);
+        tells(
+            only_reads,
+            &["docker node ls | grep a", "cat a"],
+            &["docker service rm a", "swarmlab fault heal", "echo > a"],
+        );
+        tells(
+            never_ends,
+            &["ping a", "docker exec c ping a", "docker logs -f a | grep b"],
+            &["ping -c 1 a", "docker rm -f a", "docker service create a ping b"],
+        );
+        tells(changes_shell, &["cd x", "A=1", "a; export A=1", "f() { a; }"], &["A=1 docker ps", "echo cd"]);
+        tells(needs_time, &["docker node rm a", "docker logs $(docker ps -q)"], &["rm a", "docker service ls"]);
+        tells(reads_input, &["docker secret create a -", "bash"], &["echo a | docker secret create a -", "docker ps"]);
+        tells(
+            needs_keyboard,
+            &["docker exec -it a sh", "docker login r"],
+            &["docker exec -it a ls", "docker login -p x r"],
+        );
+    }
+}

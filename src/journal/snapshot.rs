@@ -1,0 +1,99 @@
+//! Finds the files of a node that have changed since the last look.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+/// Where students put files. Each walk stays on one file system, so `/` covers only directories that they created there.
+const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
+/// The most directory entries that one walk visits.
+const MAX_ENTRIES: usize = 5000;
+/// What shells, editors and the lab keep for themselves.
+const IGNORED: &[&str] = &[
+    ".swarmlab",
+    ".bash_history",
+    ".bashrc",
+    ".viminfo",
+    ".viminfo.tmp",
+    ".vim",
+    ".lesshst",
+    ".cache",
+    ".local",
+    ".git",
+    ".emacs.d",
+    ".selected_editor",
+];
+
+/// The size and change time of each file, by path.
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Snapshot(BTreeMap<String, (u64, i64, i64)>);
+
+impl Snapshot {
+    /// The files below [`ROOTS`], and the `named` ones wherever they are.
+    pub fn take(named: impl IntoIterator<Item = PathBuf>) -> Self {
+        let mut snapshot = Self::default();
+        for root in ROOTS {
+            snapshot.walk(Path::new(root));
+        }
+        for path in named {
+            if let Ok(data) = fs::metadata(&path) {
+                snapshot.add(&path, &data);
+            }
+        }
+        snapshot
+    }
+
+    /// All its files.
+    pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        self.0.keys().map(PathBuf::from)
+    }
+
+    /// The files that are new or different since `before`.
+    pub fn changed_since<'s>(&'s self, before: &'s Self) -> impl Iterator<Item = &'s str> {
+        self.0.iter().filter(|(path, stamp)| before.0.get(*path) != Some(stamp)).map(|(path, _)| path.as_str())
+    }
+
+    /// Adds a file that isn't below [`ROOTS`] as it is now, so that only later changes count.
+    pub fn watch(&mut self, path: &Path) {
+        if let Ok(data) = fs::metadata(path)
+            && !ROOTS[..3].iter().any(|root| path.starts_with(root))
+            && path.to_str().is_some_and(|path| !self.0.contains_key(path))
+        {
+            self.add(path, &data);
+        }
+    }
+
+    /// Breadth first, so that the limit cuts off deep trees rather than the files beside them.
+    fn walk(&mut self, root: &Path) {
+        let Ok(device) = fs::metadata(root).map(|data| data.dev()) else { return };
+        let (mut folders, mut left) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);
+        while let Some(folder) = folders.pop_front() {
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(left) {
+                left -= 1;
+                let Ok(data) = entry.metadata() else { continue };
+                if data.dev() != device || entry.file_name().to_str().is_none_or(is_ignored) {
+                    continue;
+                }
+                match data.is_dir() {
+                    true => folders.push_back(entry.path()),
+                    false => self.add(&entry.path(), &data),
+                }
+            }
+        }
+    }
+
+    fn add(&mut self, path: &Path, data: &Metadata) {
+        if let Some(path) = path.to_str().filter(|_| data.is_file()) {
+            self.0.insert(path.to_owned(), (data.len(), data.ctime(), data.ctime_nsec()));
+        }
+    }
+}
+
+fn is_ignored(name: &str) -> bool {
+    let swap =
+        name.starts_with('.') && name.rsplit_once('.').is_some_and(|(_, end)| end.len() == 3 && end.starts_with("sw"));
+    IGNORED.contains(&name) || swap || name.ends_with('~') || name.starts_with('#') && name.ends_with('#')
+}

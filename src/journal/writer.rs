@@ -1,0 +1,239 @@
+//! The mode `swarmlab journal`, which runs inside a node.
+//!
+//! A file is recorded if it changed between two commands, or while an editor ran. A file that a command wrote is not: the
+//! replay runs that command again, and its output, a join token for example, may differ there.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::io::{self, IsTerminal, Read, Seek, SeekFrom, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::ExitStatusExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::sync::mpsc;
+
+use classroom::shell;
+use nix::fcntl::{Flock, FlockArg};
+use nix::sys::signal::{SigHandler, Signal, signal};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::snapshot::Snapshot;
+use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, classify, now, restore_script};
+
+/// The most bytes of a command's input that are recorded.
+const MAX_INPUT: usize = 4 << 10;
+
+/// `begin|end PID STATUS HISTORY` from a shell's hooks, `run PROGRAM...`, or `read OFFSET`.
+pub fn main(args: &[OsString]) -> ExitCode {
+    let args: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    let result = match args.as_slice() {
+        [verb, argv @ ..] if verb == "run" => return run(argv),
+        [verb, offset] if verb == "read" => read(offset.parse().unwrap_or(0)),
+        [verb, pid, status, history] => Journal::open().and_then(|journal| {
+            // bash shows no prompt between the lines of a paste, so `begin` ends the command before it too
+            journal.end(pid, status.parse().unwrap_or(0), None)?;
+            if verb == "begin" { journal.begin(pid, without_number(history)) } else { Ok(()) }
+        }),
+        _ => Err(io::Error::other(format!("`swarmlab {MODE}` is started by swarmlab itself"))),
+    };
+    if warn(result) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+/// Reports a failure; `true` if there was none.
+fn warn(result: io::Result<()>) -> bool {
+    result.inspect_err(|error| eprintln!("swarmlab: can't record your work in {DIR}: {error}")).is_ok()
+}
+
+/// The command in the output of `history 1`.
+fn without_number(history: &str) -> &str {
+    history.trim_start().trim_start_matches(|c: char| c.is_ascii_digit()).trim_start_matches('*').trim()
+}
+
+/// Prints the header, and the events from this byte on.
+fn read(offset: u64) -> io::Result<()> {
+    fs::create_dir_all(DIR)?;
+    let journal = Journal::open()?;
+    let id = match load::<u64>("id") {
+        Some(id) => id,
+        None => {
+            // the files that exist now belong to the exercise
+            store("snapshot", &Snapshot::take([]))?;
+            let id = now();
+            store("id", &id).map(|()| id)?
+        }
+    };
+    if editor_is_open() {
+        journal.scan(Vec::new(), Vec::new(), |_| true)?;
+    }
+    let mut file: &File = &journal.0;
+    let header = Header { id, size: file.metadata()?.len() };
+    let mut events = Vec::new();
+    file.seek(SeekFrom::Start(offset))?;
+    file.take(MAX_READ as u64).read_to_end(&mut events)?;
+    drop(journal);
+    let mut out = io::stdout().lock();
+    writeln!(out, "{}", serde_json::to_string(&header)?)?;
+    out.write_all(&events)?;
+    out.flush()
+}
+
+/// Runs a program on this process's input and outputs, and records it.
+fn run(argv: &[String]) -> ExitCode {
+    extern "C" fn survive(_: i32) {}
+    let Some((program, args)) = argv.split_first() else { return ExitCode::from(2) };
+    let (line, pid) = (super::command_line(argv), std::process::id().to_string());
+    warn(Journal::open().and_then(|journal| journal.begin(&pid, &line)));
+    // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
+    let _ = unsafe { signal(Signal::SIGINT, SigHandler::Handler(survive)) };
+    let copies = !io::stdin().is_terminal() && classify::reads_input(&line);
+    let (sender, copied) = mpsc::channel();
+    let child = Command::new(program).args(args).stdin(if copies { Stdio::piped() } else { Stdio::inherit() }).spawn();
+    let status = child.and_then(|mut child| {
+        if let Some(input) = child.stdin.take() {
+            std::thread::spawn(move || relay(input, &sender));
+        }
+        child.wait()
+    });
+    let code = match status {
+        Ok(status) => status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1),
+        Err(error) => {
+            eprintln!("swarmlab: run {program:?}: {error}");
+            2
+        }
+    };
+    let input = copies.then(|| copied.try_iter().flatten().collect());
+    warn(Journal::open().and_then(|journal| journal.end(&pid, code, input)));
+    ExitCode::from(u8::try_from(code).unwrap_or(1))
+}
+
+/// Passes this process's input on, and sends a copy of its start.
+fn relay(mut to: impl Write, copy: &mpsc::Sender<Vec<u8>>) {
+    let (mut bytes, mut total) = ([0; 4096], 0);
+    while let Ok(count @ 1..) = io::stdin().read(&mut bytes) {
+        if total <= MAX_INPUT {
+            total += count;
+            let _ = copy.send(bytes[..count].to_vec());
+        }
+        if to.write_all(&bytes[..count]).is_err() {
+            return;
+        }
+    }
+}
+
+/// A command that hasn't ended yet.
+#[derive(Serialize, Deserialize)]
+struct Pending {
+    at: u64,
+    line: String,
+    cwd: PathBuf,
+}
+
+/// The journal's file, locked against the node's other shells.
+struct Journal(Flock<File>);
+
+impl Journal {
+    fn open() -> io::Result<Self> {
+        let file = File::options().create(true).append(true).read(true).open(Path::new(DIR).join("journal"))?;
+        Flock::lock(file, FlockArg::LockExclusive).map(Self).map_err(|(_, errno)| errno.into())
+    }
+
+    fn begin(&self, pid: &str, line: &str) -> io::Result<()> {
+        let cwd = std::env::current_dir().unwrap_or_default();
+        self.scan(edited_files(line, &cwd), Vec::new(), |_| true)?;
+        let (at, shell) = (now(), session());
+        store(&format!("pending-{shell}-{pid}"), &Pending { at, line: line.to_owned(), cwd })?;
+        self.append(&Event::Begin { at, shell, line: line.to_owned() })
+    }
+
+    /// Ends the command that this shell has begun, if there is one.
+    fn end(&self, pid: &str, status: i32, input: Option<Vec<u8>>) -> io::Result<()> {
+        let name = format!("pending-{}-{pid}", session());
+        let Some(Pending { at: began, line, cwd }) = load(&name) else { return Ok(()) };
+        fs::remove_file(Path::new(DIR).join(name))?;
+        let calls = shell::calls(&line);
+        let by_hand =
+            calls.iter().any(classify::edits) || classify::only_looks(&line) || classify::needs_keyboard(&line);
+        let edited = by_hand || editor_is_open();
+        let is_output =
+            |path: &str| calls.iter().flat_map(|call| &call.outputs).any(|output| Path::new(path).ends_with(output));
+        // the line may have changed the directory before it started the editor
+        let mut named = edited_files(&line, &cwd);
+        named.extend(edited_files(&line, &std::env::current_dir().unwrap_or_default()));
+        self.scan(Vec::new(), named, |path| edited && (by_hand || !is_output(path)))?;
+        let typed = Path::new(DIR).join(format!("input-{pid}"));
+        let input = input.or_else(|| read_start(&typed, MAX_INPUT).ok());
+        let _ = fs::remove_file(typed);
+        let with_input = input.filter(|input| (1..=MAX_INPUT).contains(&input.len())).map(|input| match &*line {
+            "bash" | "sh" => String::from_utf8_lossy(&input).trim().to_owned(),
+            _ if calls.len() == 1 => format!("{} | {line}", restore_script::print(&input)),
+            _ => format!("{} | {{ {line}\n}}", restore_script::print(&input)),
+        });
+        self.append(&Event::End { began, at: now(), status, with_input })
+    }
+
+    /// Records the changed files that `wanted` accepts. Outside the usual directories, files count if an editor is `about_to_open`
+    /// or has `opened` them.
+    fn scan(&self, about_to_open: Vec<PathBuf>, opened: Vec<PathBuf>, wanted: impl Fn(&str) -> bool) -> io::Result<()> {
+        let Some(mut before) = load::<Snapshot>("snapshot") else { return store("snapshot", &Snapshot::take([])) };
+        about_to_open.iter().for_each(|path| before.watch(path));
+        let after = Snapshot::take(before.paths().chain(opened));
+        let at = now();
+        for path in after.changed_since(&before).filter(|path| wanted(path)) {
+            // an editor's temporary file may be gone already
+            let (Ok(content), Ok(data)) = (read_start(Path::new(path), MAX_FILE), fs::metadata(path)) else { continue };
+            let commands = match content.len() <= MAX_FILE {
+                true => restore_script::write_file(path, &content, data.permissions().mode() & 0o100 != 0),
+                false => Vec::new(),
+            };
+            self.append(&Event::File { at, path: path.to_owned(), commands })?;
+        }
+        store("snapshot", &after)
+    }
+
+    fn append(&self, event: &Event) -> io::Result<()> {
+        let mut file: &File = &self.0;
+        file.write_all((serde_json::to_string(event)? + "\n").as_bytes())
+    }
+}
+
+/// The files that the editors in a line are given.
+fn edited_files(line: &str, cwd: &Path) -> Vec<PathBuf> {
+    let editors = shell::calls(line).into_iter().filter(classify::edits);
+    let words = editors.flat_map(|call| call.words.into_iter().skip(1).chain(call.outputs));
+    words.filter_map(|word| cwd.join(word).canonicalize().ok()).collect()
+}
+
+/// Whether an editor runs on this node, in any terminal.
+fn editor_is_open() -> bool {
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let mut names = processes.filter_map(|process| fs::read_to_string(process.path().join("comm")).ok());
+    names.any(|name| classify::is_editor(name.trim_end()))
+}
+
+/// Identifies the terminal: its session's leader, with that process's start time because process ids repeat after a reboot.
+fn session() -> String {
+    let leader = nix::unistd::getsid(None).map_or(0, nix::unistd::Pid::as_raw);
+    let stat = fs::read_to_string(format!("/proc/{leader}/stat")).unwrap_or_default();
+    // field 22 of proc_pid_stat(5); the name before it may contain blanks
+    let started = stat.rsplit_once(')').and_then(|(_, fields)| fields.split_whitespace().nth(19));
+    format!("{leader}.{}", started.unwrap_or_default())
+}
+
+/// A file's content, or its first `limit + 1` bytes.
+fn read_start(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
+    let mut content = Vec::new();
+    File::open(path)?.take(limit as u64 + 1).read_to_end(&mut content)?;
+    Ok(content)
+}
+
+fn load<T: DeserializeOwned>(name: &str) -> Option<T> {
+    serde_json::from_slice(&fs::read(Path::new(DIR).join(name)).ok()?).ok()
+}
+
+/// Replaces a file as a whole, because a node can lose power at any moment.
+fn store(name: &str, value: &impl Serialize) -> io::Result<()> {
+    let next = Path::new(DIR).join("next");
+    fs::write(&next, serde_json::to_vec(value)?)?;
+    fs::rename(next, Path::new(DIR).join(name))
+}

@@ -1,0 +1,324 @@
+//! Turns the recording of one attempt into commands that reach the same result in a replay.
+//!
+//! A replay has no keyboard, runs one command at a time and doesn't pause. So editors become the files that they wrote, and
+//! annotations stand in for Ctrl-C, for waiting, and for a second terminal.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use classroom::sheet::Typed;
+use classroom::sheet::annotation::{self, Annotation};
+use classroom::shell;
+use lab::LAB_NODE;
+use serde::{Deserialize, Serialize};
+
+use crate::journal::{MAX_FILE, classify};
+
+/// The exit codes of a command that a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z stopped.
+const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
+const NOT_FOUND: i32 = 127;
+/// How long a command is replayed whose end was never recorded, because it still runs or its terminal was closed.
+const UNFINISHED: Duration = Duration::from_secs(10);
+/// A shorter pause or overlap between two commands isn't worth an annotation.
+const NOTICEABLE: Duration = Duration::from_secs(1);
+/// Stands for the key that a student types unseen. A replay replaces it, like any copied key, with the newest that was printed.
+const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
+
+/// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// The node, or `lab`.
+    pub node: String,
+    /// The command; empty for a `file` that is too large to record.
+    pub line: String,
+    /// When it began, see [`crate::journal::now`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
+    /// When it ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<u64>,
+    /// Its exit code.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<i32>,
+    /// The terminal that it was typed in.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shell: Option<String>,
+    /// The file that it writes, if it stands for an editor's work.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
+}
+
+/// A command of an answer.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Entry {
+    /// The command as it goes into the sheet.
+    pub typed: Typed,
+    /// The index of the line that it comes from.
+    pub source: usize,
+    /// Whether it is known to have succeeded in the lab.
+    pub succeeded: bool,
+}
+
+/// Whether an attempt did more than look around.
+pub fn changes_something(lines: &[Line]) -> bool {
+    replayed(lines).iter().any(|(_, line)| !classify::only_reads(&line.line))
+}
+
+/// What the student should know about the parts of an attempt that a replay can't repeat.
+pub fn gaps(lines: &[Line]) -> Vec<String> {
+    let gap = |line: &Line| match &line.file {
+        Some(path) if line.line.is_empty() => Some(format!(
+            "{path} on {} is larger than {} KiB, so it wasn't recorded. Put a copy beside sheet.md.",
+            line.node,
+            MAX_FILE >> 10
+        )),
+        None if classify::needs_keyboard(&line.line) => Some(format!(
+            "What you typed into `{}` wasn't recorded. If it matters, pass it on the command line instead.",
+            line.line
+        )),
+        _ => None,
+    };
+    lines.iter().filter_map(gap).collect::<BTreeSet<_>>().into_iter().collect()
+}
+
+/// The answer that an attempt amounts to.
+pub fn answer(lines: &[Line]) -> Vec<Entry> {
+    let replayed = replayed(lines);
+    let mut shells: BTreeMap<&str, Shells<'_>> = BTreeMap::new();
+    let mut entries = Vec::new();
+    let mut last_change: Option<&Line> = None;
+    for (at, (source, line)) in replayed.iter().enumerate() {
+        let mut push = |text: String, succeeded: bool| {
+            entries.push(Entry { typed: Typed { node: line.node.clone(), line: text }, source: *source, succeeded });
+        };
+        if let Some(number) = shells.entry(&line.node).or_default().switch_for(line) {
+            push(annotation::switch_to_shell(number), true);
+        }
+        let succeeded = line.status == Some(0);
+        let text = if succeeded && line.line == "docker swarm unlock" { UNLOCK } else { line.line.trim() };
+        let text = &without_control_characters(text);
+        let next = replayed.get(at + 1).map(|(_, next)| next);
+        push(annotate(line, last_change, next).map_or_else(|| text.to_owned(), |one| one.append_to(text)), succeeded);
+        if line.file.is_none() && !classify::only_reads(&line.line) {
+            last_change = Some(line);
+        }
+    }
+    entries
+}
+
+/// A stray control character in one command would make the whole sheet unreadable.
+fn without_control_characters(text: &str) -> String {
+    text.chars().map(|c| if c.is_control() && !matches!(c, '\n' | '\t') { '?' } else { c }).collect()
+}
+
+fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Option<Annotation> {
+    let began = line.at.filter(|_| line.shell.is_some())?;
+    let between = |from: u64, to: u64| Duration::from_micros(to.saturating_sub(from));
+    let next = next.and_then(|next| next.at);
+    let Some(ended) = line.ended else { return Some(Annotation::Interrupted(UNFINISHED)) };
+    if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
+        return Some(Annotation::Interrupted(between(began, ended)));
+    }
+    // it waited for its tasks while another terminal fixed what they lacked; in a replay that fix can only come afterwards
+    if let Some(next) =
+        next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
+    {
+        return Some(Annotation::Interrupted(between(began, next).min(UNFINISHED)));
+    }
+    let before = last_change?;
+    let pause = between(before.ended.or(before.at)?, began);
+    let needed = before.node == LAB_NODE || classify::needs_time(&line.line);
+    (needed && line.status == Some(0) && pause >= NOTICEABLE).then_some(Annotation::Waited(pause))
+}
+
+/// The replay's shells on one node. Terminals share a shell until one of them changes its directory or variables.
+#[derive(Default)]
+struct Shells<'a> {
+    /// The terminals that have a shell of their own; shell 1 is the first.
+    owners: Vec<&'a str>,
+    current: usize,
+}
+
+impl<'a> Shells<'a> {
+    /// The shell that must be switched to before this line, if it isn't the current one.
+    fn switch_for(&mut self, line: &'a Line) -> Option<usize> {
+        let terminal = line.shell.as_deref()?;
+        let wanted = self.owners.iter().position(|owner| *owner == terminal).unwrap_or(self.owners.len());
+        if wanted == self.owners.len() && classify::changes_shell(&line.line) {
+            self.owners.push(terminal);
+        }
+        (std::mem::replace(&mut self.current, wanted) != wanted).then_some(wanted + 1)
+    }
+}
+
+/// The lines that are replayed, in the order in which they happened, each with its index in the recording.
+fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
+    let mut timed: Vec<(u64, usize, Line)> = Vec::new();
+    let mut time = 0;
+    for (source, line) in join_history(lines) {
+        // a line from the history has no time, and stays after the one that was recorded before it
+        time = line.at.unwrap_or(time);
+        let parts = if line.file.is_some() || line.node == LAB_NODE { vec![line] } else { around_editors(line) };
+        timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
+    }
+    timed.sort_by_key(|(time, ..)| *time);
+    // a version of a file matters only if a command could read it before the next version replaced it
+    let mut newer: BTreeMap<(String, String), u64> = BTreeMap::new();
+    timed.reverse();
+    timed.retain(|(time, _, line)| match &line.file {
+        Some(path) => newer.entry((line.node.clone(), path.clone())).or_insert(*time) == time,
+        None => {
+            newer.retain(|(node, _), _| *node != line.node);
+            true
+        }
+    });
+    timed.into_iter().rev().map(|(_, source, line)| (source, line)).collect()
+}
+
+fn is_replayed(line: &Line) -> bool {
+    // a sheet's `sudo` is ignored, so a command that failed for lack of `sudo` would take effect in a replay
+    let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
+    let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
+    !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_looks(&line.line))
+}
+
+/// The parts of a line before and after its editors: `cd app && vi a.yml && docker stack deploy ...`. The edited files were
+/// recorded when the line ended, so the second part goes after that moment.
+fn around_editors(line: Line) -> Vec<Line> {
+    let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
+    let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
+    let without_editors = |range: std::ops::Range<usize>| {
+        let mut text = line.line[range.clone()].to_owned();
+        for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
+            // the range of a call in a loop starts with the loop's keyword
+            let call = &line.line[editor.range.clone()];
+            let start =
+                editor.range.start + editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
+            text.replace_range(start - range.start..editor.range.end - range.start, "true");
+        }
+        text.trim_matches([' ', '\n', ';', '&', '|']).to_owned()
+    };
+    let after = |text: String| Line { line: text, at: line.ended.or(line.at), ..line.clone() };
+    if first.nested || last.nested || first.piped {
+        return vec![after(without_editors(0..line.line.len()))];
+    }
+    let before = Line { line: without_editors(0..first.range.start), ended: line.at, status: None, ..line.clone() };
+    let mut rest = after(without_editors(first.range.end..line.line.len()));
+    if rest.status.is_some_and(|status| INTERRUPTED.contains(&status)) {
+        // how long the part after the editor ran isn't known
+        rest.ended = None;
+    }
+    vec![before, rest]
+}
+
+/// Joins the lines of here-documents, which the shell history has one by one.
+fn join_history(lines: &[Line]) -> Vec<(usize, Line)> {
+    let mut joined: Vec<(usize, Line)> = Vec::new();
+    let mut delimiter: Option<String> = None;
+    for (source, line) in lines.iter().enumerate() {
+        match (&delimiter, joined.last_mut()) {
+            (Some(end), Some((_, last))) if last.node == line.node && line.at.is_none() => {
+                last.line.push_str(&format!("\n{}", line.line));
+                if line.line.trim_start_matches('\t') == end {
+                    delimiter = None;
+                }
+            }
+            _ => {
+                delimiter = here_document(&line.line).filter(|_| line.at.is_none());
+                joined.push((source, line.clone()));
+            }
+        }
+    }
+    joined
+}
+
+/// The word that ends a here-document which this line begins.
+fn here_document(line: &str) -> Option<String> {
+    let (_, after) = line.split_once("<<").filter(|(_, after)| !after.starts_with('<'))?;
+    let word = after.trim_start_matches(['-', ' ', '\'', '"', '\\']);
+    let word: String = word.chars().take_while(|c| c.is_ascii_alphanumeric() || *c == '_').collect();
+    (!word.is_empty()).then_some(word)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND: u64 = 1_000_000;
+
+    /// A command on `manager1` in a terminal, from one second to another.
+    fn ran(terminal: &str, (from, to): (u64, u64), status: i32, line: &str) -> Line {
+        let (at, ended, shell) = (Some(from * SECOND), Some(to * SECOND), Some(terminal.to_owned()));
+        Line { node: "manager1".into(), line: line.into(), at, ended, status: Some(status), shell, file: None }
+    }
+
+    /// A version of a file that was seen just before this second.
+    fn saved(second: u64, line: &str) -> Line {
+        let (at, file) = (Some(second * SECOND - 1), Some("/root/a".to_owned()));
+        Line { node: "manager1".into(), line: line.into(), at, file, ..Line::default() }
+    }
+
+    fn texts(lines: &[Line]) -> Vec<String> {
+        answer(lines).into_iter().map(|entry| entry.typed.line).collect()
+    }
+
+    #[test]
+    fn a_history_of_0_1_0_is_what_was_typed_without_the_looking() {
+        let line = |node: &str, line: &str| Line { node: node.into(), line: line.into(), ..Line::default() };
+        let lines = [
+            line("manager1", "docker service logs -f web"),
+            line("manager1", "cat > a.yml <<'EOF'"),
+            line("manager1", "ls"),
+            line("manager1", "EOF"),
+            line("worker1", "docker swarm leave"),
+            line("manager1", "vi a.yml"),
+            line("manager1", "swarmlab check"),
+        ];
+        assert_eq!(texts(&lines), ["cat > a.yml <<'EOF'\nls\nEOF", "docker swarm leave"]);
+    }
+
+    #[test]
+    fn each_command_gets_the_version_of_a_file_that_it_read() {
+        let lines = [
+            ran("a", (1, 9), 0, "cd app && vi a && deploy 2"),
+            saved(2, "write 0"),
+            saved(3, "write 1"),
+            ran("b", (3, 4), 0, "deploy 1"),
+            saved(9, "write 2"),
+            ran("a", (10, 11), 0, "for f in a; do vi $f; done"),
+        ];
+        let expected = [
+            "cd app",
+            "write 1",
+            "# shell 2",
+            "deploy 1",
+            "write 2",
+            "# shell 1",
+            "deploy 2",
+            "for f in a; do true; done",
+        ];
+        assert_eq!(texts(&lines), expected);
+    }
+
+    #[test]
+    fn commands_are_ordered_by_time_and_keep_their_interruptions_and_pauses() {
+        let lines = [
+            ran("a", (1, 3), 130, "docker service create a"),
+            ran("a", (4, 4), 127, "sudo docker service rm a"),
+            ran("a", (25, 25), 0, "docker node rm worker1"),
+            ran("a", (30, 50), 0, "docker service create b"),
+            Line { node: "lab".into(), shell: None, ..ran("", (5, 5), 0, "swarmlab fault kill worker1") },
+            ran("b", (34, 34), 0, "docker node update x"),
+            Line { ended: None, status: None, ..ran("b", (60, 0), 0, "sleep 999") },
+        ];
+        let expected = [
+            "docker service create a  # Ctrl-C after 2.0 s",
+            "swarmlab fault kill worker1",
+            "docker node rm worker1  # waited 20 s",
+            "docker service create b  # Ctrl-C after 4.0 s",
+            "docker node update x",
+            "sleep 999  # Ctrl-C after 10.0 s",
+        ];
+        assert_eq!(texts(&lines), expected);
+    }
+}
