@@ -154,6 +154,8 @@ impl Journal {
         let calls = shell::calls(&line);
         let by_hand =
             calls.iter().any(classify::edits) || classify::only_looks(&line) || classify::needs_keyboard(&line);
+        // a shell that was given a script is replayed with it, and writes its files again
+        let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();
         let is_output =
             |path: &str| calls.iter().flat_map(|call| &call.outputs).any(|output| Path::new(path).ends_with(output));
