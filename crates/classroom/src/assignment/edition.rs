@@ -38,18 +38,28 @@ impl Assignment {
             let open = step.checks.iter().cloned().map(|check| (check, false));
             let hidden = hidden.remove(&plan.id).unwrap_or_default().into_iter().map(|check| (check, true));
             let checks: Vec<(Check, bool)> = open.chain(hidden).collect();
-            if let Some(weights) = plan.weights.as_ref().filter(|weights| weights.len() != checks.len()) {
+            let of_book = self.labs.contains_key(&plan.lab);
+            let weights = plan.weights.clone().map(|weights| match of_book {
+                true => with_added_checks(
+                    weights,
+                    &format!("{}/{}", plan.lab, plan.step),
+                    step.checks.len(),
+                    checks.len() - step.checks.len(),
+                ),
+                false => weights,
+            });
+            if let Some(weights) = weights.as_ref().filter(|weights| weights.len() != checks.len()) {
                 let text = format!("{} weights for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
                 found.push(Diagnostic::new(FILE, plan.line, text, "one for each check, hidden ones last"));
             }
-            let weight = |at: usize| plan.weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
+            let weight = |at: usize| weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
             let weighed = checks.into_iter().enumerate();
             exercises.push(Exercise {
                 id: plan.id.clone(),
                 title: plan.title.as_ref().map_or_else(|| step.title.clone(), |title| fill(title, &values)),
                 points: plan.points.unwrap_or_else(|| Points::hundredths(step.points.saturating_mul(100))),
                 lab: Arc::clone(lab),
-                of_book: self.labs.contains_key(&plan.lab),
+                of_book,
                 step: plan.step.clone(),
                 checks: weighed.map(|(at, (check, hidden))| Weighed { check, weight: weight(at), hidden }).collect(),
                 read_on: plan.read_on.as_ref().map(|text| fill(text, &values)),
@@ -60,6 +70,11 @@ impl Assignment {
             true => Ok(Edition { student: student.to_owned(), values, exercises, fixtures }),
             false => Err(found),
         }
+    }
+
+    /// The example answers of an own exercise in this edition; `None` for an exercise of the book.
+    pub fn examples(&self, edition: &Edition, exercise: &Exercise) -> Option<lab::Examples> {
+        self.filled(self.own.get(&exercise.lab.id)?, &edition.values).examples().remove(&exercise.step)
     }
 
     /// An own lab's texts in this variant.
@@ -101,6 +116,18 @@ impl Assignment {
     }
 }
 
+/// The book's exercises gain checks from one release to the next, always at the end of their list. An assignment that was written
+/// before keeps its weights, and each added check gets the smallest of them that counts.
+fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidden: usize) -> Vec<u32> {
+    let listed = weights.len().saturating_sub(hidden);
+    let released = format!("{exercise} {listed}");
+    if listed < visible && include_str!("released_checks.txt").lines().any(|line| line == released) {
+        let smallest = weights[..listed].iter().copied().filter(|weight| *weight > 0).min().unwrap_or(0);
+        weights.splice(listed..listed, core::iter::repeat_n(smallest, visible - listed));
+    }
+    weights
+}
+
 /// Fixtures have placeholders too, where they are texts.
 fn filled_files(files: &Files, values: &Values) -> Files {
     let mut filled = Files::new();
@@ -111,4 +138,17 @@ fn filled_files(files: &Files, values: &Values) -> Files {
         }
     }
     filled
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weights_written_before_a_check_was_added_stay_with_their_checks() {
+        let weights = |listed: &[u32]| with_added_checks(listed.to_vec(), "chapter-3/workers-only", 4, 1);
+        assert_eq!(weights(&[3, 2, 9]), [3, 2, 2, 2, 9]);
+        assert_eq!(weights(&[0, 0, 1]), [0, 0, 0, 0, 1], "only the hidden check counted");
+        assert_eq!(weights(&[3, 9]), [3, 9], "a list that never fitted is left to be refused");
+    }
 }
