@@ -1,0 +1,120 @@
+//! The rules of [`StepJudge`], on random timelines in virtual time.
+#![allow(clippy::unwrap_used)]
+
+use std::time::Duration;
+
+use lab::{CheckResult, Round, Standing, Status, Step, StepJudge, WaitPolicy};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+const TICK: Duration = Duration::from_millis(250);
+const WAITS: [WaitPolicy; 3] = [
+    WaitPolicy::Timeouts,
+    WaitPolicy::WhileConverging { grace: Duration::from_secs(3), limit: Duration::from_secs(10) },
+    WaitPolicy::Forever,
+];
+
+/// An exercise with one check for each `stable_for`, given in ticks.
+fn exercise(stable_for: &[u32]) -> Step {
+    let check = |ticks: &u32| {
+        let rule = format!("{{ timeout = \"5s\", stable_for = \"{}ms\" }}", (TICK * *ticks).as_millis());
+        format!("[[step.check]]\nkind = \"swarm\"\nwords = \"w\"\neventually = {rule}\n")
+    };
+    let text = "format_version = 1\ntitle = \"T\"\n[cluster]\n[[step]]\nid = \"a\"\nkind = \"exercise\"\n\
+                hints = [\"h\"]\nsolution = \"s\"\nreset = \"r\"\n";
+    let text = format!("{text}{}", stable_for.iter().map(check).collect::<String>());
+    lab::parse("c.md", "```exercise {step=a}\nDo it.\n```\n", "labs/t/lab.toml", &text).unwrap().steps.remove(0)
+}
+
+fn round(at: Duration, passes: &[bool], busy: bool) -> Round {
+    let result = |pass: &bool| CheckResult {
+        status: if *pass { Status::Pass } else { Status::Fail },
+        expected: String::new(),
+        seen: String::new(),
+        asked: String::new(),
+    };
+    let activity = busy.then(|| "a task is starting".to_owned());
+    Round { at, results: passes.iter().map(result).collect(), activity, latency: Duration::ZERO }
+}
+
+/// The tick at which the judge reaches a verdict, with the verdict and the checks' statuses.
+fn verdict(
+    step: &Step,
+    policy: WaitPolicy,
+    ticks: u32,
+    at: impl Fn(u32) -> (Vec<bool>, bool),
+) -> Option<(u32, Standing, Vec<Status>)> {
+    let mut judge = StepJudge::new(step, policy);
+    (0..ticks).find_map(|tick| {
+        let (passes, busy) = at(tick);
+        let standing = judge.observe(round(TICK * tick, &passes, busy));
+        let statuses = judge.results().iter().map(|result| result.status).collect();
+        matches!(standing, Standing::Passed | Standing::Failed).then_some((tick, standing, statuses))
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_step_passes_only_when_all_checks_have_lasted_at_once_and_every_policy_agrees(
+        stable_for in prop::array::uniform2(0..8u32),
+        timeline in prop::collection::vec((prop::array::uniform2(prop::bool::weighted(0.8)), prop::bool::weighted(0.2)), 60),
+    ) {
+        let step = exercise(&stable_for);
+        let lasted = |tick: u32, check: usize| {
+            tick >= stable_for[check] && (tick - stable_for[check]..=tick).all(|t| timeline[t as usize].0[check])
+        };
+        let first_pass = (0..60).find(|tick| lasted(*tick, 0) && lasted(*tick, 1) && !timeline[*tick as usize].1);
+        for policy in WAITS {
+            match verdict(&step, policy, 60, |tick| (timeline[tick as usize].0.to_vec(), timeline[tick as usize].1)) {
+                Some((tick, Standing::Passed, _)) => prop_assert_eq!(Some(tick), first_pass),
+                Some((tick, _, statuses)) => {
+                    prop_assert!(first_pass.is_none_or(|pass| pass > tick) && statuses.contains(&Status::Fail));
+                    for (check, status) in statuses.iter().enumerate() {
+                        prop_assert_eq!(*status == Status::Pass, lasted(tick, check));
+                    }
+                }
+                None => prop_assert_eq!(first_pass, None),
+            }
+        }
+    }
+
+    #[test]
+    fn a_crash_loop_fails_whenever_the_wait_ends(up in 1..100u32, down in 1..20u32, phase in 0..120u32, busy: bool) {
+        let step = exercise(&[120]);
+        for policy in &WAITS[..2] {
+            let looping = |tick| (vec![(tick + phase) % (up + down) < up], busy);
+            prop_assert_eq!(verdict(&step, *policy, 1000, looping).map(|(_, standing, _)| standing), Some(Standing::Failed));
+        }
+    }
+
+    #[test]
+    fn a_right_answer_may_finish_its_stable_period_after_the_wait(stable_for in 0..200u32, starts in 0..10u32) {
+        for policy in WAITS {
+            let found = verdict(&exercise(&[stable_for]), policy, 1000, |tick| (vec![tick >= starts], false));
+            prop_assert_eq!(found, Some((starts + stable_for, Standing::Passed, vec![Status::Pass])));
+        }
+    }
+}
+
+#[test]
+fn a_dead_node_that_is_still_listed_as_ready_earns_no_pass() {
+    let noticed = 20;
+    let found = verdict(&exercise(&[0]), WAITS[1], 1000, |tick| (vec![tick < noticed], tick < noticed));
+    assert_eq!(found.unwrap().1, Standing::Failed);
+}
+
+#[test]
+fn a_swarm_that_never_converges_delays_a_pass_by_thirty_seconds() {
+    let (tick, standing, _) = verdict(&exercise(&[0]), WAITS[1], 1000, |_| (vec![true], true)).unwrap();
+    assert_eq!((TICK * tick, standing), (Duration::from_secs(30), Standing::Passed));
+}
+
+#[test]
+fn two_rounds_far_apart_prove_nothing_about_the_time_between_them() {
+    let mut judge = StepJudge::new(&exercise(&[12]), WaitPolicy::Forever);
+    for at in [0, 60] {
+        assert_eq!(judge.observe(round(Duration::from_secs(at), &[true], false)), Standing::Confirming);
+    }
+}

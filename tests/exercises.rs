@@ -1,0 +1,58 @@
+//! What every exercise of the book must have. `swarmlab verify` runs the answers; this only reads them.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::path::Path;
+
+use lab::{CheckResult, ExampleKind, Examples, Source, Step, StepKind};
+
+/// Every exercise, with the name by which failures call it.
+fn exercises() -> Vec<(String, Step, Examples)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut all = Vec::new();
+    for entry in fs::read_dir(root.join("labs")).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir()) {
+        let id = entry.file_name().into_string().unwrap();
+        let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
+        let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
+        let source = Source { chapter: read(&chapter_path), lab: read(&lab_path), id, chapter_path, lab_path };
+        let mut examples = source.examples();
+        for step in source.parse(false).unwrap().steps.into_iter().filter(|step| step.kind == StepKind::Exercise) {
+            let listed = examples.remove(&step.id).unwrap();
+            all.push((format!("{}/{}", source.id, step.id), step, listed));
+        }
+    }
+    assert!(all.len() >= 83, "only {} exercises were found", all.len());
+    all
+}
+
+#[test]
+fn every_check_catches_a_wrong_answer_and_every_exercise_has_an_alternative() {
+    let mut missing = Vec::new();
+    for (name, step, examples) in exercises() {
+        let kinds = || examples.answers.iter().map(|answer| &answer.kind);
+        let catches = |number: &usize| {
+            kinds().any(|kind| matches!(kind, ExampleKind::Wrong { fails, .. } if fails.contains(number)))
+        };
+        missing.extend((1..=step.checks.len()).filter(|number| !catches(number)).map(|n| format!("{name}: check {n}")));
+        missing
+            .extend(kinds().all(|kind| *kind != ExampleKind::Alternative).then(|| format!("{name}: an alternative")));
+    }
+    assert_eq!(missing, [""; 0]);
+}
+
+#[test]
+fn no_failure_uses_the_checkers_language_or_prints_the_solution() {
+    let mut found = Vec::new();
+    for (name, step, _) in exercises() {
+        for check in step.checks.iter().filter(|check| !check.riddle) {
+            let result = CheckResult::trouble(check, "");
+            let raw_number = result.expected.split(|c: char| !c.is_ascii_digit()).any(|digits| digits.len() > 8);
+            let jargon = ["matches /", "something that", "\"\""].iter().any(|text| result.expected.contains(text));
+            let hint = lab::state_hint(check, &result).unwrap();
+            if raw_number || jargon || step.solution.iter().any(|command| hint.contains(&command.line)) {
+                found.push(format!("{name}: {hint}"));
+            }
+        }
+    }
+    assert_eq!(found, [""; 0]);
+}
