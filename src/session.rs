@@ -127,7 +127,7 @@ pub struct StepProgress {
     /// How far.
     #[serde(default)]
     pub state: StepState,
-    /// How many of the author's hints were read.
+    /// One more than the number of the author's hints that were shown; 0 before the first request.
     #[serde(default)]
     pub hints: usize,
     /// How often it was checked in vain.
@@ -162,11 +162,6 @@ pub enum StepState {
 }
 
 impl StepState {
-    /// What becomes of a demo whose checks hold when its reader goes on. Those of one that only shows something always do.
-    pub fn after(step: &lab::Step) -> Self {
-        if step.tells() { Self::Done } else { Self::PassedBy }
-    }
-
     /// `open`, `done`, `skipped`, `passed by`
     pub fn name(self) -> &'static str {
         match self {

@@ -13,15 +13,17 @@
 mod desk;
 pub mod in_node;
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab::{Found, Known, Lab, Tracker};
+use lab::{Evidence, Known, Step, StepKind, Tracker};
 
 use crate::content::Content;
 use crate::engine::{self, Cluster};
-use crate::executor::Executor;
+use crate::executor::{Executor, Observer};
+use crate::lesson::credit::Credit;
 use crate::lesson::homework::Notes;
 use crate::lesson::pace::{PAUSE, Pace, longest_for};
 use crate::lesson::{Lesson, typed};
@@ -47,12 +49,12 @@ fn attend(dir: &Path) -> Result<(), Failure> {
         life.wait_for_end();
         std::process::exit(0);
     });
-    let lesson = Lesson::open(None)?;
+    let mut lesson = Lesson::open(None)?;
     let cluster = engine::attach(&cluster_name(&lesson.lab))?;
     desk::open(dir, &lesson.lab.cluster.nodes());
     let lab = lesson.lab.clone();
     std::thread::spawn(move || crate::room::follow(&lab));
-    let mut tracker = Tracker::default();
+    let mut seen_failing = BTreeSet::new();
     let homework = match &lesson.content {
         Content::Assignment(folder) => Some(folder.clone()),
         _ => None,
@@ -68,7 +70,7 @@ fn attend(dir: &Path) -> Result<(), Failure> {
         {
             eprintln!("{failure}");
         }
-        let now = follow(&lesson, &*cluster, &mut tracker).unwrap_or_else(|failure| {
+        let now = follow(&mut lesson, &*cluster, &mut seen_failing).unwrap_or_else(|failure| {
             eprintln!("{failure}");
             Vec::new()
         });
@@ -80,10 +82,15 @@ fn attend(dir: &Path) -> Result<(), Failure> {
     }
 }
 
-/// One look at the cluster; the steps that it asked for, and whether their checks hold.
-fn follow(lesson: &Lesson, cluster: &dyn Cluster, tracker: &mut Tracker) -> Result<Vec<(String, bool)>, Failure> {
-    let lab = &lesson.lab;
-    let session = Session::load()?;
+/// One look at the cluster. Returns the steps that it looked at, and whether their checks pass. `seen_failing` has the demos
+/// whose checks have failed while no open exercise came before them: only then can a change be the demo's own effect.
+fn follow(
+    lesson: &mut Lesson,
+    cluster: &dyn Cluster,
+    seen_failing: &mut BTreeSet<String>,
+) -> Result<Vec<(String, bool)>, Failure> {
+    lesson.refresh()?;
+    let (lab, session) = (&lesson.lab, &lesson.session);
     // while steps are done again nothing in the cluster is the learner's doing
     if session.open().is_ok_and(|open| open.unfinished || open.chapter != lab.id) {
         return Ok(Vec::new());
@@ -92,28 +99,34 @@ fn follow(lesson: &Lesson, cluster: &dyn Cluster, tracker: &mut Tracker) -> Resu
         let progress = session.step(&lab.id, step);
         Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
     };
+    let follows_open_exercise = |step: &Step| {
+        let mut open = lab.steps[..step.number - 1].iter().rev().take_while(|before| !known(&before.id).done);
+        open.any(|before| before.kind == StepKind::Exercise)
+    };
     let lacks = |feature: &str| lesson.lacks(feature);
     let executor = Executor::new(cluster, &lacks);
-    let (mut seen, mut found) = (Vec::new(), Vec::new());
+    let (observer, mut seen) = (Observer::new(cluster), Vec::new());
     for (step, checks) in Tracker::asks(lab, &known) {
-        let holds = executor.first_failing(checks).is_none();
+        let holds = executor.first_failing_in(&observer, checks).is_none();
         seen.push((step.id.clone(), holds));
-        found.extend(tracker.observe(step, holds));
-    }
-    if !found.is_empty() {
-        Session::edit(|session| found.iter().for_each(|found| note(session, lab, found)))?;
-        typed::credit(cluster, lab)?;
-    }
-    Ok(seen)
-}
-
-fn note(session: &mut Session, lab: &Lab, found: &Found) {
-    match found {
-        Found::Begun(id) => session.step_mut(&lab.id, id).begun = true,
-        Found::Done(id) => {
-            if let Some(step) = lab.step(id) {
-                session.come_true(lab, step);
+        match (step.kind, holds) {
+            (StepKind::Exercise, true) => Session::edit(|session| session.step_mut(&lab.id, &step.id).begun = true)?,
+            (StepKind::Demo, true) => {
+                let mut evidence = Evidence::default();
+                evidence.saw_failing = seen_failing.contains(&step.id);
+                if lesson.weigh(cluster, step, evidence) == Credit::Given && executor.passes_now(step) {
+                    // `check` may have been faster, and the learner further on by now.
+                    Session::edit(|session| {
+                        if session.step(&lab.id, &step.id).state == StepState::Open {
+                            session.come_true(lab, step);
+                        }
+                    })?;
+                    typed::credit(cluster, lab)?;
+                }
             }
+            (StepKind::Demo, false) if !follows_open_exercise(step) => drop(seen_failing.insert(step.id.clone())),
+            (_, false) => {}
         }
     }
+    Ok(seen)
 }

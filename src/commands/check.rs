@@ -2,16 +2,16 @@
 
 use std::process::ExitCode;
 
-use lab::{Status, Step, StepKind, WaitPolicy};
+use lab::{Evidence, Status, Step, StepKind, WaitPolicy};
 
 use super::step;
 use crate::engine::Cluster;
 use crate::executor::LEARNER_WAIT;
 use crate::lab_line::down_words;
+use crate::lesson::credit::Credit;
 use crate::lesson::homework::Homework;
 use crate::lesson::{Lesson, heading};
 use crate::report::{self, Format, Live, Paint};
-use crate::session::StepState;
 use crate::support::{Failure, StepArgs};
 
 /// Arguments of `swarmlab check`.
@@ -74,7 +74,6 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             if !counts(&mut lesson, &*cluster, &step)? {
                 return Ok(ExitCode::from(1));
             }
-            lesson.set(&step, StepState::Done)?;
             match &homework {
                 Some(homework) => tell_next_exercise(&lesson, homework, &step),
                 None => step::tell_next(&lesson),
@@ -149,17 +148,13 @@ fn tell_done(lesson: &Lesson, done: &Step) {
     step::tell_next(lesson);
 }
 
-/// Whether what holds is the learner's doing. Of an exercise whose starting situation never was there it was true from
-/// the beginning: it earns nothing, and says what comes first.
+/// Marks a step that passed as done, or explains why it doesn't count.
 fn counts(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<bool, Failure> {
-    if lesson.state(&step.id) != StepState::Open {
-        return Ok(true);
-    }
-    // the attendant may have seen it since this command began
-    lesson.edit(|_, _| ())?;
-    let Some(missing) = lesson.never_begun(cluster, step) else { return Ok(true) };
+    let mut evidence = Evidence::default();
+    evidence.claimed = true;
+    let Credit::NotStarted(missing) = lesson.credit(cluster, step, evidence)? else { return Ok(true) };
     say!("\nThis holds, but nobody had to do anything for it: the exercise begins when this is so:");
-    say!("  {}", missing.words);
+    say!("  {missing}");
     say!("The steps before it lead there; `swarmlab reset {}` does them for you.", step.number);
     Ok(false)
 }

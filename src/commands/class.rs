@@ -248,6 +248,10 @@ fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result
                 wrong += 1;
             }
         }
+        for answer in &one.answers {
+            say!("{}", crate::grader::examples::lines(answer));
+            wrong += usize::from(answer.objection.is_some());
+        }
     }
     for leak in &leaks {
         say!("\nWRONG: in what students are handed: {leak}");

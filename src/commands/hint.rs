@@ -1,4 +1,4 @@
-//! `swarmlab hint`: first what differs right now, then the author's hints, one more at each call.
+//! `swarmlab hint`: what differs right now and the author's hints, one more at each call.
 
 use std::process::ExitCode;
 
@@ -49,7 +49,6 @@ fn execute(args: &Args) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    // the first call tells only the state; what to do about it comes when asked again
     let shown = lesson.next_hint(&step)?;
     for (at, hint) in step.hints.iter().take(shown).enumerate() {
         say!("\n{}", fold(&format!("Hint {} of {}: {hint}", at + 1, step.hints.len())));

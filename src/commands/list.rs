@@ -34,17 +34,17 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let mut rows = Vec::new();
     for (_, lab) in &labs {
         let state = |id: &str| session.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);
-        let done = lab.steps.iter().filter(|s| state(&s.id) == StepState::Done).count();
-        rows.push((lab, done));
+        let done = lab.steps.iter().filter(|s| state(&s.id) == StepState::Done);
+        rows.push((lab, done.clone().count(), done.map(|step| step.points).sum::<u32>()));
     }
     match args.format {
         Format::Json => {
             let chapters: Vec<serde_json::Value> = rows
                 .iter()
-                .map(|(lab, done)| {
+                .map(|(lab, done, earned)| {
                     let steps: Vec<_> = lab.steps.iter().map(|s| serde_json::json!({"id": s.id, "title": s.title, "kind": s.kind.name(), "points": s.points})).collect();
                     serde_json::json!({
-                        "id": lab.id, "slug": lab.slug, "title": lab.title, "points": lab.points(), "done": done,
+                        "id": lab.id, "slug": lab.slug, "title": lab.title, "points": lab.points(), "done": done, "earned": earned,
                         "managers": lab.cluster.managers, "workers": lab.cluster.workers, "steps": steps,
                     })
                 })
@@ -53,10 +53,11 @@ fn execute(args: &Args) -> Result<(), Failure> {
             say!("{document:#}");
         }
         Format::Table => {
-            let width = rows.iter().map(|(lab, _)| lab.title.chars().count()).max().unwrap_or(0).max(5);
+            let width = rows.iter().map(|(lab, ..)| lab.title.chars().count()).max().unwrap_or(0).max(5);
             say!("{:12}  {:width$}  {:>5}  {:>4}  {:>6}  WORD", "CHAPTER", "TITLE", "STEPS", "DONE", "POINTS");
-            for (lab, done) in rows {
-                let (id, title, steps, points, slug) = (&lab.id, &lab.title, lab.steps.len(), lab.points(), &lab.slug);
+            for (lab, done, earned) in rows {
+                let (id, title, steps, points, slug) =
+                    (&lab.id, &lab.title, lab.steps.len(), format!("{earned}/{}", lab.points()), &lab.slug);
                 say!("{id:12}  {title:width$}  {steps:>5}  {done:>4}  {points:>6}  {slug}");
             }
             say!("\n`swarmlab start CHAPTER` opens one to work through, `swarmlab run CHAPTER` shows it running.");

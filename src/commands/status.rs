@@ -60,7 +60,10 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
                 say!("  fault: {fault}");
             }
             for down in &broken.nodes {
-                say!("  fault: {}", down_words(down));
+                match lesson.hides_down_node() {
+                    true => say!("  fault: a node is switched off; finding out which is part of the exercise"),
+                    false => say!("  fault: {}", down_words(down)),
+                }
             }
         }
     }

@@ -24,7 +24,7 @@ use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, Wa
 
 pub use chapter::{Options, boot, cluster_spec, run_chapter};
 pub use judge::{Judged, LEARNER_WAIT};
-use observe::Observer;
+pub use observe::Observer;
 pub use prepare::NoStart;
 pub use verify::{Proof, verify_chapter, verify_step};
 
@@ -314,8 +314,16 @@ impl<'a> Executor<'a> {
 
     /// The first of these checks that fails in one look. This is no verdict: see [`judge`](Self::judge) for that.
     pub fn first_failing<'c>(&self, checks: impl IntoIterator<Item = &'c Check>) -> Option<&'c Check> {
-        let observer = Observer::new(self.cluster);
-        checks.into_iter().find(|check| !matches!(self.look_with(&observer, check).status, Status::Pass | Status::Skip))
+        self.first_failing_in(&Observer::new(self.cluster), checks)
+    }
+
+    /// The same, as part of a larger look.
+    pub fn first_failing_in<'c>(
+        &self,
+        observer: &Observer<'_>,
+        checks: impl IntoIterator<Item = &'c Check>,
+    ) -> Option<&'c Check> {
+        checks.into_iter().find(|check| !matches!(self.look_with(observer, check).status, Status::Pass | Status::Skip))
     }
 
     fn skips(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {

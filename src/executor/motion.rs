@@ -120,7 +120,7 @@ impl View {
             let state = text(node, "/Status/State");
             let is_off = off.iter().any(|down| down.name == name);
             if is_off && state == "ready" {
-                return Some(format!("the managers have not yet noticed that {name} is gone"));
+                return Some("the managers haven't noticed yet that a node is gone".to_owned());
             }
             // one that a fault of the network cuts off stays away
             if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {

@@ -50,8 +50,15 @@ impl Executor<'_> {
             started(one);
             loses_nodes = loses_nodes && !self.quicken();
             if self.skips(&one.skip, &one.requires).is_none() {
-                let failed = |why| NoStart::Trouble(format!("the earlier step `{}` failed: {why}", one.id));
-                self.redo(one)?.map_err(failed)?;
+                let result = self.redo(one)?;
+                let failed = |why| {
+                    NoStart::Trouble(if self.grades {
+                        format!("the earlier step `{}` failed: {why}", one.id)
+                    } else {
+                        why
+                    })
+                };
+                result.map_err(failed)?;
             }
         }
         step.map_or(Ok(()), |step| self.await_start(step))

@@ -79,7 +79,8 @@ fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
     Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, again.seen))
 }
 
-fn grade(site: &Site<'_>, trial: &Trial<'_>) -> Outcome {
+/// Grades one trial once.
+pub fn grade(site: &Site<'_>, trial: &Trial<'_>) -> Outcome {
     let Trial { exercise, fixtures, example } = trial;
     let mut exercise = (*exercise).clone();
     if matches!(example.kind, lab::ExampleKind::Mutant { .. }) {

@@ -7,6 +7,7 @@ use classroom::Files;
 use classroom::assignment::Edition;
 use lab::Diagnostic;
 
+use super::examples::{self, Outcome, Trial};
 use super::replay::Answer;
 use super::{Class, Labs, Site, crew};
 use crate::content::Content;
@@ -22,6 +23,8 @@ pub struct Proved {
     pub exercise: String,
     /// Its checks, or why it could not begin.
     pub proofs: Result<Vec<Proof>, String>,
+    /// Its wrong answers and alternatives.
+    pub answers: Vec<Outcome>,
 }
 
 /// Proves every exercise, `jobs` at a time, in as many variants as are named. `done` hears of each.
@@ -54,13 +57,19 @@ pub fn prove(
     crew::side_by_side(
         jobs,
         &todo,
-        |(_, exercise, fixtures)| site.prove(exercise, *fixtures),
-        |(edition, exercise, _), proofs| {
+        |&(edition, exercise, fixtures)| {
+            let proofs = site.prove(exercise, fixtures);
+            // The book's own answers are proved by `verify`, and a hidden check may rightly refuse its alternatives.
+            let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
+            let trial = |example| examples::grade(&site, &Trial { exercise, fixtures, example });
+            (proofs, listed.answers.into_iter().map(trial).collect())
+        },
+        |(edition, exercise, _), (proofs, answers)| {
             let proofs = proofs.map_err(|why| match why {
                 NoStart::Lacks(reason) => format!("this machine cannot prove it: {reason}"),
                 NoStart::Trouble(why) => why,
             });
-            let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs };
+            let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };
             done(&proved);
             all.push(proved);
         },

@@ -4,16 +4,15 @@
 //! the progress file, as the [attendant](crate::attendant) does, which goes on following the demos.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use lab::report::CheckReport;
-use lab::{Held, Step, StepKind};
+use lab::{Evidence, Standing, StepJudge, StepKind, WaitPolicy};
 
-use super::news::{News, holds};
+use super::news::News;
+use crate::lesson::Lesson;
+use crate::lesson::credit::Credit;
 use crate::lesson::pace::{PAUSE, Pace, WITH_EVENTS, WITHOUT_EVENTS, longest_for, respite};
-use crate::lesson::{Lesson, typed};
 use crate::session::{StepProgress, StepState};
 use crate::support::Failure;
 
@@ -109,8 +108,8 @@ fn follow(mut lesson: Lesson, wanted: &Wanted, tell: &dyn Fn(News)) {
         };
         let longest = match at.and_then(|at| lesson.lab.steps.get(at)).filter(|_| !settled) {
             None => WITH_EVENTS,
-            Some(step) if step.tells() => longest_for(&step.checks),
-            // it counts when it was typed
+            Some(step) if step.kind == StepKind::Exercise => longest_for(&step.checks),
+            // a demo counts once it's in the shell's history, which gives no event
             Some(_) => WITHOUT_EVENTS,
         };
         let next = Instant::now() + respite(began.elapsed()).min(PAUSE * 2);
@@ -131,12 +130,9 @@ struct Sight {
     at: Option<usize>,
     /// The first look.
     began: Option<Instant>,
-    /// How long each check has held without a break.
-    holds: BTreeMap<String, Held>,
-    /// One holds, and not yet for as long as it must.
+    judge: Option<StepJudge>,
+    /// All checks pass, but not yet for long enough.
     ripens: bool,
-    /// When the swarm was seen to be busy last.
-    busy: Option<Instant>,
     /// What was told last.
     said: Option<News>,
     /// It was seen not to hold.
@@ -173,21 +169,17 @@ fn look(
     // anew each time: `reset` may have given the lab another one
     let cluster = lesson.cluster()?;
     pace.listen_to(&*cluster);
-    let checks: Vec<CheckReport> = step.checks.iter().map(|check| lesson.look(&*cluster, check)).collect();
-    let mut all = sight.take_in(&step, &checks);
-    sight.was_open |= checks.iter().any(|check| !holds(check));
-    let denies = step.denies();
-    let busy = if all && !denies { None } else { lesson.under_way(&*cluster, &step) };
-    if busy.is_some() {
-        sight.busy = Some(Instant::now());
-    }
-    all &= !denies || sight.busy.is_none_or(|busy| busy.elapsed() >= lab::PROPAGATION);
+    let now = sight.began.get_or_insert_with(Instant::now).elapsed();
+    let judge = sight.judge.get_or_insert_with(|| StepJudge::new(&step, WaitPolicy::Forever));
+    let (standing, checks, busy) = lesson.observe(&*cluster, &step, judge, now);
+    sight.ripens = standing == Standing::Confirming;
+    sight.was_open |= standing == Standing::Waiting;
     let seen = Some(News::Checks(at, checks, busy));
     if sight.said != seen {
         sight.said.clone_from(&seen);
         seen.into_iter().for_each(tell);
     }
-    if !all {
+    if standing != Standing::Passed {
         sight.told = false;
         return Ok(false);
     }
@@ -196,51 +188,21 @@ fn look(
     }
     lesson.refresh()?;
     let is_open = lesson.state(&step.id) == StepState::Open;
-    if is_open && step.kind == StepKind::Demo && !step.tells() {
-        // it holds in any case: what counts is that its learner has looked
-        if !typed::is_typed(&*cluster, &lesson.lab, &lesson.session, &step) {
-            return Ok(false);
+    if is_open || sight.was_open {
+        let mut evidence = Evidence::default();
+        evidence.saw_failing = sight.was_open;
+        match lesson.credit(&*cluster, &step, evidence)? {
+            Credit::Given => {}
+            Credit::NotRun => return Ok(false),
+            Credit::NotStarted(missing) => {
+                tell(News::ForNothing(at, missing));
+                return Ok(false);
+            }
         }
-        sight.was_open = true;
-    }
-    let exercise = step.kind == StepKind::Exercise;
-    if is_open
-        && exercise
-        && let Some(missing) = lesson.never_begun(&*cluster, &step)
-    {
-        tell(News::ForNothing(at, missing.words.clone()));
-        return Ok(false);
-    }
-    // what held from the beginning says nothing of a demo: it is done when its reader goes on
-    if sight.was_open || (is_open && exercise) {
-        lesson.set(&step, StepState::Done)?;
         *known = progress(lesson);
         tell(News::Progress(known.clone()));
-    }
-    if sight.was_open || (is_open && exercise) {
         tell(News::Done(at));
     }
     sight.told = true;
     Ok(true)
-}
-
-impl Sight {
-    /// Whether all checks hold, each for as long as it must.
-    fn take_in(&mut self, step: &Step, reports: &[CheckReport]) -> bool {
-        let now = self.began.get_or_insert_with(Instant::now).elapsed();
-        let mut all = true;
-        self.ripens = false;
-        for (check, report) in step.checks.iter().zip(reports) {
-            if holds(report) {
-                let held = self.holds.entry(check.id.clone()).or_default().see(now, PAUSE);
-                let long = check.eventually.map_or(Duration::ZERO, |rule| rule.stable_for);
-                self.ripens |= held < long;
-                all &= held >= long;
-            } else {
-                self.holds.remove(&check.id);
-                all = false;
-            }
-        }
-        all
-    }
 }

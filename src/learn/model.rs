@@ -330,16 +330,15 @@ impl Model {
         Deed::LookAt((!works).then_some(self.at))
     }
 
-    /// A demo is done when its reader goes on and finds it so; not by leafing through the chapter.
+    /// The reader leaves a demo whose checks pass. It counts as done only if the shell's history shows its commands.
     fn passed(&mut self) -> Option<Deed> {
         let holds = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;
         if !holds || !open(self.at) || (0..self.at).any(open) {
             return None;
         }
-        let state = StepState::after(self.step());
         if let Some(progress) = self.progress.get_mut(self.at) {
-            progress.state = state;
+            progress.state = StepState::PassedBy;
         }
         Some(Deed::Passed(self.at))
     }

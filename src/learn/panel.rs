@@ -57,7 +57,7 @@ pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     if let Some(busy) = &model.busy {
         lines.extend(wrap(&[(busy.clone(), face::FAINT)], width, &indent(), &indent()));
     }
-    if model.state(model.at) != StepState::Open && !model.checks.iter().all(holds) && model.busy.is_none() {
+    if model.state(model.at) == StepState::Done && !model.checks.iter().all(holds) && model.busy.is_none() {
         lines.extend(wrap(&[(MOVED_ON.to_owned(), face::FAINT)], width, &indent(), &indent()));
     }
     lines.extend(hint(model, width, signs));

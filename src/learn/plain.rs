@@ -103,7 +103,7 @@ impl Reader {
                 let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
                 if all && self.step().kind == StepKind::Demo {
                     let step = self.step().clone();
-                    self.lesson.set(&step, StepState::after(&step))?;
+                    self.lesson.set(&step, StepState::PassedBy)?;
                 }
                 self.go_to(self.at + 1);
             }

@@ -226,7 +226,7 @@ impl Workbook {
                 }),
                 Deed::Passed(step) => self.aside(move |lesson| {
                     let passed = lesson.lab.steps.get(step).cloned()?;
-                    lesson.set(&passed, StepState::after(&passed)).ok()?;
+                    lesson.set(&passed, StepState::PassedBy).ok()?;
                     None
                 }),
                 Deed::Scroll(lines) => {

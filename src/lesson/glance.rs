@@ -1,7 +1,9 @@
 //! The open lab at a glance: what `learn` asks again and again while its learner works.
 
+use std::time::Duration;
+
 use lab::report::CheckReport;
-use lab::{Check, Step};
+use lab::{Check, Round, Standing, Step, StepJudge};
 
 use super::{Lesson, TOKEN};
 use crate::engine::Cluster;
@@ -11,6 +13,11 @@ use crate::own_client::as_reached;
 use crate::session::Session;
 use crate::support::Failure;
 
+/// A report whose hint names the ports that the lab's published ports have on this machine.
+pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
+    CheckReport { hint: check.hint.map(|hint| as_reached(cluster, &hint)), ..check }
+}
+
 impl Lesson {
     /// Reads the progress again: others change it too.
     pub fn refresh(&mut self) -> Result<(), Failure> {
@@ -18,13 +25,28 @@ impl Lesson {
         Ok(())
     }
 
-    /// Makes a check once. Ids are told by their names.
+    /// Gives a judge one more round. Returns where the step stands, its checks, and what the swarm is working on.
+    pub fn observe(
+        &self,
+        cluster: &dyn Cluster,
+        step: &Step,
+        judge: &mut StepJudge,
+        at: Duration,
+    ) -> (Standing, Vec<CheckReport>, Option<String>) {
+        let lacks = |feature: &str| self.lacks(feature);
+        let executor = Executor::for_learner(cluster, &lacks);
+        let round = Round { at, ..executor.round(judge, step) };
+        let activity = round.activity.clone();
+        let standing = judge.observe(round);
+        let checks = executor.reports(&step.checks, judge.results()).into_iter();
+        (standing, checks.map(|check| localized(cluster, check)).collect(), activity)
+    }
+
+    /// Observes a check once.
     pub fn look(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
         let lacks = |feature: &str| self.lacks(feature);
         let executor = Executor::for_learner(cluster, &lacks);
-        let mut told = executor.reports(std::slice::from_ref(check), vec![executor.look(check)]).remove(0);
-        told.hint = told.hint.map(|hint| as_reached(cluster, &hint));
-        told
+        localized(cluster, executor.reports(std::slice::from_ref(check), vec![executor.look(check)]).remove(0))
     }
 
     /// What the swarm is busy with that concerns this step.
@@ -32,17 +54,17 @@ impl Lesson {
         motion::under_way(cluster, step)
     }
 
-    /// Notes that a hint was asked for; how many of the author's hints are to be told. At first none: what differs right
-    /// now comes before them.
+    /// Notes that a hint was asked for, and returns how many of the author's hints to show. Where hints cost points, the first
+    /// request is free and shows none, so that the student learns the price first.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, Failure> {
-        let most = step.hints.len();
-        let mut told = 0;
+        let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
+        let mut shown = 0;
         self.edit(|session, chapter| {
             let progress = session.step_mut(chapter, &step.id);
-            told = progress.hints.min(most);
-            progress.hints = (told + 1).min(most);
+            shown = progress.hints.max(usize::from(!costs)).min(step.hints.len());
+            progress.hints = shown + 1;
         })?;
-        Ok(told)
+        Ok(shown)
     }
 
     /// A demo's commands with this cluster's join tokens and ports in place of those of the recorded run.

@@ -2,6 +2,7 @@
 //! `learn` shows. How these print is theirs; this module knows the lab, its cluster and the progress.
 
 pub mod belongings;
+pub mod credit;
 mod glance;
 pub mod homework;
 pub mod pace;
@@ -16,7 +17,6 @@ use lab::{Check, Lab, Step, StepKind, WaitPolicy};
 use crate::content::Content;
 use crate::engine::{self, Cluster, DownNode, EngineError};
 use crate::executor::{Executor, Judged, Listener, motion};
-use crate::own_client::as_reached;
 use crate::session::{Session, StepState, cluster_name};
 use crate::support::{Failure, LabsDir, find_step};
 
@@ -205,9 +205,7 @@ impl Lesson {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
             crate::executor::Event::CheckDone(check) => {
-                let mut told = check.clone();
-                told.hint = told.hint.map(|hint| as_reached(cluster, &hint));
-                listen(crate::executor::Event::CheckDone(&told));
+                listen(crate::executor::Event::CheckDone(&glance::localized(cluster, check.clone())));
             }
             other => listen(other),
         })
@@ -242,6 +240,16 @@ impl Lesson {
         cluster.broken().unwrap_or_default().nodes
     }
 
+    /// Whether the learner has yet to find out which node a riddle switched off.
+    pub fn hides_down_node(&self) -> bool {
+        let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
+        self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
+            let asks = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
+            let is_posed = self.session.step(&self.lab.id, &riddle.id).struck || self.is_through(riddle);
+            is_posed && asks.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
+        })
+    }
+
     /// Whether the swarm that a step builds on is gone: none of the managers is in one any more.
     pub fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let makes = |s: &&Step| s.way().iter().any(|command| command.line.contains("docker swarm init"));
@@ -249,10 +257,10 @@ impl Lesson {
         (self.lab.cluster.swarm || made) && motion::have_left(cluster)
     }
 
-    /// Whether everything that a step asks for holds right now.
+    /// Whether a step passes as things are, see [`Executor::passes_now`].
     pub fn holds(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let lacks = |feature: &str| self.lacks(feature);
-        Executor::new(cluster, &lacks).first_failing(&step.checks).is_none()
+        Executor::new(cluster, &lacks).passes_now(step)
     }
 
     /// What of an exercise's starting situation is not there right now.

@@ -11,14 +11,13 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use lab::report::StepReport;
-use lab::{Check, Lab, Status, Step};
+use lab::{Check, Lab, Step};
 
 use super::{Lesson, belongings};
 use crate::background;
 use crate::engine::{self, ClusterSpec, Lifetime, Progress};
 use crate::executor::motion;
-use crate::executor::{Event, Executor, boot, cluster_spec};
+use crate::executor::{Event, Executor, NoStart, boot, cluster_spec};
 use crate::sandbox::state;
 use crate::session::{Session, StepState, cluster_name};
 use crate::support::{Consent, Failure};
@@ -86,19 +85,18 @@ pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step]) -> Res
 /// Does these steps again on the lab's cluster, which is fresh. What was not the learner's counts as skipped then.
 fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
     let cluster = lesson.cluster()?;
-    let stopped = {
+    let mut started = 0_usize;
+    let prepared = {
         let lacks = |feature: &str| lesson.lacks(feature);
-        let mut executor = Executor::new(&*cluster, &lacks);
         let bar = Bar::new(steps.len());
-        steps.iter().find_map(|step| {
+        Executor::new(&*cluster, &lacks).prepare(&steps.iter().collect::<Vec<_>>(), None, &mut |step| {
+            started += 1;
             bar.next(step);
-            let report = executor.step(step, &mut |_| {});
-            (!report.holds() && report.status != Status::Skip).then_some((step, report))
         })
     };
+    let (worked, rest) = steps.split_at(if prepared.is_ok() { started } else { started.saturating_sub(1) });
     lesson.edit(|session, chapter| {
         session.unfinished(false);
-        let worked = steps.iter().take_while(|step| stopped.as_ref().is_none_or(|(at, _)| at.id != step.id));
         for step in worked {
             let progress = session.step_mut(chapter, &step.id);
             progress.begun = true;
@@ -107,12 +105,11 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
             }
         }
     })?;
-    match stopped {
-        None => Ok(()),
-        Some((step, report)) => Err(Failure::usage(format!(
-            "{} did not work again: {}\nThe lab is as far as that. `swarmlab start {} --fresh` begins it anew.",
-            super::heading(step),
-            why(&report),
+    match prepared {
+        Ok(()) => Ok(()),
+        Err(NoStart::Lacks(why) | NoStart::Trouble(why)) => Err(Failure::usage(format!(
+            "{} did not work again: {why}\nThe lab is as far as that. `swarmlab start {} --fresh` begins it anew.",
+            rest.first().map(super::heading).unwrap_or_default(),
             lesson.lab.id,
         ))),
     }
@@ -179,20 +176,6 @@ pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<()
     }
     build(lesson, None, &before)?;
     lesson.set_to(Some(step))
-}
-
-fn why(report: &StepReport) -> String {
-    let failed =
-        report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip) && c.kind != "recording");
-    match (&report.reason, failed) {
-        (Some(reason), _) => reason.clone(),
-        (None, Some(check)) => {
-            let said = report.commands.last().map(|command| command.output.trim()).unwrap_or_default();
-            let said = if check.kind == "exit" && !said.is_empty() { format!("\n  {said}") } else { String::new() };
-            format!("{}\n  wanted: {}; now: {}{said}", check.words, check.expected, check.seen)
-        }
-        (None, None) => "its checks do not hold".to_owned(),
-    }
 }
 
 /// How far a replay is: a line that moves on a terminal, else one for each step.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab::{LAB_NODE, Lab, Step};
+use lab::{Evidence, LAB_NODE, Lab, Step, Typed};
 
 use crate::engine::{Cluster, Command, ExecOptions};
 use crate::session::{Session, StepState};
@@ -14,9 +14,15 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Words by which a command is known: `docker node inspect`. What follows people put in their own way.
 const WORDS: usize = 3;
 
-/// Whether the learner has typed all commands of this demo. What belongs on their own machine is not seen.
-pub fn is_typed(cluster: &dyn Cluster, lab: &Lab, session: &Session, step: &Step) -> bool {
-    told_by(lab, &|step| session.step(&lab.id, &step.id).state, step, &mut |node| history(cluster, node))
+/// What the histories show of this demo's commands.
+pub fn of(cluster: &dyn Cluster, lab: &Lab, session: &Session, step: &Step) -> Typed {
+    let progress = |step: &Step| session.step(&lab.id, &step.id);
+    match step.commands.iter().all(|command| command.node == LAB_NODE) {
+        // Commands on the learner's own machine leave no history, but `swarmlab fault` notes its step.
+        true if progress(step).struck => Typed::Exact,
+        true => Typed::No,
+        false => told_by(lab, &|step| progress(step).state, step, &mut |node| history(cluster, node)),
+    }
 }
 
 /// Of the steps that were passed by, those whose commands were typed are done.
@@ -26,7 +32,13 @@ pub fn credit(cluster: &dyn Cluster, lab: &Lab) -> Result<(), Failure> {
     let mut read: BTreeMap<String, String> = BTreeMap::new();
     let mut history = |node: &str| read.entry(node.to_owned()).or_insert_with(|| history(cluster, node)).clone();
     let passed = lab.steps.iter().filter(|step| state(step) == StepState::PassedBy);
-    let typed: Vec<&Step> = passed.filter(|step| told_by(lab, &state, step, &mut history)).collect();
+    let typed: Vec<&Step> = passed
+        .filter(|step| {
+            let mut evidence = Evidence::default();
+            evidence.typed = told_by(lab, &state, step, &mut history);
+            evidence.credits(step)
+        })
+        .collect();
     if !typed.is_empty() {
         Session::edit(|session| {
             for step in typed {
@@ -61,16 +73,26 @@ fn told_by(
     state: &dyn Fn(&Step) -> StepState,
     step: &Step,
     history: &mut dyn FnMut(&str) -> String,
-) -> bool {
-    let mut own = step.commands.iter().filter(|command| command.node != LAB_NODE).peekable();
-    own.peek().is_some()
-        && own.all(|command| {
-            let known = gist(&command.line);
-            let before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
-            let same = |other: &&lab::Command| other.node == command.node && gist(&other.line) == known;
-            let spent = before.flat_map(|step| &step.commands).filter(same).count();
-            history(&command.node).lines().filter(|line| gist(line).starts_with(&known)).count() > spent
-        })
+) -> Typed {
+    let own = step.commands.iter().filter(|command| command.node != LAB_NODE);
+    let typed = own.map(|command| {
+        let known = gist(&command.line);
+        let before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
+        let same = |other: &&lab::Command| other.node == command.node && gist(&other.line) == known;
+        let spent = before.flat_map(|step| &step.commands).filter(same).count();
+        let history = history(&command.node);
+        match history.lines().filter(|line| gist(line).starts_with(&known)).count() > spent {
+            true if words(&history).contains(&words(&command.line)) => Typed::Exact,
+            true => Typed::Similar,
+            false => Typed::No,
+        }
+    });
+    typed.min().unwrap_or_default()
+}
+
+/// The words of a text between single spaces, however its lines were broken.
+fn words(text: &str) -> String {
+    format!(" {} ", text.split_whitespace().filter(|word| *word != "\\").collect::<Vec<_>>().join(" "))
 }
 
 /// The words before the first option.
@@ -89,14 +111,17 @@ mod tests {
         let text = include_str!("../../crates/lab/tests/fixtures/sample/lab.toml");
         let lab = lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap();
         let look = lab.step("look").unwrap();
-        let typed = |history: &str, state: StepState| told_by(&lab, &|_| state, look, &mut |_| history.to_owned());
+        let typed =
+            |history: &str, state: StepState| told_by(&lab, &|_| state, look, &mut |_| history.to_owned()) > Typed::No;
         assert!(typed("docker info\ndocker node ls -q\n", StepState::Open));
         assert!(!typed("docker node inspect self\n", StepState::Open));
 
         let mut again = lab.clone();
         again.steps.insert(0, look.clone());
         again.steps[1].number = 2;
-        let typed = |history: &str| told_by(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned());
+        let typed = |history: &str| {
+            told_by(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned()) > Typed::No
+        };
         assert!(!typed("docker node ls\n"), "that was for the step before");
         assert!(typed("docker node ls\ndocker ps\ndocker node ls\n"));
     }

@@ -20,6 +20,7 @@ use super::ran::{self, Output};
 use super::terminals::Terminals;
 use crate::content::Content;
 use crate::engine::{EngineError, Running};
+use crate::executor::LEARNER_WAIT;
 use crate::learn::machine;
 use crate::learn::tab::Work;
 use crate::learn::terminal::Opened;
@@ -426,17 +427,22 @@ impl Workplace {
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
-    /// Notes a command that went well. A demo whose commands were all run so is done: who clicks quickly is ahead of the looks that
-    /// tell it otherwise, and what belongs on the learner's own machine no look tells of.
+    /// Notes a command that ended as the book says. Once all of a demo's have, the demo is judged right away: a reader who clicks
+    /// quickly is ahead of the polling, and commands on the learner's own machine leave no history.
     fn count(&self, mut lesson: Lesson, step: &Step, command: usize) {
         let mut desk = lock(&self.desk);
         let ran = desk.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
         ran.push(command);
         let all = (0..step.commands.len()).all(|command| ran.contains(&command));
         drop(desk);
-        if all && lesson.state(&step.id) != StepState::Done {
+        let Some(cluster) = lesson.cluster().ok().filter(|_| all && lesson.state(&step.id) != StepState::Done) else {
+            return;
+        };
+        if lesson.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
+            let mut evidence = lab::Evidence::default();
+            evidence.typed = lab::Typed::Exact;
             // the next look at the lab tells what is wrong with the progress file
-            let _ = lesson.set(step, StepState::Done);
+            let _ = lesson.credit(&*cluster, step, evidence);
         }
     }
 }

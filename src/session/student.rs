@@ -101,7 +101,7 @@ fn mark(progress: &StepProgress) -> Mark {
         StepState::Skipped => Is::Shown,
         StepState::PassedBy => Is::Passed,
     };
-    Mark { is, tries: progress.tries, hints: u32::try_from(progress.hints).unwrap_or(u32::MAX) }
+    Mark { is, tries: progress.tries, hints: u32::try_from(progress.hints.saturating_sub(1)).unwrap_or(u32::MAX) }
 }
 
 impl Session {

@@ -210,11 +210,11 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
             &[
                 "wanted  2 running tasks\n  now     service web not found",
                 "docker service ps web",
+                "Hint 1 of 3: `docker service create` makes one.",
                 "`swarmlab hint` again tells more.",
             ],
         );
-        assert!(!first.contains("Hint 1"), "first the state: {first}");
-        contains(&learner.says("hint", 0), &["Hint 1 of 3: `docker service create` makes one."]);
+        assert!(!first.contains("Hint 2"), "{first}");
         contains(&learner.says("hint scale", 0), &["Hint 1 of 3", "Hint 2 of 3"]);
 
         // another way than the author's, which is as good; it is judged while the swarm is still at it

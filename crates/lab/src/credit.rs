@@ -1,0 +1,44 @@
+//! Decides whether a step that passes is the learner's own work. The state of a cluster can't show that by itself: solving one
+//! exercise may make a later demo's checks pass, and "remove all services" passes in a lab that never had any.
+
+use crate::{Step, StepKind};
+
+/// What the nodes' shell histories show of a demo's commands.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Typed {
+    /// At least one of them is missing.
+    #[default]
+    No,
+    /// Each was typed with the same subcommand, but not with the book's arguments.
+    Similar,
+    /// Each was typed, or run from the page, as the book has it.
+    Exact,
+}
+
+/// What is known about the learner's part in a step whose checks pass.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Evidence {
+    /// The learner asked for the step to be checked. That is all there is to go by for someone who uses a client outside the nodes.
+    pub claimed: bool,
+    /// The step's checks were seen to fail while the learner was at it.
+    pub saw_failing: bool,
+    /// The commands of a demo.
+    pub typed: Typed,
+    /// The starting state of an exercise was there.
+    pub started: bool,
+}
+
+impl Evidence {
+    /// Whether a step that passes counts as done.
+    pub fn credits(&self, step: &Step) -> bool {
+        match (step.kind, self.typed) {
+            (StepKind::Exercise, _) => self.started,
+            (StepKind::Demo, _) if self.claimed => true,
+            (StepKind::Demo, Typed::Exact) => true,
+            // A demo that only shows something has no check that could have failed.
+            (StepKind::Demo, Typed::Similar) => self.saw_failing || !step.tells(),
+            (StepKind::Demo, Typed::No) => false,
+        }
+    }
+}
