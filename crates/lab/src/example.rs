@@ -1,8 +1,8 @@
 //! The example answers of an exercise: wrong ones that its checks must catch, other correct ones that they must accept, and the
 //! mutants of its solution that are known to be correct.
 
-use crate::feedback::Advice;
-use crate::lab_file::commands;
+use crate::command_file::commands;
+use crate::predicate::feedback::Advice;
 use crate::report::CheckReport;
 use crate::table::{Sink, Table, cut, integer};
 use crate::{Check, Command, LAB_NODE, Predicate, Status, limits};

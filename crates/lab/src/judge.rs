@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::model::{Check, CheckKind, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
-use crate::predicate::show;
-use crate::{Command, Object, Pointer, Predicate, feedback, limits, people, recording};
+use crate::predicate::{feedback, show};
+use crate::{Command, Object, Pointer, Predicate, limits, people, recording};
 
 /// How a check, a step or a report ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,10 +3,10 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::chapter::{ID_EXPECTED, is_id, prompt};
+use crate::chapter::{ID_EXPECTED, is_id};
+use crate::command_file::commands;
 use crate::diagnostic::{Diagnostic, Lines};
 use crate::model::{Check, ClusterNeeds, Command, ENGINES, Eventually, FEATURES, NodeNeeds, RecordingMode, StepKind};
 use crate::table::{Sink, Table, cut, describe, integer};
@@ -42,9 +42,6 @@ pub const STEP_KEYS: &[&str] = &[
     "alternative",
     "survivor",
 ];
-/// The keys of one command of `solution` or `reset` that is written as a table.
-pub const LINE_KEYS: &[&str] = &["run", "node", "exit", "save"];
-
 /// What `lab.toml` says.
 pub(crate) struct LabFile {
     pub(crate) title: String,
@@ -318,78 +315,4 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
         sink.say(line, found, "an exit code from 0 to 255 for the last command, or a list with one for each command");
     }
     read
-}
-
-/// `solution = "cmd"`, `["manager1$ cmd", { run = "cmd", node = "worker1", save = "TOKEN", exit = 1 }]`
-pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sink: &mut Sink<'_>) -> Vec<Command> {
-    let Some(value) = table.raw(key) else { return Vec::new() };
-    let entries: Vec<&Spanned<DeValue<'_>>> = match value.get_ref() {
-        DeValue::Array(list) => list.iter().collect(),
-        _ => vec![value],
-    };
-    if entries.is_empty() || entries.len() > limits::COMMANDS {
-        let line = table.line_of(key, sink);
-        let found = format!("`{key}` in {} has {} commands", table.name, entries.len());
-        sink.say(line, found, format!("1 to {} commands", limits::COMMANDS));
-        return Vec::new();
-    }
-    let mut out = Vec::new();
-    for entry in entries {
-        let source_line = sink.lines.at(entry.span().start);
-        let plain = |text: &str| {
-            let (named, line) = prompt(text).map_or((None, text), |(n, l)| (Some(n), l));
-            Command {
-                node: named.or(node).unwrap_or("manager1").to_owned(),
-                line: line.trim().to_owned(),
-                source_line,
-                exit: 0,
-                save: None,
-                recording: None,
-            }
-        };
-        let command = match entry.get_ref() {
-            DeValue::String(text) => plain(text),
-            DeValue::Table(map) => {
-                let line = Table::new(format!("a command of `{key}` in {}", table.name), source_line, map);
-                line.only(LINE_KEYS, sink);
-                if !line.has("run") {
-                    line.missing("run", "`run = \"docker ...\"`", sink);
-                    continue;
-                }
-                let Some(run) = line.text("run", sink) else { continue };
-                let mut command = plain(&run);
-                if let Some(node) = line.text("node", sink) {
-                    command.node = node;
-                }
-                command.exit = line.integer("exit", 0..=255, sink).and_then(|e| i32::try_from(e).ok()).unwrap_or(0);
-                command.save = line.text("save", sink);
-                let variable = |n: &str| n.bytes().all(|b| b.is_ascii_uppercase() || b == b'_') && n.len() <= 40;
-                if let Some(name) = command.save.as_deref().filter(|n| !variable(n)) {
-                    let at = line.line_of("save", sink);
-                    sink.say(
-                        at,
-                        format!("`save = \"{}\"`", cut(name)),
-                        "a variable's name in capitals, such as `WORKER_TOKEN`",
-                    );
-                }
-                command
-            }
-            other => {
-                let found = format!("a command of `{key}` in {} is {}", table.name, describe(other));
-                sink.say(
-                    source_line,
-                    found,
-                    "a text such as \"manager1$ docker node ls\", or { run, node, exit, save }",
-                );
-                continue;
-            }
-        };
-        if command.line.is_empty() || command.line.len() > limits::COMMAND_BYTES {
-            let found = format!("a command of {} bytes in `{key}` of {}", command.line.len(), table.name);
-            sink.say(source_line, found, format!("1 to {} bytes", limits::COMMAND_BYTES));
-            continue;
-        }
-        out.push(command);
-    }
-    out
 }

@@ -18,12 +18,12 @@ mod answer;
 mod api_path;
 mod chapter;
 mod check_file;
+mod command_file;
 mod credit;
 mod diagnostic;
 mod duration;
 mod eventually;
 mod example;
-mod feedback;
 mod hint;
 mod judge;
 mod lab_file;
@@ -71,8 +71,9 @@ pub mod keys {
     pub use crate::check_file::{
         API_KEYS, CHECK_KEYS, COMMAND_KEYS, DNS_KEYS, EVENTUALLY_KEYS, FILE_KEYS, HTTP_KEYS, OBJECT_KEYS,
     };
+    pub use crate::command_file::LINE_KEYS;
     pub use crate::example::{ALTERNATIVE_KEYS, SURVIVOR_KEYS, WRONG_KEYS};
-    pub use crate::lab_file::{CLUSTER_KEYS, LINE_KEYS, NODE_KEYS, STEP_KEYS, TOP_KEYS};
+    pub use crate::lab_file::{CLUSTER_KEYS, NODE_KEYS, STEP_KEYS, TOP_KEYS};
     pub use crate::model::{ENGINES, FEATURES};
     pub use crate::predicate::PREDICATE_KEYS;
 }

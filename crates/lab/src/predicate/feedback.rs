@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use super::{Condition, Predicate, counts};
 use crate::object::Property;
-use crate::predicate::{Condition, Predicate, counts};
 
 /// What the author says about how a check is worded.
 #[derive(Debug, Clone, Default)]

@@ -1,14 +1,16 @@
 //! What an observed value must satisfy: `expect = 3`, `expect = { count = 5, all = "ready" }`.
 
+pub(crate) mod feedback;
+
 use std::collections::BTreeMap;
 
+use feedback::Feedback;
 use regex::{Regex, RegexBuilder};
 use serde_json::{Map, Number, Value};
 use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::diagnostic::Diagnostic;
-use crate::feedback::Feedback;
 use crate::object::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
