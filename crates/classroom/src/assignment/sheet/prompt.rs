@@ -112,6 +112,8 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
 pub(super) fn is_command(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words.as_slice() {
+        // A row of a help page or a table: a wide gap separates the first column from the next.
+        [first, _, ..] if line.trim_start()[first.len()..].starts_with("   ") => runs_docker(line),
         ["swarmlab", "fault" | "backup" | "shell", ..] | ["for", _, "in", ..] => true,
         ["while" | "until" | "if", second, ..] => ["[", "[[", "!", "true", "docker", "test"].contains(second),
         [first, ..] if PROGRAMS.contains(first) || shell::is_assignment(first) => true,
