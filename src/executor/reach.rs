@@ -94,7 +94,8 @@ fn counts_machines(step: &Step) -> bool {
     });
     let mut texts: Vec<String> = commands.flatten().map(str::to_owned).collect();
     // paths, filters and commands, whatever the kind of the check
-    texts.extend(step.checks.iter().map(|check| format!("{:?} {:?}", check.kind, check.expect)));
+    let checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote"));
+    texts.extend(checks.map(|check| format!("{:?} {:?}", check.kind, check.expect)));
     let digit = |c: char| c.is_ascii_digit();
     let names = |text: &str| MACHINES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));
     // "on 5 nodes"
