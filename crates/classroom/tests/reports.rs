@@ -41,7 +41,7 @@ fn a_student_is_told_what_was_asked_what_was_seen_and_where_to_read_on() {
     for part in [
         "**Bob Ng: 2.48 of 10 points.** It came 22 hours 1 minute late, which takes 10 % of the 2.75 points earned.",
         "> On Saturdays the manager should have its hands free.",
-        "- ✗ Eight replicas of `mailer` are running.\n  - expected `the count: 3`\n  - seen ``only `none`, <b>sadly</b>``\n  - look at it yourself: `manager1$ docker service ps mailer`",
+        "- ✗ Eight replicas of `mailer` are running.\n  - expected `the count: 3`\n  - seen ``only `none`, <b>sadly</b>``\n  - look at it yourself: `manager1$ docker service ls`",
         "- 0 of 1 further checks hold, which only your teacher knows.",
         "**Read on:** [Services, “One on every machine”](https://example.org/book/chapter-3.html#one-on-every-machine)",
         "**Read on:** [Publishing ports](https://example.org/ports)",
