@@ -376,7 +376,10 @@ fn execute(
             return Errno::last();
         }
         // Rust ignores SIGPIPE and we block SIGCHLD; programs expect neither
-        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
+        // A script's `&` and `nohup` make these ignored, which every descendant inherits: Ctrl-C would then do nothing on a node.
+        for signal in [libc::SIGPIPE, libc::SIGINT, libc::SIGQUIT, libc::SIGHUP] {
+            libc::signal(signal, libc::SIG_DFL);
+        }
         let mut none: libc::sigset_t = std::mem::zeroed();
         libc::sigemptyset(&raw mut none);
         libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());

@@ -2,9 +2,11 @@
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::Value;
 
 use crate::support::{Done, Terminal, User, users};
@@ -131,7 +133,14 @@ fn enter(shell: &mut Terminal, line: &str) {
 #[test]
 fn edited_files_shell_state_and_interruptions_are_replayed() {
     let student = Student::with("", &[("tea", "tea/label")]);
-    student.ok(&["start"]);
+    // Started as a script's background job would be, which must not disable Ctrl-C in the lab.
+    let mut start = student.command(&["start"]);
+    let ignore = || {
+        // SAFETY: no handler is installed.
+        Ok(unsafe { signal(Signal::SIGINT, SigHandler::SigIgn) }.map(drop)?)
+    };
+    // SAFETY: `signal` is async-signal-safe.
+    assert!(unsafe { start.pre_exec(ignore) }.output().unwrap().status.success());
     let mut shell = student.terminal();
     enter(&mut shell, "mkdir -p app/parts && cd app && FIRST=$(hostname)");
     // `tee` stands in for an editor: it writes what is typed, and is on every machine
