@@ -97,13 +97,13 @@ impl Assignment {
                 STEP.iter().filter_map(|key| Some(((*key).to_owned(), step.get(*key)?.clone()))).collect();
             let exercise = step.get("kind").and_then(Value::as_str) == Some("exercise");
             let open = |key: &str| {
-                let riddle = |check: &&Value| check.get("riddle").and_then(Value::as_bool) == Some(true);
                 let checks = step.get(key).and_then(Value::as_array).into_iter().flatten();
-                Value::Array(checks.filter(|check| !riddle(check)).cloned().collect())
+                Value::Array(checks.filter(|check| !is_riddle(check)).cloned().collect())
             };
             known.insert("given".into(), open("given"));
             if !exercise || self.show_checks {
                 known.insert("check".into(), open("check"));
+                known.insert("wrong".into(), Value::Array(advice(step)));
             }
             if exercise && self.hints {
                 // the last hint is often the solution itself, and everybody can read a file
@@ -160,6 +160,28 @@ impl Assignment {
     }
 }
 
+fn is_riddle(check: &Value) -> bool {
+    check.get("riddle").and_then(Value::as_bool) == Some(true)
+}
+
+/// The advice of a step's wrong answers, without their commands, which are often nearly the solution. Checks are renumbered
+/// because riddles aren't handed out.
+fn advice(step: &Table) -> Vec<Value> {
+    let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
+    let handed_out: Vec<i64> =
+        (1..).zip(list("check")).filter(|(_, check)| !is_riddle(check)).map(|(n, _)| n).collect();
+    let advice = |wrong: &Value| {
+        let fails = wrong.get("fails")?;
+        let first = fails.get(0).unwrap_or(fails).as_integer()?;
+        let (number, _) = (1_i64..).zip(&handed_out).find(|(_, number)| **number == first)?;
+        let mut entry =
+            Table::from_iter([("fails".to_owned(), number.into()), ("say".to_owned(), wrong.get("say")?.clone())]);
+        entry.extend(wrong.get("when").map(|when| ("when".to_owned(), when.clone())));
+        Some(Value::Table(entry))
+    };
+    list("wrong").filter_map(advice).collect()
+}
+
 /// The command lines of a `solution`, in whatever way they are written, without prompts.
 fn lines(solution: Option<&Value>) -> Vec<String> {
     let entries = match solution {
@@ -188,4 +210,18 @@ fn without_comments(chapter: &str) -> String {
     }
     out.push_str(chapter.get(rest..).unwrap_or_default());
     out
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn advice_is_handed_out_without_commands_or_riddles() {
+        let step = "check = [{ riddle = true }, {}]\n\
+                    wrong = [{ run = 'a', fails = 1, say = 'riddle' }, { run = 'b', fails = [2, 1], say = 's' }, { fails = 2 }]";
+        let expected: Table = "fails = 1\nsay = 's'".parse().unwrap();
+        assert_eq!(advice(&step.parse().unwrap()), [Value::Table(expected)]);
+    }
 }

@@ -143,6 +143,11 @@ fn one_check(check: &CheckGrade) -> String {
                 value(&report.expected),
                 value(&report.seen)
             );
+            // Observed output can imitate this line, so it's shown as code like the output itself.
+            let mut lines = report.hint.iter().flat_map(|hint| hint.lines());
+            if let Some(why) = lines.find_map(|line| line.trim().strip_prefix("why  ")) {
+                out.push_str(&format!("  - why: {}\n", code(why.trim())));
+            }
             let look = report.hint.as_ref().and_then(|hint| hint.split_once("look at it yourself: "));
             if let Some((_, look)) = look {
                 out.push_str(&format!("  - look at it yourself: {}\n", code(look)));
