@@ -42,3 +42,20 @@ impl Evidence {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_demo_that_came_true_by_other_work_is_not_credited() {
+        let text = "format_version = 1\ntitle = \"T\"\n[cluster]\n[[step]]\nid = \"a\"\n\
+                    [[step.check]]\nkind = \"service\"\nname = \"web\"\nwords = \"w\"\n";
+        let lab = crate::parse("c.md", "```console {step=a}\nmanager1$ x\n```\n", "labs/t/lab.toml", text).unwrap();
+        let credits =
+            |typed, saw_failing| Evidence { typed, saw_failing, ..Evidence::default() }.credits(&lab.steps[0]);
+        assert!(!credits(Typed::No, true) && !credits(Typed::Similar, false));
+        assert!(credits(Typed::Similar, true) && credits(Typed::Exact, false));
+    }
+}
