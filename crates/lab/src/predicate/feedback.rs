@@ -146,6 +146,9 @@ impl Feedback {
             Condition::Exists(true) => "any".to_owned(),
             Condition::Exists(false) => self.value(None),
             Condition::Count(inner) if self.noun().is_some() => count.expectation(inner),
+            Condition::Count(inner) if matches!(inner.conditions(), [Condition::Eq(zero)] if *zero == 0) => {
+                self.value(None)
+            }
             Condition::Count(inner) => format!("{} in all", plain.expectation(inner)),
             Condition::Distinct(inner) => format!("{} different ones", plain.expectation(inner)),
             Condition::Share(_) => "evenly spread".to_owned(),
