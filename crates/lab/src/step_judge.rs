@@ -71,6 +71,8 @@ pub enum Standing {
 struct History {
     /// How long it has been passing; `None` while it fails.
     passing: Option<Duration>,
+    /// When it started passing.
+    since: Duration,
     /// Whether the wait was already over when it started passing.
     late: bool,
     /// How much of its timeout is used up.
@@ -146,7 +148,9 @@ impl StepJudge {
         }
         self.charge_timeout(gap);
         for (history, result) in self.history.iter_mut().zip(&round.results) {
-            history.late = if history.passing.is_some() { history.late } else { self.expired };
+            if history.passing.is_none() {
+                (history.since, history.late) = (now, self.expired);
+            }
             history.passing = passes(result).then(|| history.passing.map_or(Duration::ZERO, |t| t + gap.min(MAX_GAP)));
         }
         self.results = round.results;
@@ -191,11 +195,11 @@ impl StepJudge {
 
     fn has_lasted(&self, at: usize) -> bool {
         let skipped = self.results.get(at).is_some_and(|result| result.status == Status::Skip);
-        let needed = match self.stable_for(at) {
-            stable_for if stable_for.is_zero() || skipped => Duration::ZERO,
-            stable_for => stable_for + self.lag,
-        };
-        self.history[at].passing.is_some_and(|passing| passing >= needed)
+        let (History { passing, since, .. }, stable_for) = (&self.history[at], self.stable_for(at));
+        // The lag only has to go by. Counting it in observed time would take a slow machine many more rounds.
+        let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
+        let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
+        passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))
     }
 
     fn has_converged(&self, now: Duration) -> bool {

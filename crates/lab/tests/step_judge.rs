@@ -118,3 +118,13 @@ fn two_rounds_far_apart_prove_nothing_about_the_time_between_them() {
         assert_eq!(judge.observe(round(Duration::from_secs(at), &[true], false)), Standing::Confirming);
     }
 }
+
+#[test]
+fn a_slow_machine_waits_longer_for_late_news_but_needs_no_more_rounds() {
+    let passes_at = |every: u64| {
+        let mut judge = StepJudge::new(&exercise(&[12]), WaitPolicy::Forever);
+        let slow = |at| Round { latency: Duration::from_millis(500), ..round(Duration::from_secs(at), &[true], false) };
+        (0..60).map(|number| number * every).find(|at| judge.observe(slow(*at)) == Standing::Passed)
+    };
+    assert_eq!((passes_at(1), passes_at(4)), (Some(8), Some(12)));
+}
