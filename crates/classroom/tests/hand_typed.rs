@@ -26,6 +26,7 @@ fn unambiguous_commands_are_read_as_meant() {
     let ps = "manager1$ docker ps";
     for (block, commands) in [
         ("manager1$ \ndocker ps", &[ps][..]),
+        ("manager1$ $A=1", &["manager1$ $A=1"]),
         ("manager1$ docker ps\nID  NAME\ndocker ps", &[ps, ps]),
         ("root@worker1:~# docker ps\nID  NAME", &["worker1$ docker ps"]),
         ("manager1$ root@worker1:~# sudo Docker ps", &["worker1$ docker ps"]),

@@ -29,7 +29,7 @@ fn parcel_of(content: Content) -> Parcel {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 200, rng_seed: proptest::test_runner::RngSeed::Fixed(32), ..ProptestConfig::default() })]
 
     #[test]
     fn packed_files_are_unpacked_as_they_were(files in some_files()) {

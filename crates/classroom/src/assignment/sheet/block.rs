@@ -81,7 +81,15 @@ impl Block<'_> {
             let first = if let Some(mut prompt) = self.prompt(line) {
                 // a line that was pasted behind the sheet's own prompt brings another one
                 let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
-                let inner = self.prompt(prompt.command).filter(is_ours);
+                // without a blank after it, a `$` starts a variable
+                let is_apart = |inner: &Prompt<'_>| {
+                    prompt
+                        .command
+                        .trim_end()
+                        .strip_suffix(inner.command.trim_end())
+                        .is_some_and(|before| before.ends_with(char::is_whitespace))
+                };
+                let inner = self.prompt(prompt.command).filter(is_ours).filter(is_apart);
                 if let Some(inner) = inner.filter(|inner| prompt::is_command(inner.command)) {
                     prompt = Prompt { host: inner.host.or(prompt.host), command: inner.command };
                 }
