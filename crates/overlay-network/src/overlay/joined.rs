@@ -11,7 +11,8 @@ use crate::apply::{NetError, NetNamespace, io};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::overlay::{self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, cable_name, ingress_cable_name};
 use crate::plan::{NetPlan, Observed, OverlayWish, diff};
-use crate::rules::Protocol;
+use crate::rules::conntrack::only_adds_backends;
+use crate::rules::{OverlayRules, Protocol};
 
 /// See the module.
 pub(super) struct Joined {
@@ -22,8 +23,10 @@ pub(super) struct Joined {
     pin: PathBuf,
     /// By endpoint, which namespace the process of a container was in: when it has gone, its number may be another's.
     inside: BTreeMap<String, NamespaceId>,
-    /// To whom connections were handed on: those who serve, and those who stopped and are not gone yet.
+    /// The backends that may have connections: those that serve, and those that stopped while they had some and aren't gone yet.
     backends: BTreeSet<IpAddr>,
+    /// The rules in the kernel, if conntrack is known to agree with them.
+    applied: Option<OverlayRules>,
 }
 
 /// Device and file number of a namespace.
@@ -38,7 +41,7 @@ fn namespace_id(pid: u32) -> Result<NamespaceId, NetError> {
 impl Joined {
     pub fn new(network: OverlayNetwork, namespace: NetNamespace, underlay: Arc<NetNamespace>, pin: PathBuf) -> Self {
         let wish = OverlayWish::new(network);
-        Self { wish, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new() }
+        Self { wish, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new(), applied: None }
     }
 
     /// What the namespace should look like, with its containers' cables.
@@ -92,9 +95,17 @@ impl Joined {
         Ok(())
     }
 
-    pub async fn apply_rules(&self) -> Result<(), NetError> {
+    pub async fn apply_rules(&mut self) -> Result<(), NetError> {
         let Some(rules) = self.wish.rules() else { return Ok(()) };
-        self.namespace.apply_overlay_rules(&rules).await.map_err(self.named())?;
+        let before = self.applied.take();
+        let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.named())?;
+        if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
+            let connected = self.namespace.forget_past_backends(&rules).map_err(self.named())?;
+            // A backend that no longer serves gets no new connections.
+            let serves = |backend| rules.services.iter().any(|service| service.backends.contains(&backend));
+            self.backends.retain(|backend| connected.contains(backend) || serves(*backend));
+        }
+        self.applied = Some(rules);
         Ok(())
     }
 
@@ -107,9 +118,7 @@ impl Joined {
         let ports = self.wish.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
         let there: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
         let gone: BTreeSet<IpAddr> = self.backends.difference(&there).copied().collect();
-        for protocol in [Protocol::Tcp, Protocol::Sctp] {
-            self.namespace.flush_conntrack(protocol, &gone).await.map_err(self.named())?;
-        }
+        self.namespace.forget_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.named())?;
         self.backends.retain(|backend| !gone.contains(backend));
         self.backends.extend(serving);
         Ok(())

@@ -3,6 +3,9 @@
 //! The rules decide at the first packet of a conversation; the others follow it. For TCP that is right: a connection
 //! ends by itself. UDP has no end but silence, so a client that keeps on asking would keep on asking a backend that
 //! is gone.
+//!
+//! To list one namespace's entries the kernel locks every bucket of the machine's table in turn, which takes tens of milliseconds
+//! however few there are. So this module lists as seldom as it can.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -87,26 +90,32 @@ impl NetNamespace {
     /// Forgets the conversations by one protocol that were handed on to these addresses; how many there were. For
     /// TCP with a container that is gone: whoever is connected gets a reset for the next packet, and not silence.
     pub async fn flush_conntrack(&self, protocol: Protocol, left: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
-        if left.is_empty() {
-            return Ok(0);
-        }
-        let families = left.iter().map(|address| Family::of(*address)).collect();
-        self.forget(protocol, families, |conversation| {
-            conversation.handed_on() && left.contains(&conversation.answers.0)
-        })
-        .await
+        self.forget_backends(&[protocol], left).await
     }
 
-    pub(super) async fn forget_past_backends(&self, rules: &OverlayRules) -> Result<usize, NetError> {
+    /// The same for several protocols, with one listing.
+    pub(crate) async fn forget_backends(
+        &self,
+        protocols: &[Protocol],
+        left: &BTreeSet<IpAddr>,
+    ) -> Result<usize, NetError> {
+        let open = self.open_connections(left.iter().copied())?;
+        self.forget(&open, protocols, |conversation| conversation.handed_on() && left.contains(&conversation.answers.0))
+    }
+
+    /// Forgets the UDP conversations that these rules would hand on elsewhere. Returns the backends that still have connections.
+    pub(crate) fn forget_past_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
         // only what had a load balancer address was ever handed on
-        let families = rules.load_balancer.iter().map(|address| Family::of(*address)).collect();
-        self.forget(Protocol::Udp, families, |conversation| conversation.past_backend(rules)).await
+        let open = self.open_connections(rules.load_balancer.iter().copied())?;
+        self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_backend(rules))?;
+        let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));
+        Ok(connected.map(|one| Conversation::of(one).answers.0).collect())
     }
 
-    pub(super) async fn forget_past_ports(&self, rules: &NodeRules) -> Result<usize, NetError> {
+    pub(super) fn forget_past_ports(&self, rules: &NodeRules) -> Result<usize, NetError> {
         let subnets = rules.bridges.iter().flat_map(|bridge| &bridge.subnets);
-        let families = subnets.map(|subnet| Family::of(subnet.address)).collect();
-        self.forget(Protocol::Udp, families, |conversation| conversation.past_port(rules)).await
+        let open = self.open_connections(subnets.map(|subnet| subnet.address))?;
+        self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_port(rules))
     }
 
     /// How many conversations conntrack remembers here. Where it does not say, there may be some.
@@ -115,39 +124,53 @@ impl NetNamespace {
         Ok(count.ok().and_then(|count| count.trim().parse().ok()).unwrap_or(u64::MAX))
     }
 
-    async fn forget(
-        &self,
-        protocol: Protocol,
-        families: BTreeSet<Family>,
-        past: impl Fn(&Conversation) -> bool,
-    ) -> Result<usize, NetError> {
-        // the kernel walks through the entries of the whole machine for each family: milliseconds
-        if self.conversations()? == 0 {
-            return Ok(0);
+    /// Lists the connections in the address families of `addresses`. Those that have ended are left out: by the time one is deleted,
+    /// its client may have begun a new one from the same port, and would lose that.
+    fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
+        let families: BTreeSet<Family> = addresses.map(Family::of).collect();
+        let mut open = Vec::new();
+        if families.is_empty() || self.conversations()? == 0 {
+            return Ok(open);
         }
-        let socket = self.filter()?;
-        let mut forgotten = 0;
         for family in families {
             let family = match family {
                 Family::V4 => libc::AF_INET,
                 Family::V6 => libc::AF_INET6,
             };
-            let found = socket.ask(&conntrack::list(family)).map_err(netlink("list conntrack entries"))?;
-            let found = found.iter().filter_map(Connection::read);
-            // An ended one is left alone: by the time it is deleted, its client may have begun a new conversation from the
-            // same port, and lose that.
-            let of_protocol = found.filter(|one| one.protocol == protocol_number(protocol) && !one.ended);
-            for connection in of_protocol.filter(|connection| past(&Conversation::of(connection))) {
-                match socket.tell(&connection.forget()) {
-                    Ok(()) => forgotten += 1,
-                    // ended by itself meanwhile
-                    Err(error) if error.is_not_found() => {}
-                    Err(error) => return Err(netlink("delete conntrack entry")(error)),
-                }
+            let found = self.filter()?.ask(&conntrack::list(family)).map_err(netlink("list conntrack entries"))?;
+            open.extend(found.iter().filter_map(Connection::read).filter(|one| !one.ended));
+        }
+        Ok(open)
+    }
+
+    fn forget(
+        &self,
+        open: &[Connection],
+        protocols: &[Protocol],
+        past: impl Fn(&Conversation) -> bool,
+    ) -> Result<usize, NetError> {
+        let mut forgotten = 0;
+        let chosen =
+            open.iter().filter(|one| protocols.iter().any(|protocol| one.protocol == protocol_number(*protocol)));
+        for connection in chosen.filter(|connection| past(&Conversation::of(connection))) {
+            match self.filter()?.tell(&connection.forget()) {
+                Ok(()) => forgotten += 1,
+                // ended by itself meanwhile
+                Err(error) if error.is_not_found() => {}
+                Err(error) => return Err(netlink("delete conntrack entry")(error)),
             }
         }
         Ok(forgotten)
     }
+}
+
+/// Whether all that has changed is that services which had backends have more. Every conversation then stays where it is.
+pub(crate) fn only_adds_backends(before: &OverlayRules, after: &OverlayRules) -> bool {
+    let mut without_new = after.clone();
+    for (service, old) in without_new.services.iter_mut().zip(&before.services) {
+        service.backends.retain(|backend| old.backends.is_empty() || old.backends.contains(backend));
+    }
+    before != after && *before == without_new
 }
 
 #[cfg(test)]
@@ -185,6 +208,24 @@ mod tests {
         assert!(!past("10.0.0.7:53", "10.0.0.7:53"), "nothing of ours");
         let inside = OverlayRules { ingress_interface: None, ..rules.clone() };
         assert!(conversation("172.18.0.2:5353", "10.0.0.5:53").past_backend(&inside));
+    }
+
+    #[test]
+    fn only_a_further_backend_leaves_conversations_alone() {
+        let rules = |backends: &[u8]| OverlayRules {
+            services: vec![VirtualService {
+                name: "dns".into(),
+                virtual_ips: vec!["10.0.0.2".parse().unwrap()],
+                backends: backends.iter().map(|host| IpAddr::from([10, 0, 0, *host])).collect(),
+                ports: Vec::new(),
+            }],
+            ..OverlayRules::default()
+        };
+        assert!(only_adds_backends(&rules(&[5]), &rules(&[4, 5])));
+        for (before, after) in [(&[][..], &[5][..]), (&[5], &[6]), (&[5, 6], &[5]), (&[5], &[5])] {
+            assert!(!only_adds_backends(&rules(before), &rules(after)), "{before:?} to {after:?}");
+        }
+        assert!(!only_adds_backends(&rules(&[5]), &OverlayRules::default()));
     }
 
     #[test]

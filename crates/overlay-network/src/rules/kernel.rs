@@ -35,11 +35,16 @@ impl NetNamespace {
     /// Makes the rules of an overlay's namespace these; whether they were others before. UDP conversations with
     /// backends that a service has no more are forgotten then, as they would go on for as long as someone speaks.
     pub async fn apply_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
-        let changed = self.replace(OVERLAY_TABLE, overlay_table(rules).as_ref(), "").await?.is_some();
+        let changed = self.replace_overlay_rules(rules).await?;
         if changed {
-            self.forget_past_backends(rules).await?;
+            self.forget_past_backends(rules)?;
         }
         Ok(changed)
+    }
+
+    /// The same without forgetting any conversations.
+    pub(crate) async fn replace_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
+        Ok(self.replace(OVERLAY_TABLE, overlay_table(rules).as_ref(), "").await?.is_some())
     }
 
     /// Makes the rules of the node's namespace these, with the kernel settings that they need; whether the rules
@@ -54,7 +59,7 @@ impl NetNamespace {
             return Ok(false);
         };
         if rules.has_udp_ports() || former.ends_with(UDP) {
-            self.forget_past_ports(rules).await?;
+            self.forget_past_ports(rules)?;
         }
         Ok(true)
     }

@@ -12,7 +12,7 @@
 //! What the rules are for and the tables that this comes to are `network-plan`'s; here are the messages that make the
 //! tables, and how they are read back.
 
-mod conntrack;
+pub(crate) mod conntrack;
 mod kernel;
 mod lower;
 pub(crate) mod raise;
