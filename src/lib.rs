@@ -36,6 +36,7 @@ mod session;
 mod support;
 mod tunnel;
 mod versioned;
+mod watcher;
 
 use std::ffi::OsString;
 use std::path::Path;

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
-use lab::Lab;
+use lab::{Lab, Progress, ProgressEvent};
+pub use lab::{StepProgress, StepState};
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,6 @@ use crate::content::Content;
 use student::Student;
 
 pub mod student;
-mod way;
 
 /// The version of the file.
 const FORMAT_VERSION: u32 = 1;
@@ -118,58 +118,6 @@ impl Open {
     pub fn of(content: &Content, lab: &Lab, engine: &str) -> Self {
         let labs = content.folder().map(|folder| folder.canonicalize().unwrap_or_else(|_| folder.to_owned()));
         Self { chapter: lab.id.clone(), engine: engine.to_owned(), labs, unfinished: false }
-    }
-}
-
-/// What a learner did of a step.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StepProgress {
-    /// How far.
-    #[serde(default)]
-    pub state: StepState,
-    /// One more than the number of the author's hints that were shown; 0 before the first request.
-    #[serde(default)]
-    pub hints: usize,
-    /// How often it was checked in vain.
-    #[serde(default, skip_serializing_if = "is_none")]
-    pub tries: u32,
-    /// An exercise's starting situation was there once.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub begun: bool,
-    /// What it breaks was broken.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub struck: bool,
-}
-
-fn is_none(count: &u32) -> bool {
-    *count == 0
-}
-
-/// How far a learner is with a step.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum StepState {
-    /// Not yet.
-    #[default]
-    Open,
-    /// By the learner.
-    Done,
-    /// By `swarmlab solve`: it counts as skipped.
-    Skipped,
-    /// By nobody, as far as can be seen: the learner has gone on.
-    #[serde(rename = "passed by")]
-    PassedBy,
-}
-
-impl StepState {
-    /// `open`, `done`, `skipped`, `passed by`
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Open => "open",
-            Self::Done => "done",
-            Self::Skipped => "skipped",
-            Self::PassedBy => "passed by",
-        }
     }
 }
 
@@ -357,9 +305,25 @@ impl Session {
         self.chapters.get(chapter).and_then(|c| c.get(step)).cloned().unwrap_or_default()
     }
 
-    /// The progress of a step, to be changed.
-    pub fn step_mut(&mut self, chapter: &str, step: &str) -> &mut StepProgress {
-        self.chapters.entry(chapter.to_owned()).or_default().entry(step.to_owned()).or_default()
+    /// The progress through a chapter.
+    pub fn progress(&self, chapter: &str) -> Progress {
+        let mut progress = Progress::default();
+        progress.steps = self.chapters.get(chapter).cloned().unwrap_or_default();
+        progress.last = self.last_steps.get(chapter).cloned();
+        progress.prepared_for = self.set_to.get(chapter).cloned();
+        progress.unannounced = self.news.get(chapter).cloned();
+        progress
+    }
+
+    /// Applies an event to the progress through a chapter.
+    pub fn apply(&mut self, lab: &Lab, event: ProgressEvent<'_>) {
+        let mut progress = self.progress(&lab.id);
+        progress.apply(lab, event);
+        self.forget(&lab.id);
+        self.chapters.extend((!progress.steps.is_empty()).then(|| (lab.id.clone(), progress.steps)));
+        self.last_steps.extend(progress.last.map(|step| (lab.id.clone(), step)));
+        self.set_to.extend(progress.prepared_for.map(|step| (lab.id.clone(), step)));
+        self.news.extend(progress.unannounced.map(|step| (lab.id.clone(), step)));
     }
 
     /// Forgets the progress of a chapter.
@@ -384,7 +348,8 @@ mod tests {
         assert!(matches!(session.open(), Err(SessionError::NotStarted)));
         let open = Open { chapter: "chapter-1".into(), engine: "embedded".into(), labs: None, unfinished: false };
         session.enter(open);
-        session.step_mut("chapter-1", "a").state = StepState::Skipped;
+        session.chapters.entry("chapter-1".into()).or_default().entry("a".into()).or_default().state =
+            StepState::Skipped;
         session.write(&path).unwrap();
         assert_eq!(Session::read(&path).unwrap(), session);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use lab::{Evidence, Status, Step, StepKind, WaitPolicy};
+use lab::{Evidence, ProgressEvent, Status, Step, StepKind, StepState, WaitPolicy};
 
 use super::step;
 use crate::engine::Cluster;
@@ -93,10 +93,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
                 return Ok(report::exit_code(status));
             }
             say!("\nNot yet. `swarmlab hint {}` helps.", step.number);
-            lesson.edit(|session, chapter| {
-                let progress = session.step_mut(chapter, &step.id);
-                progress.tries = progress.tries.saturating_add(1);
-            })?;
+            lesson.report(ProgressEvent::CheckFailed(&step))?;
             if step.kind == StepKind::Demo {
                 say!("Are you past this already? `swarmlab check {}` looks at the next one.", step.number + 1);
             }
@@ -126,12 +123,11 @@ fn tell_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
 /// Who asks after a command means that command. Its step may have been ticked off by then, so that the next one would be
 /// judged, which nobody has begun: the step that has just come true, if there is such a one.
 fn just_done(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, Failure> {
-    if lesson.session.is_set_to(&lesson.lab).is_some() {
+    if lesson.progress().prepared_step(&lesson.lab).is_some() {
         return Ok(None);
     }
-    let lab = lesson.lab.clone();
-    let mut news = None;
-    lesson.edit(|session, _| news = session.take_news(&lab).cloned())?;
+    let news = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
+    lesson.report(ProgressEvent::Announced)?;
     // a step that only shows something holds before anybody has looked
     let done_too = || step.tells() && lesson.holds(cluster, step);
     // what has come true may be over again: then there is nothing to tell
@@ -152,7 +148,16 @@ fn tell_done(lesson: &Lesson, done: &Step) {
 fn counts(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<bool, Failure> {
     let mut evidence = Evidence::default();
     evidence.claimed = true;
-    let Credit::NotStarted(missing) = lesson.credit(cluster, step, evidence)? else { return Ok(true) };
+    let missing = match lesson.credit(cluster, step, evidence)? {
+        Credit::NotStarted(missing) => missing,
+        Credit::NotRun if lesson.state(&step.id) != StepState::Done => {
+            say!("\nThe checks pass, but you haven't run this step's commands, so it isn't marked as done:");
+            lesson.lines(step).iter().for_each(|line| say!("  {line}"));
+            lesson.report(ProgressEvent::MovedPast(step))?;
+            return Ok(true);
+        }
+        Credit::Given | Credit::NotRun => return Ok(true),
+    };
     say!("\nThis holds, but nobody had to do anything for it: the exercise begins when this is so:");
     say!("  {missing}");
     say!("The steps before it lead there; `swarmlab reset {}` does them for you.", step.number);

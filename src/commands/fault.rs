@@ -8,7 +8,6 @@ use crate::journal;
 use crate::lab_line::FaultAction;
 use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, open_cluster};
-use crate::session::Session;
 use crate::support::{Failure, LabsDir};
 
 /// Arguments of `swarmlab fault`.
@@ -52,9 +51,7 @@ impl Target {
             if words.split(' ').next() != Some("ls") {
                 record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
             }
-            let lesson = Lesson::open(self.labs.path())?;
-            Session::edit(|session| session.strike(&lesson.lab, &words))?;
-            Ok(())
+            Lesson::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
         };
         act().map_or_else(Failure::report, |()| ExitCode::SUCCESS)
     }

@@ -2,10 +2,11 @@
 
 use std::process::ExitCode;
 
+use lab::ProgressEvent;
+
 use super::step;
 use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, heading, restore};
-use crate::session::StepProgress;
 use crate::support::Failure;
 
 pub use crate::support::RedoArgs as Args;
@@ -23,9 +24,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     record_or_warn(Recorder::collect);
     restore::begin_anew(&mut lesson, &step, args.consent)?;
     record_or_warn(|recorder| recorder.reset(&step.reset));
-    lesson.edit(|session, chapter| {
-        *session.step_mut(chapter, &step.id) = StepProgress { begun: true, ..StepProgress::default() };
-    })?;
+    lesson.report(ProgressEvent::Reset(&step))?;
     say!("You can try it again: {}.", heading(&step));
     step::tell(&lesson, &step);
     Ok(())

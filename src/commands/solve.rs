@@ -1,17 +1,15 @@
 //! `swarmlab solve`: does a step for the learner, command by command, and counts it as skipped.
 
 use std::process::ExitCode;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use lab::report::StepReport;
-use lab::{Check, Status, Step};
+use lab::report::{CheckReport, StepReport};
+use lab::{ProgressEvent, Status, Step, WaitPolicy};
 
 use super::step;
 use crate::executor::{Event, Executor};
-use crate::lesson::pace::PAUSE;
 use crate::lesson::{Lesson, heading, restore};
 use crate::report::{self, Format, Live};
-use crate::session::StepState;
 use crate::support::Failure;
 
 pub use crate::support::RedoArgs as Args;
@@ -55,7 +53,8 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         say!("    {reason}");
     }
     if matches!(report.status, Status::Pass | Status::Skip) {
-        lesson.set(&step, StepState::Skipped)?;
+        lesson.report(ProgressEvent::Solved(&step))?;
+        lesson.report_typed(&*lesson.cluster()?)?;
         step::tell_next(&lesson);
     }
     Ok(report::exit_code(report.status))
@@ -63,22 +62,16 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 
 /// What of an exercise's starting situation is not there once the swarm has done what it is busy with. The step before may be only
 /// seconds old, and to wait for it is quicker than to set the lab back.
-fn missing_at_rest<'s>(lesson: &Lesson, step: &'s Step) -> Result<Option<&'s Check>, Failure> {
+fn missing_at_rest(lesson: &Lesson, step: &Step) -> Result<Option<CheckReport>, Failure> {
     let cluster = lesson.cluster()?;
-    let began = Instant::now();
-    let mut busy: Option<Instant> = None;
-    loop {
-        let Some(missing) = lesson.missing(&*cluster, step) else { return Ok(None) };
-        if let Some(what) = lesson.under_way(&*cluster, step)
-            && busy.replace(Instant::now()).is_none()
-        {
-            say!("One moment: {what}.");
-        }
-        if busy.is_none_or(|last| last.elapsed() > lab::PROPAGATION) || began.elapsed() > SETTLING {
-            return Ok(Some(missing));
-        }
-        std::thread::sleep(PAUSE);
+    if lesson.missing(&*cluster, step).is_none() {
+        return Ok(None);
     }
+    let busy = lesson.under_way(&*cluster, step).inspect(|what| say!("One moment: {what}."));
+    let limit = if busy.is_some() { SETTLING } else { Duration::ZERO };
+    let lacks = |feature: &str| lesson.lacks(feature);
+    Ok(Executor::new(&*cluster, &lacks)
+        .await_given(step, WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit }))
 }
 
 /// Does the step's commands and makes its checks.

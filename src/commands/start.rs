@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use lab::Step;
+use lab::{ProgressEvent, Step};
 
 use super::join::{Found, Join};
 use crate::content::Content;
@@ -162,7 +162,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
             }
         };
         restore::build(&mut lesson, args.listen.address()?, &steps)?;
-        lesson.set_to(at.as_ref())?;
+        lesson.report(ProgressEvent::Prepared(at.as_ref()))?;
     }
     Ok((lesson, at))
 }

@@ -58,7 +58,7 @@ fn next_chapter(lesson: &Lesson) -> Option<Lab> {
 
 /// Tells the next open step, or that there is none.
 pub fn tell_next(lesson: &Lesson) {
-    let last = lesson.session.last_step(&lesson.lab).map_or(0, |step| step.number);
+    let last = lesson.progress().last_step(&lesson.lab).map_or(0, |step| step.number);
     if let Some(step) = lesson.current().filter(|step| step.number >= last) {
         return tell(lesson, step);
     }

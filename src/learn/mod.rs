@@ -2,24 +2,22 @@
 //!
 //! ```text
 //!  keys, mouse --> model (pure) --> deeds: type, open a shell, look at a step
-//!  shells, follower --> news ----^        |
+//!  shells, watcher  --> news ----^        |
 //!  chapter --> page --> prose (pure) --> draw <-- emulator
 //! ```
 //!
 //! [`workbook`] holds the threads together. Everything that decides is pure and tested without a terminal; what the
-//! follower finds true stands in the progress file, as for `swarmlab check`. Without a terminal that can be drawn on,
+//! watcher finds true stands in the progress file, as for `swarmlab check`. Without a terminal that can be drawn on,
 //! [`plain`] says the same in lines.
 
 mod areas;
 mod draw;
 mod emulator;
 mod face;
-pub mod follower;
 mod key_bytes;
 mod keys;
 pub mod machine;
 mod model;
-pub mod news;
 mod over;
 mod page;
 mod panel;

@@ -8,10 +8,10 @@ use lab::{Lab, Step, StepKind};
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 
 use super::keys::{self, Act};
-use super::news::{News, for_nothing, holds};
 use super::prose::StepLines;
 use super::tab::{Ended, Kind, Tab, Work};
 use crate::session::{StepProgress, StepState};
+use crate::watcher::news::{News, for_nothing, holds};
 
 /// Whose the keys are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub enum Deed {
     Renew(usize),
     /// This tab, the last one, has gone.
     Close(usize),
-    /// The follower looks at this step, or at none.
+    /// The watcher looks at this step, or at none.
     LookAt(Option<usize>),
     /// The next hint of this step is wanted.
     Hint(usize),
@@ -446,7 +446,7 @@ impl Model {
         }
     }
 
-    /// Takes in what the follower saw.
+    /// Takes in what the watcher saw.
     pub fn news(&mut self, news: News) {
         match news {
             News::Progress(progress) => {

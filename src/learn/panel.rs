@@ -6,11 +6,11 @@ use ratatui::text::{Line, Span};
 
 use super::face::{self, Signs};
 use super::model::{Model, Tone};
-use super::news::{holds, is_unseen};
 use super::page::{self, Block};
 use super::prose;
 use super::wrap::{Pieces, wrap};
 use crate::session::StepState;
+use crate::watcher::news::{holds, is_unseen};
 
 /// Said of a step that is done, and whose checks do not hold any more.
 const MOVED_ON: &str = "This was done before; the lab has moved on since.";

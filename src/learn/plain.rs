@@ -8,15 +8,15 @@ use lab::report::CheckReport;
 use lab::{Step, StepKind};
 
 use super::face::TYPED;
-use super::follower::Follower;
 use super::machine;
-use super::news::{News, for_nothing, holds};
 use super::page::{self, Block, Item};
 use super::prose::{self, Setting};
 use super::tab::Work;
 use crate::lesson::{Lesson, heading};
 use crate::session::StepState;
 use crate::support::{Failure, find_step};
+use crate::watcher::Watcher;
+use crate::watcher::news::{News, for_nothing, holds};
 
 /// Columns of the text.
 const WIDTH: usize = 80;
@@ -36,16 +36,16 @@ struct Reader {
     busy: Option<String>,
     /// The verdict was asked for before there was one.
     asked: bool,
-    follower: Follower,
+    watcher: Watcher,
 }
 
 /// Tells the chapter from a step on, until the learner leaves it.
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let (events, happened) = channel();
     let tell = events.clone();
-    let follower = Follower::start(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
     let chapter = page::chapter(chapter, &lesson.lab);
-    let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, follower };
+    let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
     say(&format!("{}. Say one of: {WORDS}.", reader.lesson.lab.title));
     reader.tell();
     reader.listen(&events, &happened)
@@ -103,7 +103,7 @@ impl Reader {
                 let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
                 if all && self.step().kind == StepKind::Demo {
                     let step = self.step().clone();
-                    self.lesson.set(&step, StepState::PassedBy)?;
+                    self.lesson.move_past(&step)?;
                 }
                 self.go_to(self.at + 1);
             }
@@ -136,14 +136,14 @@ impl Reader {
 
     /// As [`run`](Self::run), and what it does is not taken for the learner's doing.
     fn work(&self, work: Work, step: &str) {
-        self.follower.look_at(None);
+        self.watcher.look_at(None);
         self.run(work.name(), step);
-        self.follower.look_at(Some(self.at));
+        self.watcher.look_at(Some(self.at));
     }
 
     fn go_to(&mut self, at: usize) {
         (self.at, self.checks, self.busy) = (at, Vec::new(), None);
-        self.follower.look_at(Some(at));
+        self.watcher.look_at(Some(at));
         self.tell();
     }
 

@@ -14,11 +14,11 @@ use super::draw::{View, draw};
 use super::emulator::Emulator;
 use super::face::{DRAWN, Signs, TYPED};
 use super::model::{Deed, Hands, Model, Over, Page};
-use super::news::News;
 use super::prose::{self, Setting};
 use super::tab::Work;
 use super::{page, panel};
 use crate::session::{StepProgress, StepState};
+use crate::watcher::news::News;
 
 const CHAPTER: &str = include_str!("../../crates/lab/tests/fixtures/sample/chapter.md");
 const LAB: &str = include_str!("../../crates/lab/tests/fixtures/sample/lab.toml");

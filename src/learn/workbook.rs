@@ -1,4 +1,4 @@
-//! The workbook at work: takes in keys, what shells print and what the follower sees, one after the other, and draws.
+//! The workbook at work: takes in keys, what shells print and what the watcher sees, one after the other, and draws.
 //!
 //! Nothing here waits for a node: whatever may take long is a thread's, which tells when it is done.
 
@@ -13,9 +13,7 @@ use ratatui::layout::Rect;
 use super::areas::{self, Areas};
 use super::draw::{View, draw};
 use super::face::Signs;
-use super::follower::Follower;
 use super::model::{Deed, Hands, Model, Page};
-use super::news::News;
 use super::page::{self, Block, Item};
 use super::prose::{self, Setting, Sheet};
 use super::shell::Shell;
@@ -24,8 +22,10 @@ use super::terminal::Opened;
 use super::window::{self, Signals, Window};
 use super::{key_bytes, machine, panel};
 use crate::lesson::Lesson;
-use crate::session::{Session, StepProgress, StepState};
+use crate::session::{Session, StepProgress};
 use crate::support::Failure;
+use crate::watcher::Watcher;
+use crate::watcher::news::News;
 
 mod typing;
 
@@ -38,7 +38,7 @@ const PICTURE: Duration = Duration::from_millis(15);
 enum Event {
     /// A key, the mouse, a new size.
     Input(Input),
-    /// The follower saw something.
+    /// The watcher saw something.
     News(News),
     /// So many hints of a step are to be told.
     Hint(usize, usize),
@@ -57,7 +57,7 @@ struct Workbook {
     model: Model,
     lesson: Lesson,
     shells: Vec<Option<Shell>>,
-    follower: Follower,
+    watcher: Watcher,
     events: Sender<Event>,
     chapter: Vec<Item>,
     sheet: Sheet,
@@ -85,7 +85,7 @@ struct SetFor {
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let (events, happened) = channel();
     let tell = events.clone();
-    let follower = Follower::start(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
     let progress = lesson.lab.steps.iter().map(|step| lesson.session.step(&lesson.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let model = Model::new(Arc::clone(&lesson.lab), progress, at);
@@ -95,7 +95,7 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let mut workbook = Workbook {
         chapter,
         shells: Vec::new(),
-        follower,
+        watcher,
         events,
         sheet: Sheet::default(),
         set_for: None,
@@ -219,14 +219,14 @@ impl Workbook {
                 Deed::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
                 Deed::Open(tab) | Deed::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
                 Deed::Close(tab) => self.shells.truncate(tab),
-                Deed::LookAt(step) => self.follower.look_at(step),
+                Deed::LookAt(step) => self.watcher.look_at(step),
                 Deed::Hint(step) => self.aside(move |lesson| {
                     let wanted = lesson.lab.steps.get(step).cloned()?;
                     lesson.next_hint(&wanted).ok().map(|told| Event::Hint(step, told))
                 }),
                 Deed::Passed(step) => self.aside(move |lesson| {
                     let passed = lesson.lab.steps.get(step).cloned()?;
-                    lesson.set(&passed, StepState::PassedBy).ok()?;
+                    lesson.move_past(&passed).ok()?;
                     None
                 }),
                 Deed::Scroll(lines) => {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lab::report::CheckReport;
-use lab::{Check, Round, Standing, Step, StepJudge};
+use lab::{Check, ProgressEvent, Round, Standing, Step, StepJudge};
 
 use super::{Lesson, TOKEN};
 use crate::engine::Cluster;
@@ -58,13 +58,8 @@ impl Lesson {
     /// request is free and shows none, so that the student learns the price first.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, Failure> {
         let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
-        let mut shown = 0;
-        self.edit(|session, chapter| {
-            let progress = session.step_mut(chapter, &step.id);
-            shown = progress.hints.max(usize::from(!costs)).min(step.hints.len());
-            progress.hints = shown + 1;
-        })?;
-        Ok(shown)
+        self.report(ProgressEvent::HintRequested { step, costs })?;
+        Ok(self.progress().step(step).hints - 1)
     }
 
     /// A demo's commands with this cluster's join tokens and ports in place of those of the recorded run.

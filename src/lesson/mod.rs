@@ -5,14 +5,13 @@ pub mod belongings;
 pub mod credit;
 mod glance;
 pub mod homework;
-pub mod pace;
 pub mod restore;
 pub mod typed;
 
 use std::path::Path;
 use std::sync::Arc;
 
-use lab::{Check, Lab, Step, StepKind, WaitPolicy};
+use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
 
 use crate::content::Content;
 use crate::engine::{self, Cluster, DownNode, EngineError};
@@ -91,29 +90,31 @@ impl Lesson {
     /// The same, and the learner is there from now on.
     pub fn turn_to(&mut self, named: Option<&str>) -> Result<Step, Failure> {
         let step = self.step(named)?.clone();
-        self.session = Session::edit(|session| {
-            session.turn_to(&self.lab, &step);
-            if named.is_some() {
-                // else the next `check` would go back to the demo that came true before
-                session.take_news(&self.lab);
-            }
-            session.clone()
-        })?;
+        self.report(ProgressEvent::Selected(&step))?;
+        if named.is_some() {
+            // Otherwise the next `check` would go back to the demo that was noticed before.
+            self.report(ProgressEvent::Announced)?;
+        }
         Ok(step)
     }
 
-    /// Where the learner is, see [`Session::current`].
+    /// The learner's progress, as of the last change or refresh.
+    pub fn progress(&self) -> Progress {
+        self.session.progress(&self.lab.id)
+    }
+
+    /// Where the learner is, see [`Progress::current`].
     pub fn current(&self) -> Option<&Step> {
-        self.session.current(&self.lab)
+        self.progress().current(&self.lab)
     }
 
     /// What `reset` takes back: the step that the learner dealt with last; the exercise after it, where that was a demo, since
     /// an exercise is what goes wrong.
     pub fn last(&self) -> Option<&Step> {
-        if let Some(step) = self.session.is_set_to(&self.lab) {
+        if let Some(step) = self.progress().prepared_step(&self.lab) {
             return Some(step);
         }
-        let last = self.session.last_step(&self.lab);
+        let last = self.progress().last_step(&self.lab);
         let exercise = self.current().filter(|step| step.kind == StepKind::Exercise);
         match last {
             Some(last) if last.kind == StepKind::Exercise => Some(last),
@@ -144,7 +145,7 @@ impl Lesson {
     /// is over then, and does not come back.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
         let next = self.lab.steps.iter().skip(step.number).take(NEAR).find(|step| step.kind == StepKind::Exercise)?;
-        if self.session.is_set_to(&self.lab).is_some() {
+        if self.progress().prepared_step(&self.lab).is_some() {
             return None;
         }
         let begun = !next.given.is_empty() && self.session.step(&self.lab.id, &next.id).begun;
@@ -166,23 +167,16 @@ impl Lesson {
         }
     }
 
-    /// Keeps how far a step is, see [`Session::reach`].
-    pub fn set(&mut self, step: &Step, state: StepState) -> Result<(), Failure> {
-        self.session = Session::edit(|session| {
-            session.reach(&self.lab, step, state);
-            session.clone()
-        })?;
-        if let Ok(cluster) = self.cluster() {
-            typed::credit(&*cluster, &self.lab)?;
-            self.session = Session::load()?;
-        }
-        Ok(())
+    /// Applies an event to the progress file.
+    pub fn report(&mut self, event: ProgressEvent<'_>) -> Result<(), Failure> {
+        let lab = self.lab.clone();
+        self.edit(|session, _| session.apply(&lab, event))
     }
 
-    /// Notes that the cluster is now just before this step, or, without one, where the learner is.
-    pub fn set_to(&mut self, step: Option<&Step>) -> Result<(), Failure> {
-        let lab = self.lab.clone();
-        self.edit(|session, _| session.set_to(&lab, step))
+    /// Notes that the learner went on to the next step.
+    pub fn move_past(&mut self, step: &Step) -> Result<(), Failure> {
+        self.report(ProgressEvent::MovedPast(step))?;
+        self.cluster().map_or(Ok(()), |cluster| self.report_typed(&*cluster))
     }
 
     /// Changes the progress file.

@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use lab::{Check, Lab, Step};
+use lab::{Check, Lab, ProgressEvent, Step};
 
 use super::{Lesson, belongings};
 use crate::background;
@@ -19,7 +19,7 @@ use crate::engine::{self, ClusterSpec, Lifetime, Progress};
 use crate::executor::motion;
 use crate::executor::{Event, Executor, NoStart, boot, cluster_spec};
 use crate::sandbox::state;
-use crate::session::{Session, StepState, cluster_name};
+use crate::session::{Session, cluster_name};
 use crate::support::{Consent, Failure};
 
 /// How long a swarm may take to be as it was before a step, and the pause between two looks.
@@ -95,15 +95,10 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
         })
     };
     let (worked, rest) = steps.split_at(if prepared.is_ok() { started } else { started.saturating_sub(1) });
-    lesson.edit(|session, chapter| {
+    let lab = lesson.lab.clone();
+    lesson.edit(|session, _| {
         session.unfinished(false);
-        for step in worked {
-            let progress = session.step_mut(chapter, &step.id);
-            progress.begun = true;
-            if matches!(progress.state, StepState::Open | StepState::PassedBy) {
-                progress.state = StepState::Skipped;
-            }
-        }
+        worked.iter().for_each(|step| session.apply(&lab, ProgressEvent::Replayed(step)));
     })?;
     match prepared {
         Ok(()) => Ok(()),
@@ -133,7 +128,7 @@ pub fn wake(lesson: &Lesson, step: &Step) -> Result<(), Failure> {
 pub fn begin_anew(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<(), Failure> {
     wake(lesson, step)?;
     if undo(lesson, step)? {
-        return lesson.set_to(Some(step));
+        return lesson.report(ProgressEvent::Prepared(Some(step)));
     }
     eprintln!("{} can only begin anew on fresh machines.", super::heading(step));
     set_back(lesson, step, consent)
@@ -175,7 +170,7 @@ pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<()
         cluster.shutdown()?;
     }
     build(lesson, None, &before)?;
-    lesson.set_to(Some(step))
+    lesson.report(ProgressEvent::Prepared(Some(step)))
 }
 
 /// How far a replay is: a line that moves on a terminal, else one for each step.

@@ -4,49 +4,31 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use lab::{Evidence, LAB_NODE, Lab, Step, Typed};
+use lab::{LAB_NODE, Lab, Progress, Step, StepState, Typed};
 
 use crate::engine::{Cluster, Command, ExecOptions};
-use crate::session::{Session, StepState};
-use crate::support::Failure;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Words by which a command is known: `docker node inspect`. What follows people put in their own way.
 const WORDS: usize = 3;
 
-/// What the histories show of this demo's commands.
-pub fn of(cluster: &dyn Cluster, lab: &Lab, session: &Session, step: &Step) -> Typed {
-    let progress = |step: &Step| session.step(&lab.id, &step.id);
-    match step.commands.iter().all(|command| command.node == LAB_NODE) {
-        // Commands on the learner's own machine leave no history, but `swarmlab fault` notes its step.
-        true if progress(step).struck => Typed::Exact,
-        true => Typed::No,
-        false => told_by(lab, &|step| progress(step).state, step, &mut |node| history(cluster, node)),
-    }
+/// The nodes' shell histories. Each is read once, when it's first needed.
+pub struct Histories<'c> {
+    cluster: &'c dyn Cluster,
+    read: BTreeMap<String, String>,
 }
 
-/// Of the steps that were passed by, those whose commands were typed are done.
-pub fn credit(cluster: &dyn Cluster, lab: &Lab) -> Result<(), Failure> {
-    let session = Session::load()?;
-    let state = |step: &Step| session.step(&lab.id, &step.id).state;
-    let mut read: BTreeMap<String, String> = BTreeMap::new();
-    let mut history = |node: &str| read.entry(node.to_owned()).or_insert_with(|| history(cluster, node)).clone();
-    let passed = lab.steps.iter().filter(|step| state(step) == StepState::PassedBy);
-    let typed: Vec<&Step> = passed
-        .filter(|step| {
-            let mut evidence = Evidence::default();
-            evidence.typed = told_by(lab, &state, step, &mut history);
-            evidence.credits(step)
-        })
-        .collect();
-    if !typed.is_empty() {
-        Session::edit(|session| {
-            for step in typed {
-                session.step_mut(&lab.id, &step.id).state = StepState::Done;
-            }
-        })?;
+impl<'c> Histories<'c> {
+    pub fn of(cluster: &'c dyn Cluster) -> Self {
+        Self { cluster, read: BTreeMap::new() }
     }
-    Ok(())
+
+    /// What they show of a demo's commands.
+    pub fn typed(&mut self, lab: &Lab, progress: &Progress, step: &Step) -> Typed {
+        told_by(lab, &|step| progress.step(step).state, step, &mut |node| {
+            self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).clone()
+        })
+    }
 }
 
 fn history(cluster: &dyn Cluster, node: &str) -> String {

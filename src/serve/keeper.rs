@@ -11,19 +11,19 @@ use serde_json::{Value, json};
 use super::message::Notice;
 use super::picture;
 use super::workplace::{Look, Workplace};
-use crate::learn::follower::Follower;
-use crate::learn::news::{News, for_nothing, is_unseen};
 use crate::learn::tab::Work;
 use crate::lesson::Lesson;
-use crate::lesson::pace::{Pace, WITH_EVENTS, respite};
 use crate::session::{Session, StepState};
+use crate::watcher::Watcher;
+use crate::watcher::news::{News, for_nothing, is_unseen};
+use crate::watcher::pace::{Pace, WITH_EVENTS, respite};
 
 /// What is known from the last look.
 #[derive(Default)]
 struct Keeper {
     /// The chapter whose progress is shown.
     chapter: Option<Arc<Lab>>,
-    follower: Option<Followed>,
+    watcher: Option<Followed>,
     /// The state of the lab at the last look; nothing before the first.
     state: &'static str,
     /// No picture is taken before this: it is most of what a look costs, and every click is the reason for several looks.
@@ -35,7 +35,7 @@ struct Keeper {
 /// The lab that is followed.
 struct Followed {
     chapter: String,
-    by: Follower,
+    by: Watcher,
     /// The step, and what was done, when it was told last where to look.
     told: (Option<usize>, usize),
 }
@@ -57,7 +57,7 @@ pub fn keep(workplace: &Arc<Workplace>, woken: &Receiver<()>) {
             before = now;
         }
         // ends its thread as well
-        keeper.follower = None;
+        keeper.watcher = None;
     }
 }
 
@@ -103,7 +103,7 @@ impl Keeper {
             self.next_picture = Some(Instant::now() + respite(began.elapsed()));
         }
         let Some(lesson) = lesson.filter(|_| cluster.is_some()) else {
-            self.follower = None;
+            self.watcher = None;
             workplace.show("checks", Value::Null);
             return;
         };
@@ -114,18 +114,18 @@ impl Keeper {
     }
 
     fn follow(&mut self, workplace: &Arc<Workplace>, lesson: Lesson, wanted: (Option<usize>, usize)) {
-        match &mut self.follower {
-            Some(follower) if follower.chapter == lesson.lab.id => {
-                if follower.told != wanted {
-                    follower.told = wanted;
-                    follower.by.look_soon_at(wanted.0);
+        match &mut self.watcher {
+            Some(watcher) if watcher.chapter == lesson.lab.id => {
+                if watcher.told != wanted {
+                    watcher.told = wanted;
+                    watcher.by.look_soon_at(wanted.0);
                 }
             }
-            follower => {
+            watcher => {
                 let (lab, own) = (lesson.lab.clone(), Arc::clone(workplace));
                 let chapter = lab.id.clone();
-                let by = Follower::start(lesson, wanted.0, move |news| hear(&own, &lab, news));
-                *follower = Some(Followed { chapter, by, told: wanted });
+                let by = Watcher::subscribe(lesson, wanted.0, move |news| hear(&own, &lab, news));
+                *watcher = Some(Followed { chapter, by, told: wanted });
             }
         }
     }
@@ -152,7 +152,7 @@ fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
     json!({ "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points() })
 }
 
-/// Puts on the board what the follower sees.
+/// Puts on the board what the watcher sees.
 fn hear(workplace: &Workplace, lab: &Lab, news: News) {
     let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
     match news {

@@ -8,7 +8,7 @@
 //!
 //! [`server`] speaks HTTP and WebSocket and knows nothing of labs; [`workplace`] does what pages ask for; what they are shown is
 //! decided by pure parts ([`Board`](lab_programs::Board), [`tape`], [`picture`]). Whether a step is done tells the same
-//! [follower](crate::learn::follower) as for `swarmlab learn`.
+//! [watcher](crate::watcher) as for `swarmlab learn`.
 //!
 //! A book on the web has the same pages with a machine of their own: `page/machine.js` emulates it, `book/online` makes it, and this
 //! program runs there too, at the other end of a [serial line](line).

@@ -19,7 +19,7 @@ pub enum Typed {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The learner asked for the step to be checked. That is all there is to go by for someone who uses a client outside the nodes.
+    /// The learner asked for the step to be checked. A client outside the nodes leaves no shell history, so this stands in for it.
     pub claimed: bool,
     /// The step's checks were seen to fail while the learner was at it.
     pub saw_failing: bool,
@@ -34,11 +34,10 @@ impl Evidence {
     pub fn credits(&self, step: &Step) -> bool {
         match (step.kind, self.typed) {
             (StepKind::Exercise, _) => self.started,
-            (StepKind::Demo, _) if self.claimed => true,
             (StepKind::Demo, Typed::Exact) => true,
+            (StepKind::Demo, Typed::No) if !self.claimed => false,
             // A demo that only shows something has no check that could have failed.
-            (StepKind::Demo, Typed::Similar) => self.saw_failing || !step.tells(),
-            (StepKind::Demo, Typed::No) => false,
+            (StepKind::Demo, _) => self.saw_failing || !step.tells(),
         }
     }
 }

@@ -33,6 +33,7 @@ mod mutate;
 mod object;
 mod people;
 mod predicate;
+mod progress;
 mod readonly;
 pub mod recording;
 pub mod report;
@@ -60,6 +61,7 @@ pub use model::{
 };
 pub use object::Object;
 pub use predicate::Predicate;
+pub use progress::{Progress, ProgressEvent, StepProgress, StepState};
 pub use rewrite::{NewOutput, rewrite};
 pub use source::Source;
 pub use step_judge::{PROPAGATION, Round, Standing, StepJudge, WaitPolicy};

@@ -1,12 +1,7 @@
-//! Follows a learner through a chapter by what its cluster shows, so that nobody has to say "done" after each command.
+//! Chooses the steps to watch while a learner works. [`Progress`](crate::Progress) decides what the observations mean.
 //!
-//! A demo has come true when its checks were seen to fail and then hold. That a later one came true carries those before
-//! it: some only show something, and of a quick learner a state in between may be missed. But nobody is carried past a
-//! demo that breaks something before it was broken: that is an experience, and the cluster may look afterwards as it did
-//! before. An exercise is never ticked off here, since its learner wants to hear the verdict; only that its starting
-//! situation was there is noted, without which it earns nothing.
-//!
-//! Pure: whoever observes the cluster asks [`Tracker::asks`] what to look at, and tells [`Tracker::observe`] what holds.
+//! Watching stops at a demo whose fault hasn't been injected yet, because the cluster may look the same before and after it. An
+//! exercise is never watched, since its learner wants to ask for the verdict; only its starting state is.
 
 use std::collections::BTreeSet;
 
@@ -50,6 +45,7 @@ impl Step {
 
     /// Whether its learner is to keep something as it was. That holds before they have done anything, and says nothing until what
     /// they do has taken effect.
+    #[deprecated(note = "`StepJudge` waits for an exercise's commands to take effect")]
     pub fn denies(&self) -> bool {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
     }
@@ -84,6 +80,7 @@ impl Tracker {
     }
 
     /// Takes in whether all checks of a step that was asked for hold now.
+    #[deprecated(note = "report a `ProgressEvent` to `Progress`")]
     pub fn observe(&mut self, step: &Step, holds: bool) -> Option<Found> {
         match (step.kind, holds) {
             (StepKind::Exercise, true) => Some(Found::Begun(step.id.clone())),
@@ -179,6 +176,7 @@ Tidy up.
     }
 
     #[test]
+    #[allow(deprecated)]
     fn a_demo_comes_true_only_after_it_was_seen_not_to_hold() {
         let lab = lab();
         let mut tracker = Tracker::default();

@@ -1,9 +1,7 @@
-//! What is seen of the lab while its learner works: the [follower](super::follower)'s words to the rest.
+//! What the watcher sends to its subscriber.
 
 use lab::report::CheckReport;
-use lab::{Status, Step, StepKind};
-
-use crate::session::{StepProgress, StepState};
+use lab::{Status, Step, StepKind, StepProgress, StepState};
 
 /// What was seen.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,0 +1,296 @@
+//! A learner's progress through one chapter, as a state machine. Commands, the watcher and the web page all report
+//! [`ProgressEvent`]s, and [`Progress::apply`] is the only place where a step becomes done.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Evidence, Known, Lab, Step, StepKind, Typed};
+
+/// How far a learner is with a step.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StepState {
+    /// Not done yet.
+    #[default]
+    Open,
+    /// The learner did it.
+    Done,
+    /// swarmlab did it for the learner. It earns no points.
+    Skipped,
+    /// The learner moved on, and nothing shows that they did it.
+    #[serde(rename = "passed by")]
+    PassedBy,
+}
+
+impl StepState {
+    /// `open`, `done`, `skipped` or `passed by`
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Done => "done",
+            Self::Skipped => "skipped",
+            Self::PassedBy => "passed by",
+        }
+    }
+}
+
+/// What is recorded about one step. It is stored in the progress file in this form.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct StepProgress {
+    /// How far the learner is.
+    pub state: StepState,
+    /// One more than the number of hints shown, or 0 before the first request.
+    pub hints: usize,
+    /// The number of times that `check` failed.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tries: u32,
+    /// The exercise's starting state has been seen.
+    #[serde(skip_serializing_if = "is_default")]
+    pub begun: bool,
+    /// The demo's fault has been injected.
+    #[serde(skip_serializing_if = "is_default")]
+    pub struck: bool,
+    /// The demo's checks failed in this cluster while no unsolved exercise came before it, so a later pass isn't a side effect of
+    /// that exercise.
+    #[serde(skip_serializing_if = "is_default")]
+    pub seen_failing: bool,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+/// Something that the learner did, or that was observed in their lab.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub enum ProgressEvent<'a> {
+    /// The learner asked about a step.
+    Selected(&'a Step),
+    /// The learner asked for a hint. If hints cost points, the first request shows none, so that they learn the price first.
+    HintRequested {
+        /// The step.
+        step: &'a Step,
+        /// Whether hints cost points.
+        costs: bool,
+    },
+    /// The learner went on to the next step.
+    MovedPast(&'a Step),
+    /// The learner ran `swarmlab fault` or `swarmlab backup` with these arguments, as in [`Step::faults`].
+    Fault(&'a str),
+    /// The starting state of an exercise was observed.
+    Started(&'a Step),
+    /// A step's checks were observed to fail.
+    Failing(&'a Step),
+    /// The learner asked for a verdict, and the step failed.
+    CheckFailed(&'a Step),
+    /// A [`StepJudge`](crate::StepJudge) passed the step that the learner is working on.
+    Passed(&'a Step, Evidence),
+    /// A [`StepJudge`](crate::StepJudge) passed a demo that the learner hasn't asked about.
+    Noticed(&'a Step, Evidence),
+    /// The shell history shows this of a demo's commands. It counts for a demo that the learner is already past, because the
+    /// state that its checks describe may be gone.
+    Typed(&'a Step, Typed),
+    /// `swarmlab solve` did a step.
+    Solved(&'a Step),
+    /// swarmlab ran a step to prepare a new cluster.
+    Replayed(&'a Step),
+    /// The cluster is now just before this step, or, without one, where the learner left off.
+    Prepared(Option<&'a Step>),
+    /// The learner wants to try a step again, and the cluster has been prepared for that.
+    Reset(&'a Step),
+    /// The learner has been told about the demo in [`Progress::unannounced`].
+    Announced,
+}
+
+/// A learner's progress through one chapter. Steps are identified by their ids.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Progress {
+    /// The steps about which anything is recorded.
+    pub steps: BTreeMap<String, StepProgress>,
+    /// The step that the learner dealt with last.
+    pub last: Option<String>,
+    /// The step that the cluster was prepared for. It stays the current step until it's finished, even if it was done before.
+    pub prepared_for: Option<String>,
+    /// A demo that was marked as done without the learner asking.
+    pub unannounced: Option<String>,
+}
+
+impl Progress {
+    /// What is recorded about a step.
+    pub fn step(&self, step: &Step) -> StepProgress {
+        self.steps.get(&step.id).cloned().unwrap_or_default()
+    }
+
+    /// The same for [`Tracker::asks`](crate::Tracker::asks), by step id.
+    pub fn known(&self, id: &str) -> Known {
+        let progress = self.steps.get(id).cloned().unwrap_or_default();
+        Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
+    }
+
+    /// The step that a command without an argument means: the one that the cluster was prepared for, or else the next open one.
+    pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
+        let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
+        self.prepared_step(lab).or_else(|| first_open(self.ahead(lab))).or_else(|| first_open(&lab.steps))
+    }
+
+    /// The step that the cluster was prepared for, until it's finished.
+    pub fn prepared_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
+        lab.step(self.prepared_for.as_ref()?)
+    }
+
+    /// The step that the learner dealt with last.
+    pub fn last_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
+        lab.step(self.last.as_ref()?)
+    }
+
+    /// Whether a step that passes counts as the learner's work, given this evidence and what is recorded.
+    pub fn credits(&self, step: &Step, mut evidence: Evidence) -> bool {
+        let recorded = self.step(step);
+        evidence.saw_failing |= recorded.seen_failing;
+        evidence.started |= recorded.begun;
+        // Commands on the learner's own machine leave no shell history.
+        if recorded.struck && step.faults().count() == step.commands.len() {
+            evidence.typed = Typed::Exact;
+        }
+        evidence.credits(step)
+    }
+
+    /// Takes in an event about a step of `lab`.
+    pub fn apply(&mut self, lab: &Lab, event: ProgressEvent<'_>) {
+        match event {
+            ProgressEvent::Selected(step) => {
+                if self.prepared_step(lab).is_some_and(|prepared| step.number > prepared.number) {
+                    self.prepared_for = None;
+                }
+                self.last = Some(step.id.clone());
+            }
+            ProgressEvent::HintRequested { step, costs } => {
+                let progress = self.step_mut(step);
+                progress.hints = progress.hints.max(usize::from(!costs)).min(step.hints.len()) + 1;
+            }
+            ProgressEvent::MovedPast(step) => self.finish(lab, step, StepState::PassedBy),
+            ProgressEvent::Fault(action) => self.fault(lab, action),
+            ProgressEvent::Started(step) => self.step_mut(step).begun = true,
+            ProgressEvent::Failing(step) => self.failing(lab, step),
+            ProgressEvent::CheckFailed(step) => {
+                self.failing(lab, step);
+                self.step_mut(step).tries = self.step(step).tries.saturating_add(1);
+            }
+            ProgressEvent::Passed(step, evidence) if self.credits(step, evidence) => {
+                self.finish(lab, step, StepState::Done);
+            }
+            // The learner may have asked about it, and moved on, while it was being judged.
+            ProgressEvent::Noticed(step, evidence)
+                if step.kind == StepKind::Demo && self.is_open(step) && self.credits(step, evidence) =>
+            {
+                self.pass_by(self.demos_before(lab, step));
+                self.finish(lab, step, StepState::Done);
+                self.unannounced = Some(step.id.clone());
+            }
+            ProgressEvent::Typed(step, typed)
+                if self.step(step).state == StepState::PassedBy
+                    && self.credits(step, Evidence { typed, ..Evidence::default() }) =>
+            {
+                self.step_mut(step).state = StepState::Done;
+            }
+            ProgressEvent::Passed(..) | ProgressEvent::Noticed(..) | ProgressEvent::Typed(..) => {}
+            ProgressEvent::Solved(step) => self.finish(lab, step, StepState::Skipped),
+            ProgressEvent::Replayed(step) => {
+                self.step_mut(step).begun = true;
+                self.close(step, StepState::Skipped);
+            }
+            ProgressEvent::Prepared(step) => self.prepared(step),
+            ProgressEvent::Reset(step) => {
+                self.prepared(Some(step));
+                // Hints that were read stay read: they may cost points.
+                let hints = self.step(step).hints;
+                *self.step_mut(step) = StepProgress { begun: true, hints, ..StepProgress::default() };
+            }
+            ProgressEvent::Announced => self.unannounced = None,
+        }
+    }
+
+    fn step_mut(&mut self, step: &Step) -> &mut StepProgress {
+        self.steps.entry(step.id.clone()).or_default()
+    }
+
+    fn is_open(&self, step: &Step) -> bool {
+        self.step(step).state == StepState::Open
+    }
+
+    /// The steps from the last one that the learner dealt with.
+    fn ahead<'l>(&self, lab: &'l Lab) -> &'l [Step] {
+        &lab.steps[self.last_step(lab).map_or(0, |step| step.number - 1)..]
+    }
+
+    fn prepared(&mut self, step: Option<&Step>) {
+        // What was observed belongs to a cluster that is gone.
+        self.unannounced = None;
+        self.steps.values_mut().for_each(|progress| progress.seen_failing = false);
+        self.prepared_for = step.map(|step| step.id.clone());
+        self.last = self.prepared_for.clone().or(self.last.take());
+    }
+
+    fn failing(&mut self, lab: &Lab, step: &Step) {
+        let mut open = lab.steps[..step.number - 1].iter().rev().take_while(|before| self.is_open(before));
+        if step.kind == StepKind::Demo && !open.any(|before| before.kind == StepKind::Exercise) {
+            self.step_mut(step).seen_failing = true;
+        }
+    }
+
+    /// A fault belongs to the next step that injects the same kind, unless it's a further command of a step that has begun.
+    fn fault(&mut self, lab: &Lab, action: &str) {
+        let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
+        let owner = self.ahead(lab).iter().find(|step| match self.step(step).struck {
+            true => step.faults().count() > 1 && step.faults().any(|fault| fault == action),
+            false => step.faults().any(same_verb),
+        });
+        let Some(step) = owner.filter(|step| !self.step(step).struck) else { return };
+        self.step_mut(step).struck = true;
+        if step.checks.is_empty() {
+            self.apply(lab, ProgressEvent::Noticed(step, Evidence::default()));
+        }
+        if self.is_open(step) && !step.tells() {
+            // The watcher can't follow this demo, so the next `check` should mean it.
+            self.pass_by(self.demos_before(lab, step));
+            self.last = Some(step.id.clone());
+        }
+    }
+
+    fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
+        // Naming a later step doesn't skip a demo that changes something.
+        let before = self.demos_before(lab, step);
+        if before.iter().all(|demo| !demo.tells() && demo.faults().next().is_none()) {
+            self.pass_by(before);
+        }
+        if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {
+            // The learner has now done a step that may have been done for them before.
+            self.step_mut(step).state = state;
+        }
+        self.close(step, state);
+        self.last = Some(step.id.clone());
+    }
+
+    /// The open demos between a step and the last demo that is finished or the step that the cluster was prepared for.
+    fn demos_before<'l>(&self, lab: &'l Lab, step: &Step) -> Vec<&'l Step> {
+        let before = lab.steps[..step.number - 1].iter().rev();
+        let before = before.take_while(|step| self.prepared_for.as_ref() != Some(&step.id));
+        let since = before.take_while(|step| step.kind == StepKind::Exercise || self.is_open(step));
+        since.filter(|step| step.kind == StepKind::Demo).collect()
+    }
+
+    fn pass_by(&mut self, demos: Vec<&Step>) {
+        demos.into_iter().for_each(|demo| self.close(demo, StepState::PassedBy));
+    }
+
+    fn close(&mut self, step: &Step, state: StepState) {
+        let progress = self.step_mut(step);
+        if matches!(progress.state, StepState::Open | StepState::PassedBy) {
+            progress.state = state;
+        }
+    }
+}

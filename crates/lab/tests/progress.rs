@@ -1,0 +1,175 @@
+//! The rules of [`Progress`], by example and on random sequences of events.
+#![allow(clippy::unwrap_used)]
+
+use lab::ProgressEvent as Event;
+use lab::{Evidence, Lab, Progress, Step, StepKind, StepState, Typed};
+use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
+
+/// Demos that change the cluster (`made`, `more`, `after`), one that only prints (`look`), faults without checks (`cut`, `dark`)
+/// and with one (`slow`), and an exercise.
+fn lab() -> Lab {
+    let api = "[[step.check]]\nkind = \"api\"\npath = \"/services\"\nexpect = { count = 1 }\nwords = \"w\"\n";
+    let command = "[[step.check]]\nkind = \"command\"\nrun = \"true\"\nwords = \"w\"\n";
+    let exercise = format!("kind = \"exercise\"\nhints = [\"a\", \"b\"]\nsolution = \"s\"\nreset = \"r\"\n{api}");
+    let steps = [
+        ("made", "manager1$ make", api),
+        ("look", "manager1$ look", ""),
+        ("cut", "lab$ swarmlab fault kill worker1\nlab$ swarmlab fault kill manager1", ""),
+        ("more", "manager1$ more", api),
+        ("task", "Do it.", &exercise),
+        ("after", "manager1$ after", api),
+        ("dark", "lab$ swarmlab fault kill manager1", ""),
+        ("slow", "lab$ swarmlab fault delay worker1 100ms", command),
+    ];
+    let block = |(id, text, _): (&str, &str, &str)| {
+        format!("```{} {{step={id}}}\n{text}\n```\n", if id == "task" { "exercise" } else { "console" })
+    };
+    let tables = steps.map(|(id, _, table)| format!("[[step]]\nid = \"{id}\"\n{table}")).concat();
+    let file = format!("format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\nworkers = 1\n{tables}");
+    lab::parse("c.md", &steps.map(block).concat(), "labs/t/lab.toml", &file).unwrap()
+}
+
+fn evidence(typed: Typed, claimed: bool, started: bool) -> Evidence {
+    let mut evidence = Evidence::default();
+    (evidence.typed, evidence.claimed, evidence.started) = (typed, claimed, started);
+    evidence
+}
+
+fn own_work() -> Evidence {
+    evidence(Typed::Exact, false, true)
+}
+
+fn after(lab: &Lab, events: &[Event<'_>]) -> Progress {
+    let mut progress = Progress::default();
+    events.iter().for_each(|event| progress.apply(lab, *event));
+    progress
+}
+
+fn current<'l>(lab: &'l Lab, progress: &Progress) -> &'l str {
+    progress.current(lab).map_or("", |step| &step.id)
+}
+
+#[test]
+fn the_prepared_step_stays_current_until_it_is_finished() {
+    let lab = lab();
+    let step = |id| lab.step(id).unwrap();
+    let mut progress = after(
+        &lab,
+        &[Event::Solved(step("made")), Event::Prepared(Some(step("made"))), Event::Noticed(step("more"), own_work())],
+    );
+    assert_eq!(current(&lab, &progress), "made");
+    progress.apply(&lab, Event::Passed(step("made"), own_work()));
+    assert_eq!((current(&lab, &progress), progress.step(step("made")).state), ("task", StepState::Done));
+    let progress = after(&lab, &[Event::Prepared(Some(step("made"))), Event::Selected(step("task"))]);
+    assert_eq!(current(&lab, &progress), "task");
+}
+
+#[test]
+fn demos_that_were_jumped_over_are_done_only_if_they_were_typed() {
+    let lab = lab();
+    let step = |id| lab.step(id).unwrap();
+    let progress = after(
+        &lab,
+        &[
+            Event::Noticed(step("more"), own_work()),
+            Event::Typed(step("made"), Typed::No),
+            Event::Typed(step("look"), Typed::Similar),
+        ],
+    );
+    let states = ["made", "look", "cut", "more"].map(|id| progress.step(step(id)).state.name());
+    assert_eq!(states, ["passed by", "done", "passed by", "done"]);
+    let progress = after(&lab, &[Event::Selected(step("task")), Event::Passed(step("task"), own_work())]);
+    assert_eq!(progress.step(step("made")).state, StepState::Open, "naming a later step skips nothing");
+}
+
+#[test]
+fn a_demo_that_an_exercise_made_true_is_not_done_even_if_the_learner_asks() {
+    let lab = lab();
+    let (more, task, demo) = (lab.step("more").unwrap(), lab.step("task").unwrap(), lab.step("after").unwrap());
+    let asked = Event::Passed(demo, evidence(Typed::No, true, false));
+    let state = |events: &[Event<'_>]| after(&lab, events).step(demo).state;
+    let (first, solved) = (Event::Passed(more, own_work()), Event::Passed(task, own_work()));
+    assert_eq!(state(&[first, Event::Failing(demo), solved, asked]), StepState::Open);
+    assert_eq!(state(&[first, solved, Event::Failing(demo), asked]), StepState::Done, "as with a client outside");
+    assert_eq!(state(&[first, solved, Event::Failing(demo), Event::Reset(task), solved, asked]), StepState::Open);
+}
+
+#[test]
+fn a_fault_belongs_to_one_step_and_finishes_it_only_if_there_is_nothing_to_check() {
+    let lab = lab();
+    let step = |id| lab.step(id).unwrap();
+    let mut progress = after(&lab, &[Event::Fault("kill worker1"), Event::Fault("kill manager1")]);
+    assert_eq!((progress.step(step("cut")).state, current(&lab, &progress)), (StepState::Done, "more"));
+    progress.apply(&lab, Event::Fault("delay worker1 1s"));
+    assert_eq!((progress.step(step("slow")).state, current(&lab, &progress)), (StepState::Open, "slow"));
+    progress.apply(&lab, Event::Passed(step("slow"), Evidence::default()));
+    assert_eq!(progress.step(step("slow")).state, StepState::Done);
+}
+
+#[test]
+fn a_reset_does_not_make_hints_unread() {
+    let lab = lab();
+    let step = lab.step("task").unwrap();
+    let hint = Event::HintRequested { step, costs: true };
+    assert_eq!(after(&lab, &[hint]).step(step).hints, 1);
+    assert_eq!(after(&lab, &[hint, hint, hint, hint, Event::Reset(step)]).step(step).hints, 3);
+}
+
+fn event(kind: u8, step: &Step, evidence: Evidence) -> Event<'_> {
+    match kind {
+        0 => Event::Selected(step),
+        1 => Event::MovedPast(step),
+        2 => Event::Fault(step.faults().next().unwrap_or("heal")),
+        3 => Event::Started(step),
+        4 => Event::Failing(step),
+        5 => Event::CheckFailed(step),
+        6 => Event::Passed(step, evidence),
+        7 => Event::Noticed(step, evidence),
+        8 => Event::Typed(step, evidence.typed),
+        9 => Event::Solved(step),
+        10 => Event::Replayed(step),
+        11 => Event::Prepared(Some(step)),
+        12 => Event::Prepared(None),
+        13 => Event::Reset(step),
+        _ => Event::Announced,
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(32), failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn a_step_is_done_only_by_its_own_work_and_stays_done_until_it_is_reset(
+        events in prop::collection::vec((0..15u8, 0..8usize, 0..3usize, any::<[bool; 2]>()), 60),
+    ) {
+        let (lab, mut progress) = (lab(), Progress::default());
+        for (kind, at, typed, [claimed, started]) in events {
+            let evidence = evidence([Typed::No, Typed::Similar, Typed::Exact][typed], claimed, started);
+            let (event, before) = (event(kind, &lab.steps[at], evidence), progress.clone());
+            progress.apply(&lab, event);
+            for step in &lab.steps {
+                let (was, now, is_about) = (before.step(step), progress.step(step), step.number == at + 1);
+                if was.state == StepState::Done && now.state != StepState::Done {
+                    prop_assert!(is_about && matches!(event, Event::Reset(_)), "{} was lost", step.id);
+                }
+                if was.state == StepState::Done || now.state != StepState::Done {
+                    continue;
+                }
+                let ran = evidence.typed > Typed::No || now.struck;
+                let justified = match (step.kind, event) {
+                    (StepKind::Exercise, Event::Passed(..)) => is_about && (started || was.begun),
+                    (StepKind::Demo, Event::Passed(..) | Event::Noticed(..)) => {
+                        is_about && (ran || claimed && (was.seen_failing || !step.tells()))
+                    }
+                    (StepKind::Demo, Event::Typed(..)) => is_about && ran && was.state == StepState::PassedBy,
+                    (StepKind::Demo, Event::Fault(_)) => step.checks.is_empty() && now.struck && !was.struck,
+                    _ => false,
+                };
+                prop_assert!(justified, "{} is done after event {kind} about step {at}", step.id);
+            }
+            let any_open = lab.steps.iter().any(|step| progress.step(step).state == StepState::Open);
+            prop_assert!(!any_open || progress.current(&lab).is_some());
+        }
+    }
+}
