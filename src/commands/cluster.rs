@@ -142,6 +142,7 @@ fn execute(action: Action) -> Result<ExitCode, Failure> {
                 heartbeat: None,
                 persistent: false,
                 resume: false,
+                snapshot: None,
                 strict,
             };
             up(&engine, &spec)?;

@@ -150,7 +150,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     } else {
         let resume = !args.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&lesson.lab))?;
         if resume {
-            restore::boot_cluster(&lesson, args.listen.address()?, resume)?;
+            restore::resume(&lesson, args.listen.address()?)?;
             say!("{id} goes on where you stopped.");
             return Ok((lesson, None));
         }
@@ -161,7 +161,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
                 restore::done_before(&lesson.lab, &through).into_iter().cloned().collect()
             }
         };
-        restore::build(&mut lesson, args.listen.address()?, &steps)?;
+        restore::build(&mut lesson, args.listen.address()?, &steps, at.as_ref())?;
         lesson.report(ProgressEvent::Prepared(at.as_ref()))?;
     }
     Ok((lesson, at))

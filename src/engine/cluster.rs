@@ -23,7 +23,7 @@ use super::{
 };
 use crate::background;
 use crate::doctor;
-use crate::sandbox::disks::DiskStore;
+use crate::sandbox::disks::{self, DiskStore};
 use crate::sandbox::{
     Budget, Keeper, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Who, pipe, poll_timeout, state,
 };
@@ -126,7 +126,7 @@ pub fn boot(
     spec.validate()?;
     let began = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, saved } =
+    let BootDisks { dir, mut saved } =
         if spec.persistent { stopped::prepare(spec, &*daemon)? } else { BootDisks::default() };
     let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
@@ -156,7 +156,9 @@ pub fn boot(
         forwarder: Mutex::new(None),
     };
     let heartbeat = spec.heartbeat.unwrap_or(formation::HEARTBEAT);
-    cluster.bring_up((spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
+    let from_snapshot = saved.as_mut().filter(|_| spec.snapshot.is_some());
+    let off = from_snapshot.map(|saved| saved.break_early(&cluster.sandbox)).transpose()?.unwrap_or_default();
+    cluster.bring_up(&off, (spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
     if !spec.strict {
         cluster.forward_ports(spec.listen);
     }
@@ -203,10 +205,15 @@ struct SandboxCluster {
 }
 
 impl SandboxCluster {
-    /// Starts all daemons. With `swarm` they are joined into one with these heartbeats.
-    fn bring_up(&self, swarm: Option<Duration>, progress: &mut dyn FnMut(Progress)) -> Result<(), EngineError> {
+    /// Starts the daemons of all nodes but those that are `off`. With `swarm` they are joined into one with these heartbeats.
+    fn bring_up(
+        &self,
+        off: &[String],
+        swarm: Option<Duration>,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<(), EngineError> {
         let mut starting = Vec::new();
-        for node in &self.record.nodes {
+        for node in self.record.nodes.iter().filter(|node| !off.contains(&node.name)) {
             starting.push((node, daemon::start(&*self.daemon, &self.sandbox, node)?));
         }
         let (done, finished) = std::sync::mpsc::channel();
@@ -431,6 +438,22 @@ impl Cluster for SandboxCluster {
 
     fn broken(&self) -> Result<Broken, EngineError> {
         Ok(self.sandbox.broken()?)
+    }
+
+    fn snapshot(&self, to: &Path) -> Result<bool, EngineError> {
+        let (dir, down) = (self.sandbox.disk_dir()?, self.broken()?.nodes);
+        let Some(checkpoint) = self.daemon.checkpoint().filter(|_| down.iter().all(|node| !node.paused)) else {
+            return Ok(false);
+        };
+        let mut up = self.record.nodes.iter().filter(|node| down.iter().all(|down| down.name != node.name));
+        let copied = up
+            .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
+            .and_then(|()| disks::snapshot(&dir, to));
+        // A node that loses power later must not find one.
+        for node in &self.record.nodes {
+            state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
+        }
+        Ok(copied.map(|()| true)?)
     }
 
     fn halt(&self) -> Result<(), EngineError> {

@@ -29,6 +29,12 @@ pub trait Daemon: Send + Sync {
         true
     }
 
+    /// The command that lets a copy of a node's disk boot with its tasks running, if there is one. It writes the directory
+    /// [`node_daemon::CHECKPOINT`] in the daemon's data.
+    fn checkpoint(&self) -> Option<Vec<String>> {
+        None
+    }
+
     /// Gives a node that answers what the labs expect of it; called for all nodes at the same time.
     fn equip(&self, _node: &NodePlan, _socket: &Path) -> Result<(), EngineError> {
         Ok(())
@@ -86,6 +92,18 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
         },
     )?;
     Ok(Some(Starting { node: node.name.clone(), running, socket, log }))
+}
+
+/// Runs a command with the daemon's view of the node, and waits for it to succeed.
+pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<(), SandboxError> {
+    let log = File::options().append(true).open(sandbox.node_dir(node).join("daemon.log"));
+    let log = log.map_err(|source| SandboxError::Io { what: format!("open the log of node {node}"), source })?;
+    let (files, cwd, line) = (vec![log.as_fd(); 3], PathBuf::from("/"), argv.join(" "));
+    let spec = SpawnSpec { argv, env: Vec::new(), cwd, who: Who::Daemon, tty: None, keep: false, files };
+    match sandbox.spawn(node, &spec)?.finish()? {
+        0 => Ok(()),
+        code => Err(SandboxError::Remote(format!("`{line}` exited with code {code} on {node}"))),
+    }
 }
 
 /// Whether nobody listens at the node's socket: somebody on the node has ended its daemon.

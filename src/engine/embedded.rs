@@ -83,6 +83,10 @@ impl Daemon for NodeDaemon {
         *self == Self::Here
     }
 
+    fn checkpoint(&self) -> Option<Vec<String>> {
+        self.keeps_disks().then(|| ["swarmlab", "node-daemon", "--checkpoint", STATE].map(str::to_owned).into())
+    }
+
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {
         let inside = Path::new(crate::sandbox::NODE_STATE);
         let config = Config {

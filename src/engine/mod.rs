@@ -10,7 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{PipeReader, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -94,6 +94,8 @@ pub struct ClusterSpec {
     pub persistent: bool,
     /// Whether a persistent cluster goes on where a halted one of this name stopped, see [`Cluster::halt`]; else that is forgotten.
     pub resume: bool,
+    /// A [snapshot](Cluster::snapshot) that a persistent cluster boots from if it doesn't resume.
+    pub snapshot: Option<PathBuf>,
     /// Whether it runs strangers' commands: it is held to a small budget, and refused where the machine cannot do that. Its disks
     /// are gone with it.
     pub strict: bool,
@@ -465,6 +467,12 @@ pub trait Cluster: Send + Sync {
     /// What an engine says whose nodes' network is not ours.
     fn without_faults(&self) -> EngineError {
         EngineError::Spec(format!("the engine {} has no network between its nodes that could be broken", self.engine()))
+    }
+
+    /// Copies an idle, persistent cluster to a new directory. A cluster that boots from the copy has the same tasks, containers and
+    /// faults, but its processes start over. Returns false if the engine can't do that.
+    fn snapshot(&self, _to: &Path) -> Result<bool, EngineError> {
+        Ok(false)
     }
 
     /// Switches all nodes off and keeps their disks, for a boot that resumes. An engine that has none to keep ends the

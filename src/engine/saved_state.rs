@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Broken, Cluster, EngineError, api};
-use crate::sandbox::{SandboxError, state};
+use crate::sandbox::{Sandbox, SandboxError, state};
 use crate::versioned::{self, FileFormat, FormatError};
 
 /// Longest time for one answer.
@@ -64,6 +64,15 @@ impl SavedState {
         let path = dir.join(state::KEPT);
         let what = format!("save the lab's state to {}", path.display());
         Ok(versioned::write(&path, self).map_err(|source| SandboxError::Io { what, source })?)
+    }
+
+    /// Reapplies the network faults and switches off the nodes that were off, before any daemon has started, so that the swarm never
+    /// sees them healed. Returns those nodes.
+    pub fn break_early(&mut self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
+        self.broken.faults.drain(..).try_for_each(|fault| sandbox.fault(&fault))?;
+        let off: Vec<String> =
+            self.broken.nodes.iter().filter(|down| !down.paused).map(|down| down.name.clone()).collect();
+        off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
     }
 
     /// Restarts the containers and reapplies the faults in a cluster that began to boot at `booted`. A failure is reported and

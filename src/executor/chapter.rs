@@ -41,6 +41,7 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         heartbeat: lab.cluster.heartbeat,
         persistent: lifetime == Lifetime::Detached,
         resume: false,
+        snapshot: None,
         strict: false,
     }
 }

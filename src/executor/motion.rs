@@ -137,7 +137,7 @@ impl View {
     }
 
     /// Whether tasks of this one's slot have ended again and again: the next one changes nothing.
-    fn fails_again(&self, task: &Value) -> bool {
+    pub fn fails_again(&self, task: &Value) -> bool {
         // a global service has one for each node, and no slots
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
         // Failures of an earlier spec say nothing about a task that is meant to fix them.

@@ -5,6 +5,7 @@ pub mod belongings;
 pub mod credit;
 mod glance;
 pub mod homework;
+mod prepared;
 pub mod restore;
 pub mod typed;
 

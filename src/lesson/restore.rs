@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use lab::{Check, Lab, ProgressEvent, Step};
 
+use super::prepared::{Entry, WORTH_SAVING};
 use super::{Lesson, belongings};
 use crate::background;
 use crate::engine::{self, ClusterSpec, Lifetime, Progress};
@@ -34,24 +35,28 @@ pub fn alone() -> Result<impl Drop, Failure> {
     Ok(Session::alone()?)
 }
 
-/// Boots the lab's cluster, with the attendant that follows its learner. With `resume` it goes on from the disks of the
-/// one that was stopped, if there are any, otherwise it is a fresh one.
-pub fn boot_cluster(lesson: &Lesson, listen: Option<IpAddr>, resume: bool) -> Result<(), Failure> {
+/// Boots the lab's cluster from the disks of the one that was stopped.
+pub fn resume(lesson: &Lesson, listen: Option<IpAddr>) -> Result<(), Failure> {
+    boot_cluster(lesson, &ClusterSpec { resume: true, ..spec(lesson, listen)? })?;
+    motion::await_leader(&*lesson.cluster()?);
+    Ok(())
+}
+
+fn spec(lesson: &Lesson, listen: Option<IpAddr>) -> Result<ClusterSpec, Failure> {
     let lab = &lesson.lab;
-    let engine = engine::by_name(&lesson.engine)?;
     let fixtures = lesson.content.fixtures(&lab.id, &Session::fixtures_dir(&lab.id)?)?;
-    let spec = ClusterSpec { listen, resume, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) };
-    eprintln!("Booting {} ...", lab.cluster.nodes().join(", "));
-    boot(&*engine, &spec, &mut |event| {
+    Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) })
+}
+
+/// Boots the lab's cluster, with the attendant that follows its learner.
+fn boot_cluster(lesson: &Lesson, spec: &ClusterSpec) -> Result<(), Failure> {
+    eprintln!("Booting {} ...", lesson.lab.cluster.nodes().join(", "));
+    boot(&*engine::by_name(&lesson.engine)?, spec, &mut |event| {
         if let Event::Boot(Progress::Done { elapsed }) = event {
             eprintln!("The cluster is up after {:.1} s.", elapsed.as_secs_f32());
         }
     })?;
-    start_attendant(&cluster_name(lab))?;
-    if resume {
-        motion::await_leader(&*lesson.cluster()?);
-    }
-    Ok(())
+    start_attendant(&spec.name)
 }
 
 /// Starts the attendant that follows the learner in this cluster. It ends by itself with that.
@@ -71,18 +76,64 @@ pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l
     lab.steps.iter().filter(|step| wanted.contains(&step.id.as_str())).collect()
 }
 
-/// Gives the lab a fresh cluster and does these steps on it.
-pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step]) -> Result<(), Failure> {
-    // said before there is anything to see: what the steps do is not the learner's doing
+/// Gives the lab a new cluster on which these steps have been done. `next` is the step that the learner wants to do then.
+pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: Option<&Step>) -> Result<(), Failure> {
+    // This comes first, so that the watcher never takes the steps for the learner's work.
     lesson.edit(|session, _| session.unfinished(true))?;
-    boot_cluster(lesson, listen, false)?;
-    if steps.is_empty() {
-        return lesson.edit(|session, _| session.unfinished(false));
+    let spec = spec(lesson, listen)?;
+    let fixtures = spec.binds.first().map(|(outside, _)| outside.as_path());
+    let entry = Entry::of(&lesson.lab, steps, fixtures).filter(|_| lesson.engine == "embedded");
+    if let Some(entry) = &entry
+        && restore(lesson, &spec, entry, next)?
+    {
+        return finish(lesson, steps);
     }
-    replay(lesson, steps)
+    let began = Instant::now();
+    boot_cluster(lesson, &spec)?;
+    if !steps.is_empty() {
+        replay(lesson, steps)?;
+    }
+    if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
+        && let Err(error) = entry.save(&*lesson.cluster()?)
+    {
+        eprintln!("This state couldn't be saved for next time: {error}");
+    }
+    finish(lesson, steps)
 }
 
-/// Does these steps again on the lab's cluster, which is fresh. What was not the learner's counts as skipped then.
+/// Boots the lab from a saved state. Returns false, with no cluster running, if there is none or it doesn't work.
+fn restore(lesson: &Lesson, spec: &ClusterSpec, entry: &Entry, next: Option<&Step>) -> Result<bool, Failure> {
+    let Some(snapshot) = entry.snapshot() else { return Ok(false) };
+    let attempt = || -> Result<(), Failure> {
+        boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot), ..spec.clone() })?;
+        let cluster = lesson.cluster()?;
+        entry.await_restored(&*cluster).map_err(|fact| Failure::usage(format!("it's no longer true that {fact}")))?;
+        let lacks = |feature: &str| lesson.lacks(feature);
+        let started = Executor::new(&*cluster, &lacks).prepare(&[], next, &mut |_| {});
+        started.map_err(|(NoStart::Lacks(why) | NoStart::Trouble(why))| Failure::usage(why))
+    };
+    match attempt() {
+        Ok(()) => eprintln!("Restored the state that was prepared earlier."),
+        Err(why) => {
+            eprintln!("The state that was prepared earlier can't be restored ({why}). Running the steps instead.");
+            entry.mark_unusable();
+            lesson.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Hands the cluster to the learner. Those of `steps` that they hadn't done count as skipped.
+fn finish(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
+    let lab = lesson.lab.clone();
+    lesson.edit(|session, _| {
+        session.unfinished(false);
+        steps.iter().for_each(|step| session.apply(&lab, ProgressEvent::Replayed(step)));
+    })
+}
+
+/// Runs these steps on the lab's new cluster. If one fails, the learner gets the cluster as it is.
 fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
     let cluster = lesson.cluster()?;
     let mut started = 0_usize;
@@ -94,20 +145,14 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
             bar.next(step);
         })
     };
-    let (worked, rest) = steps.split_at(if prepared.is_ok() { started } else { started.saturating_sub(1) });
-    let lab = lesson.lab.clone();
-    lesson.edit(|session, _| {
-        session.unfinished(false);
-        worked.iter().for_each(|step| session.apply(&lab, ProgressEvent::Replayed(step)));
-    })?;
-    match prepared {
-        Ok(()) => Ok(()),
-        Err(NoStart::Lacks(why) | NoStart::Trouble(why)) => Err(Failure::usage(format!(
-            "{} did not work again: {why}\nThe lab is as far as that. `swarmlab start {} --fresh` begins it anew.",
-            rest.first().map(super::heading).unwrap_or_default(),
-            lesson.lab.id,
-        ))),
-    }
+    let Err(NoStart::Lacks(why) | NoStart::Trouble(why)) = prepared else { return Ok(()) };
+    let (worked, rest) = steps.split_at(started.saturating_sub(1));
+    finish(lesson, worked)?;
+    Err(Failure::usage(format!(
+        "{} did not work again: {why}\nThe lab is as far as that. `swarmlab start {} --fresh` begins it anew.",
+        rest.first().map(super::heading).unwrap_or_default(),
+        lesson.lab.id,
+    )))
 }
 
 /// Switches on what was forgotten, since nothing of a step can be done or undone there.
@@ -169,7 +214,7 @@ pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<()
     if let Ok(cluster) = &cluster {
         cluster.shutdown()?;
     }
-    build(lesson, None, &before)?;
+    build(lesson, None, &before, Some(step))?;
     lesson.report(ProgressEvent::Prepared(Some(step)))
 }
 

@@ -20,6 +20,8 @@ use super::{NodeSpec, SandboxError, guard, io_error};
 
 /// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a snapshot that failed is tried again.
+const SNAPSHOT_ATTEMPTS: u32 = 3;
 /// Prefix of a copy that isn't complete yet.
 const MOVING: &str = ".moving-";
 /// File systems that can be the upper layer of an overlay, by the magic numbers of statfs(2): ext4, XFS, Btrfs, F2FS, bcachefs
@@ -84,6 +86,13 @@ impl DiskStore {
         }
     }
 
+    /// Gives a lab that has no disks a copy of a [`snapshot`].
+    pub fn restore(&self, name: &str, snapshot: &Path) -> Result<(), SandboxError> {
+        create_private(&self.persistent)?;
+        let _persistent = state::serialize(&self.persistent)?;
+        guard::copy_as_mapped_root(snapshot, &self.dir_of(name))
+    }
+
     /// The names of the stopped labs that are still in the runtime directory.
     pub fn unmoved(&self) -> Vec<String> {
         let mut names = if self.persistent == self.runtime { Vec::new() } else { state::folders(&self.runtime) };
@@ -121,7 +130,9 @@ impl DiskStore {
     fn copy(&self, source: &Path, target: &Path) -> Result<(), SandboxError> {
         let partial = self.persistent.join(format!("{MOVING}{}", std::process::id()));
         state::remove(&partial)?;
+        let sync = || -> io::Result<()> { Ok(nix::unistd::syncfs(File::open(&partial)?)?) };
         let copied = guard::copy_as_mapped_root(source, &partial)
+            .and_then(|()| sync().map_err(io_error("sync the copied lab")))
             .and_then(|()| fs::rename(&partial, target).map_err(io_error(format!("create {}", target.display()))));
         copied.and(state::remove(&partial))
     }
@@ -193,6 +204,21 @@ fn lock(dir: &Path) -> Result<File, SandboxError> {
             dir.display()
         ))
     })
+}
+
+/// Copies a running lab's disk directory. The copy is what a power cut would leave, provided that the lab is idle.
+pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
+    create_private(to)?;
+    let mut attempts = 0..SNAPSHOT_ATTEMPTS;
+    // A file that a node replaces at this moment fails the copy.
+    while let Err(error) = guard::copy_as_mapped_root(&dir.join("nodes"), &to.join("nodes")) {
+        state::remove(&to.join("nodes"))?;
+        attempts.next().ok_or(error)?;
+    }
+    for name in [KEPT, state::BACKUP].into_iter().filter(|name| dir.join(name).exists()) {
+        fs::copy(dir.join(name), to.join(name)).map_err(io_error(format!("copy {}", dir.join(name).display())))?;
+    }
+    state::leave_disks(to)
 }
 
 /// Deletes a separate disk directory whose sandbox has exited, unless its disks are to be kept.

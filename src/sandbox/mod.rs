@@ -63,7 +63,7 @@ pub use courier::Courier;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local};
-pub use program::build_identity;
+pub use program::{build_identity, cache as cache_dir};
 pub use protocol::{Broken, DownNode, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::NODE_STATE;

@@ -69,7 +69,7 @@ pub fn forget(dir: &Path) {
 }
 
 /// The user's cache, where it can be written.
-fn cache() -> Option<PathBuf> {
+pub fn cache() -> Option<PathBuf> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let cache =
         absolute("XDG_CACHE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".cache")))?.join("swarmlab");

@@ -20,7 +20,7 @@ use nix::unistd::{Whence, lseek};
 /// The kernel's limit for one attribute's value, and for a file's list of attribute names.
 const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
 
-/// Copies `from` to `to`, which must not exist, and returns when the copy is on disk. Symbolic links are not followed.
+/// Copies `from` to `to`, which must not exist. Symbolic links are not followed.
 pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     let mut pending = vec![(from.to_owned(), to.to_owned())];
@@ -49,7 +49,7 @@ pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     for (source, target, metadata) in copied.iter().rev() {
         copy_metadata(source, target, metadata).map_err(|error| named(source, error))?;
     }
-    Ok(nix::unistd::syncfs(File::open(to)?)?)
+    Ok(())
 }
 
 fn create(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {

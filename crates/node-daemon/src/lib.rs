@@ -32,7 +32,8 @@ use tracing::{error, info};
 use tracing_subscriber::EnvFilter;
 
 use crate::bounded_log::BoundedLog;
-use crate::tasks::EngineTasks;
+pub use crate::tasks::checkpoint::CHECKPOINT;
+use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
 
 /// Names the descriptor on which one byte says that the socket answers.
@@ -100,10 +101,14 @@ pub struct DaemonConfig {
     pub metrics_addr: Option<SocketAddr>,
 }
 
-/// Runs the daemon; `args` are `--config FILE`.
+/// Runs the daemon; `args` are `--config FILE`. With `--checkpoint STATE_DIR` it only writes a [`CHECKPOINT`] there.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
     let [flag, path] = &args[..] else { return usage() };
+    if flag == "--checkpoint" {
+        let written = checkpoint::write(Path::new(path)).inspect_err(|error| eprintln!("{path}: {error}"));
+        return written.map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
     if flag != "--config" {
         return usage();
     }
@@ -153,6 +158,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     };
     let shim_exe = PathBuf::from("/proc/self/exe");
     let options = Options { shim_exe, cgroups, host: Host::from_environment() };
+    let opened = std::time::SystemTime::now();
     let runner = EngineTasks::open(&config.state_dir, options, config.node_name.clone()).await;
     let runner = Arc::new(runner.map_err(|error| error.to_string())?);
     let engine = runner.engine().clone();
@@ -162,6 +168,9 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     engine.set_offer(offer);
     engine.set_registries(Registries::new(config.insecure_registries.clone()));
 
+    let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
+    let restored = restored.map_err(|error| format!("restore the checkpoint: {error}"))?;
+
     let node = NodeOptions {
         advertise_addr: config.advertise_addr,
         listen_addr: config.listen_addr,
@@ -170,7 +179,8 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     };
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
-    handle.led(ELECTION).await;
+    // Whoever restores a checkpoint knows whether there was a leader to wait for.
+    handle.led(if restored { Duration::ZERO } else { ELECTION }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
     if let Some(addr) = config.metrics_addr {

@@ -4,6 +4,7 @@
 //! so it is found again after a restart of the daemon. Leaves out when a task is to run, which the agent decides.
 
 mod attachments;
+pub mod checkpoint;
 mod container;
 mod files;
 

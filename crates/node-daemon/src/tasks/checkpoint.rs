@@ -1,0 +1,71 @@
+//! Lets a copy of a running node's disk boot with the same tasks in the same containers, instead of as after a power cut.
+//!
+//! A checkpoint is a directory in the state directory. It holds the tasks' secret and config files, which otherwise exist only in
+//! memory, so it's meant for clusters without real secrets. A daemon that finds one restarts the containers that were running before
+//! its agent can report them as failed. Their processes start over.
+
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::Path;
+use std::time::{SystemTime, UNIX_EPOCH};
+use std::{fs, io};
+
+use container_runtime::{ContainerId, HealthStatus, State, Status};
+
+use super::{EngineTasks, files};
+
+/// The checkpoint's name in the state directory.
+pub const CHECKPOINT: &str = "checkpoint";
+
+/// Writes a checkpoint. It must run in the daemon's mount namespace.
+pub fn write(state_dir: &Path) -> io::Result<()> {
+    let checkpoint = state_dir.join(CHECKPOINT);
+    fs::DirBuilder::new().mode(0o700).recursive(true).create(&checkpoint)?;
+    files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
+}
+
+/// Restarts the containers that the runtime found dead after `opened`, and deletes the checkpoint. Returns whether there was one.
+pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<bool> {
+    let checkpoint = state_dir.join(CHECKPOINT);
+    if !checkpoint.is_dir() {
+        return Ok(false);
+    }
+    tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;
+    fs::remove_dir_all(&checkpoint)?;
+    let opened = i64::try_from(opened.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
+    let all = tasks.engine.runtime().list().into_iter();
+    let interrupted = all.filter(|one| one.state.status == Status::Exited && one.state.finished_at >= Some(opened));
+    futures_util::future::join_all(interrupted.map(|one| restart(tasks, one.id, one.healthcheck.is_some()))).await;
+    Ok(true)
+}
+
+async fn restart(tasks: &EngineTasks, id: ContainerId, has_health_check: bool) {
+    let started = tasks.engine.start(&id).await.and_then(|_| tasks.engine.runtime().watch(&id));
+    let Ok(mut state) = started.inspect_err(|error| tracing::warn!(container = %id, "restarting it: {error}")) else {
+        return;
+    };
+    let networking = tasks.networking().clone();
+    // The agent takes the task for running already, so it won't put the container into service.
+    tokio::spawn(async move {
+        let is_healthy = |state: &State| state.health.as_ref().is_some_and(|now| now.status == HealthStatus::Healthy);
+        if state.wait_for(|state| !has_health_check || is_healthy(state)).await.is_ok() {
+            networking.serve(id.as_str(), true).await;
+        }
+    });
+}
+
+/// Copies directories and regular files with their owners and modes.
+fn copy_into(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let (metadata, target) = (entry.metadata()?, to.join(entry.file_name()));
+        if metadata.is_dir() {
+            copy_into(&entry.path(), &target)?;
+        } else {
+            fs::copy(entry.path(), &target)?;
+        }
+        std::os::unix::fs::chown(&target, Some(metadata.uid()), Some(metadata.gid()))?;
+        fs::set_permissions(&target, metadata.permissions())?;
+    }
+    Ok(())
+}
