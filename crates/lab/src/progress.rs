@@ -192,7 +192,8 @@ impl Progress {
                 self.unannounced = Some(step.id.clone());
             }
             ProgressEvent::Typed(step, typed)
-                if self.step(step).state == StepState::PassedBy
+                if step.kind == StepKind::Demo
+                    && self.step(step).state == StepState::PassedBy
                     && self.credits(step, Evidence { typed, ..Evidence::default() }) =>
             {
                 self.step_mut(step).state = StepState::Done;
