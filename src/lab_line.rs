@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::{Parser, Subcommand};
 
-use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
+use crate::engine::{Broken, Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
 use crate::own_client;
 
 /// A line of `lab$`, from its first word on.
@@ -295,7 +295,7 @@ impl FaultAction {
             Self::Pause { node } => cluster.pause_node(node).map(|()| format!("{node}: frozen\n")),
             Self::Start { node } => cluster.start_node(node).map(|()| format!("{node}: running\n")),
             Self::Heal { node } => heal(cluster, node.as_deref()),
-            Self::Ls { format } => list(cluster, *format),
+            Self::Ls { format } => Ok(list(&cluster.broken()?, *format, false)),
             Self::Block { .. } | Self::Partition { .. } | Self::Loss { .. } | Self::Delay { .. } => {
                 let fault = self.fault(cluster)?;
                 cluster.fault(&fault).map(|()| format!("{fault}\n"))
@@ -379,15 +379,18 @@ pub fn down_words(down: &crate::engine::DownNode) -> String {
     format!("{name}: {how}; `swarmlab fault start {name}` lets it run", name = down.name)
 }
 
-fn list(cluster: &dyn Cluster, format: Format) -> Result<String, EngineError> {
-    let broken = cluster.broken()?;
+/// What is said in place of a node that a riddle switched off.
+pub const HIDDEN_NODE: &str = "a node is switched off; finding out which is part of the exercise";
+
+/// The output of `fault ls`. With `hides_nodes`, nodes that are down aren't named.
+pub fn list(broken: &Broken, format: Format, hides_nodes: bool) -> String {
     if format == Format::Json {
-        let json = serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": broken.nodes });
-        return Ok(format!("{json:#}\n"));
+        let nodes = if hides_nodes { &[][..] } else { &broken.nodes };
+        return format!("{:#}\n", serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": nodes }));
     }
-    let lines = broken.faults.iter().map(Fault::to_string).chain(broken.nodes.iter().map(down_words));
-    let text: String = lines.map(|line| line + "\n").collect();
-    Ok(if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text })
+    let nodes = broken.nodes.iter().map(|down| if hides_nodes { HIDDEN_NODE.to_owned() } else { down_words(down) });
+    let text: String = broken.faults.iter().map(Fault::to_string).chain(nodes).map(|line| line + "\n").collect();
+    if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text }
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use crate::engine::{Cluster, EngineError};
 use crate::journal;
-use crate::lab_line::FaultAction;
+use crate::lab_line::{self, FaultAction};
 use crate::lesson::homework::{Recorder, record_or_warn};
 use crate::lesson::{Lesson, open_cluster};
 use crate::support::{Failure, LabsDir};
@@ -21,7 +21,13 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    args.target.act("fault", |cluster| args.action.run(cluster))
+    let lesson = || Lesson::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
+    args.target.act("fault", |cluster| match args.action {
+        FaultAction::Ls { format } => {
+            Ok(lab_line::list(&cluster.broken()?, format, lesson().is_some_and(|lesson| lesson.hides_down_node())))
+        }
+        _ => args.action.run(cluster),
+    })
 }
 
 /// The cluster whose machines are acted on from outside.

@@ -6,7 +6,7 @@ use lab::{Step, StepKind};
 use serde_json::{Value, json};
 
 use crate::engine::{Broken, Forwards};
-use crate::lab_line::{Format, down_words};
+use crate::lab_line::{Format, HIDDEN_NODE, down_words};
 use crate::lesson::Lesson;
 use crate::report::{Paint, count};
 use crate::session::StepState;
@@ -61,7 +61,7 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
             }
             for down in &broken.nodes {
                 match lesson.hides_down_node() {
-                    true => say!("  fault: a node is switched off; finding out which is part of the exercise"),
+                    true => say!("  fault: {HIDDEN_NODE}"),
                     false => say!("  fault: {}", down_words(down)),
                 }
             }
@@ -131,7 +131,7 @@ fn document(lesson: &Lesson, state: Option<&(Forwards, Broken)>) -> Value {
         "class": class,
         "ports": ports,
         "faults": broken.map_or_else(Vec::new, |broken| broken.faults.clone()),
-        "down": broken.map_or_else(Vec::new, |broken| broken.nodes.clone()),
+        "down": broken.filter(|_| !lesson.hides_down_node()).map_or_else(Vec::new, |broken| broken.nodes.clone()),
         "steps": lesson.lab.steps.iter().map(step).collect::<Vec<_>>(),
     })
 }
