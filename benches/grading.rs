@@ -1,9 +1,9 @@
-//! `cargo bench --bench grading`: how fast a class is graded, by chapter 2, 3 and 11 or one of them (`-- 3`). As root, since grading
-//! holds strangers to a budget.
+//! `cargo bench --bench grading`: how long it takes to grade 120 sheets of each chapter, or of some (`-- 6 11`). It needs root,
+//! because grading holds strangers' commands to a budget.
 //!
-//! Every student answers every exercise of a chapter rightly, by the author's solution, and no two answers are equal (each has a
-//! comment of its own): the worst that can be, since equal answers are replayed once. A run in which somebody does not get all
-//! points is no measurement. Memory is what the whole machine has less of meanwhile, for each answer in flight.
+//! Every student answers every exercise. One answer in three is one of the exercise's wrong answers, and the others are its solution
+//! and alternatives. No two answers are equal, which is the worst case, because equal answers are replayed once. A run in which an
+//! answer gets the wrong verdict fails. Memory is the most that the machine lost per cluster while at least five were running.
 
 mod common;
 
@@ -14,48 +14,57 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
+use common::book::{chosen_chapters, exercises};
 use common::report::{Figure, Goal, is_asked_for, report};
 use common::{Outcome, SWARMLAB};
-use lab::StepKind;
+use lab::{Example, ExampleKind};
+
+const STUDENTS: usize = 120;
 
 /// What a student copied from the output of a command, by what that prints.
 const TOKEN: &str = "SWMTKN-1-3k2j5h7g9f1d4s6a8q0w2e4r6t8y1u3i5o7p9l2k4j6h8g0f1d-7z5x3c1v9b8n6m4k2j0h8g6f4";
 const ID: &str = "x6m2rkqz1c7dnvg0t8wlbe4fy";
 
 fn swarmlab(folder: &Path, args: &[&str]) -> Outcome<()> {
-    let done = Command::new(SWARMLAB).args(args).current_dir(folder).stdin(Stdio::null()).output()?;
+    let done = Command::new(SWARMLAB)
+        .args(args)
+        .current_dir(folder)
+        .env("SWARMLAB_STATE_DIR", folder.join("state"))
+        .stdin(Stdio::null())
+        .output()?;
     if !done.status.success() {
         return Err(format!("swarmlab {}: {}", args.join(" "), String::from_utf8_lossy(&done.stderr)).into());
     }
     Ok(())
 }
 
-/// The answers of a student, as blocks of a sheet: exercise and commands.
-fn answers(chapter: &str, student: usize) -> Outcome<Vec<(String, String)>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let (page, file) = (format!("book/src/{chapter}.md"), format!("labs/{chapter}/lab.toml"));
-    let (text, toml) = (fs::read_to_string(root.join(&page))?, fs::read_to_string(root.join(&file))?);
-    let lab = lab::parse(&page, &text, &file, &toml).map_err(|found| format!("{found:?}"))?;
-    let mut all = Vec::new();
-    for step in lab.steps.iter().filter(|step| step.kind == StepKind::Exercise) {
-        let (mut block, mut copied) = (String::new(), Vec::<(String, &str)>::new());
-        for (at, command) in step.solution.iter().enumerate() {
-            let mut line = command.line.clone();
-            for (name, value) in &copied {
-                line = line.replace(&format!("${name}"), value);
-            }
-            // a line with a comment cannot be continued
-            let own = if at == 0 && !line.contains('\n') { format!(" # {student}") } else { String::new() };
-            writeln!(block, "{}$ {line}{own}", command.node)?;
-            if let Some(name) = &command.save {
-                let value = if line.contains("join-token") { TOKEN } else { ID };
-                writeln!(block, "{value}")?;
-                copied.push((name.clone(), value));
-            }
+fn is_wrong(answer: &Example) -> bool {
+    matches!(answer.kind, ExampleKind::Wrong { .. })
+}
+
+/// The answer that a student gives to the exercise at this position.
+fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
+    let errs = (student + position).is_multiple_of(3);
+    let fitting: Vec<&Example> = answers.iter().filter(|answer| is_wrong(answer) == errs).collect();
+    fitting[student / 3 % fitting.len()]
+}
+
+/// An answer as a block of a sheet. Its last command makes it differ from everyone else's.
+fn block(answer: &Example, student: usize) -> Outcome<String> {
+    let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
+    for command in &answer.commands {
+        let line =
+            copied.iter().fold(command.line.clone(), |line, (name, value)| line.replace(&format!("${name}"), value));
+        writeln!(block, "{}$ {}", command.node, line.replace('\n', "\n> "))?;
+        if let Some(name) = &command.save {
+            let value = if line.contains("join-token") { TOKEN } else { ID };
+            writeln!(block, "{value}")?;
+            copied.push((name, value));
         }
-        all.push((step.id.clone(), block));
     }
-    Ok(all)
+    let last = answer.commands.iter().rfind(|command| command.node != lab::LAB_NODE);
+    writeln!(block, "{}$ echo {student}", last.map_or("manager1", |command| &command.node))?;
+    Ok(block)
 }
 
 fn available() -> u64 {
@@ -65,17 +74,19 @@ fn available() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades so many students; how long that took, and the memory for each answer in flight, in MiB.
-fn grade(chapter: &str, students: usize) -> Outcome<(Duration, f64)> {
+/// Grades a chapter. Returns how long that took, and the memory for each answer in flight in MiB.
+fn grade(chapter: &str) -> Outcome<(Duration, f64)> {
+    let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
     swarmlab(folder, &["class", "new", "bench", "--chapters", chapter])?;
     swarmlab(folder, &["class", "handout", "bench"])?;
     let sheet = fs::read_to_string(folder.join("bench/handout/bench/sheet.md"))?;
     fs::create_dir(folder.join("sheets"))?;
-    for student in 0..students {
+    for student in 0..STUDENTS {
         let mut own = sheet.replace("- Student:", &format!("- Student: s{student}"));
-        for (exercise, block) in answers(&format!("chapter-{chapter}"), student)? {
+        for (position, (step, answers)) in exercises.iter().enumerate() {
+            let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
             // an empty prompt of the exercise's node waits there
             let fence = format!("```console {{step={exercise}}}\n");
             let (before, after) = own.split_once(&fence).ok_or("the sheet lacks an exercise")?;
@@ -86,57 +97,52 @@ fn grade(chapter: &str, students: usize) -> Outcome<(Duration, f64)> {
     }
     let (before, over) = (available(), AtomicBool::new(false));
     let began = Instant::now();
-    let (done, least) = thread::scope(|scope| {
+    let (done, each) = thread::scope(|scope| {
         let watch = scope.spawn(|| {
-            let mut least = before;
+            let mut most = 0.0_f64;
             while !over.load(Ordering::SeqCst) {
-                least = least.min(available());
-                thread::sleep(Duration::from_millis(100));
+                let entries = fs::read_dir(folder.join("state")).into_iter().flatten().flatten();
+                let clusters =
+                    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("grade-")).count();
+                if clusters >= 5 {
+                    most = most.max(before.saturating_sub(available()) as f64 / 1024.0 / clusters as f64);
+                }
+                thread::sleep(Duration::from_millis(250));
             }
-            least
+            most
         });
         let done = swarmlab(folder, &["grade", "sheets", "--assignment", "bench", "--out", "out"]);
         over.store(true, Ordering::SeqCst);
-        (done, watch.join().unwrap_or(0))
+        (done, watch.join().unwrap_or(0.0))
     });
     done?;
     let took = began.elapsed();
     let grades: serde_json::Value = serde_json::from_slice(&fs::read(folder.join("out/grades.json"))?)?;
-    let short = grades["grades"].as_array().into_iter().flatten().find(|grade| grade["points"] != grade["most"]);
-    if let Some(short) = short {
-        return Err(format!("chapter {chapter}: not all points: {short}").into());
+    let mut misjudged = String::new();
+    for grade in grades["grades"].as_array().into_iter().flatten() {
+        let student: usize = grade["student"]["id"].as_str().unwrap_or_default().trim_start_matches('s').parse()?;
+        for (position, (step, answers)) in exercises.iter().enumerate() {
+            let (answer, got) = (choose(answers, student, position), &grade["exercises"][position]);
+            if got["status"] != if is_wrong(answer) { "fail" } else { "pass" } {
+                writeln!(misjudged, "s{student}: {}: {}: {got}", step.id, answer.name)?;
+            }
+        }
     }
-    let in_flight = thread::available_parallelism()?.get() * 5;
-    Ok((took, before.saturating_sub(least) as f64 / 1024.0 / in_flight as f64))
+    eprintln!("chapter {chapter}: {:.0} s, {each:.0} MiB\n{misjudged}", took.as_secs_f64());
+    if misjudged.is_empty() { Ok((took, each)) } else { Err(format!("chapter {chapter}: wrong verdicts").into()) }
 }
 
 fn main() -> Outcome<()> {
     if !is_asked_for() {
         return Ok(());
     }
-    let chosen: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
-    let asked = |chapter: &str| chosen.is_empty() || chosen.iter().any(|one| one == chapter);
-    let minutes = |took: Duration, students: f64| took.as_secs_f64() / 60.0 * students / 30.0;
-    let (mut figures, mut memory) = (Vec::new(), Vec::new());
-    if asked("2") {
-        let (took, each) = grade("2", 30)?;
-        let rate = vec![1.0 / minutes(took, 1.0)];
-        figures.push(Figure::new("submissions of chapter 2 a minute", "", rate).goal(Goal::Least(30.0)));
-        memory.push(each);
+    let (mut figures, mut memory) = (Vec::new(), 0.0_f64);
+    for chapter in chosen_chapters() {
+        let (took, each) = grade(&chapter)?;
+        let minutes = vec![took.as_secs_f64() / 60.0];
+        figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(Goal::Most(10.0)));
+        memory = memory.max(each);
     }
-    if asked("3") {
-        let (took, each) = grade("3", 30)?;
-        let took = vec![minutes(took, 120.0)];
-        figures.push(Figure::new("120 submissions of chapter 3", "min", took).goal(Goal::Most(15.0)));
-        memory.push(each);
-    }
-    // before its four exercises machines die and leaders are elected
-    if asked("11") {
-        let (took, each) = grade("11", 15)?;
-        let took = vec![took.as_secs_f64() / 60.0];
-        figures.push(Figure::new("one of 60 answers to chapter 11", "s", took).goal(Goal::Most(1.0)));
-        memory.push(each);
-    }
-    figures.push(Figure::new("memory of an answer in flight", "MiB", memory).goal(Goal::Most(200.0)));
-    report("30 students, 15 of chapter 11", "grading.json", &figures, &[])
+    figures.push(Figure::new("memory of an answer in flight", "MiB", vec![memory]).goal(Goal::Most(200.0)));
+    report("120 sheets", "grading.json", &figures, &[])
 }

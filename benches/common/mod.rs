@@ -2,6 +2,7 @@
 //! sees them. Figures and their report are in `report`.
 #![allow(dead_code)]
 
+pub mod book;
 pub mod report;
 
 use std::error::Error;

@@ -1,0 +1,29 @@
+//! The book's exercises, for the benchmarks that work through them.
+
+use std::fs;
+use std::path::Path;
+
+use lab::{Example, Source, Step, StepKind};
+
+use super::Outcome;
+
+/// The chapter numbers on the command line, or all of them.
+pub fn chosen_chapters() -> Vec<String> {
+    let chosen: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
+    if chosen.is_empty() { (1..=16).map(|number| number.to_string()).collect() } else { chosen }
+}
+
+/// A chapter's exercises, each with its solution, wrong answers and alternatives.
+pub fn exercises(chapter: &str) -> Outcome<Vec<(Step, Vec<Example>)>> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let id = format!("chapter-{chapter}");
+    let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
+    let (chapter, lab) = (fs::read_to_string(root.join(&chapter_path))?, fs::read_to_string(root.join(&lab_path))?);
+    let source = Source { id, chapter_path, chapter, lab_path, lab };
+    let (lab, examples) = (source.parse(false).map_err(|found| format!("{found:?}"))?, source.examples());
+    let with_answers = |step: Step| {
+        let answers = examples.get(&step.id).map(|listed| listed.with_solution(&step)).unwrap_or_default();
+        (step, answers)
+    };
+    Ok(lab.steps.into_iter().filter(|step| step.kind == StepKind::Exercise).map(with_answers).collect())
+}

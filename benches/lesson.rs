@@ -1,0 +1,66 @@
+//! `cargo bench --bench lesson`: what a learner waits for at each exercise of the book, or of some chapters (`-- 6 11`).
+//!
+//! The lab is started at the exercise twice, and the second start is measured. Then `solve` does the exercise, and a passing `check`
+//! is measured unless one of its checks has a `stable_for`.
+
+mod common;
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use common::book::{chosen_chapters, exercises};
+use common::report::{Figure, Goal, is_asked_for, report};
+use common::{Outcome, SWARMLAB};
+
+/// Runs `swarmlab ARGS` as a learner with this home, and returns the seconds that it took.
+fn swarmlab(home: &Path, args: &[&str]) -> Outcome<f64> {
+    let mut command = Command::new(SWARMLAB);
+    command.args(args).current_dir(home).stdin(Stdio::null()).env("HOME", home).env("XDG_RUNTIME_DIR", home);
+    let began = Instant::now();
+    let done = command.env_remove("XDG_STATE_HOME").env_remove("XDG_CACHE_HOME").output()?;
+    if !done.status.success() {
+        let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
+        return Err(format!("swarmlab {}: {said}", args.join(" ")).into());
+    }
+    Ok(began.elapsed().as_secs_f64())
+}
+
+/// The times of the second start and of the passing check.
+fn measure(home: &Path, chapter: &str, step: &lab::Step) -> Outcome<(f64, Option<f64>)> {
+    let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
+    swarmlab(home, &start)?;
+    let started = swarmlab(home, &start)?;
+    if step.checks.iter().any(|check| check.eventually.is_some_and(|rule| !rule.stable_for.is_zero())) {
+        return Ok((started, None));
+    }
+    swarmlab(home, &["solve", &step.id])?;
+    swarmlab(home, &["check", &step.id])?;
+    Ok((started, Some(swarmlab(home, &["check", &step.id])?)))
+}
+
+fn main() -> Outcome<()> {
+    if !is_asked_for() {
+        return Ok(());
+    }
+    let (mut starts, mut checks) = (Vec::new(), Vec::new());
+    for chapter in chosen_chapters() {
+        let home = tempfile::tempdir()?;
+        for (step, _) in exercises(&chapter)? {
+            let measured = measure(home.path(), &chapter, &step);
+            swarmlab(home.path(), &["stop", "--discard"])?;
+            let (start, check) = measured?;
+            eprintln!("{chapter} {}: start {start:.2} s, check {check:.3?} s", step.id);
+            starts.push(start);
+            checks.extend(check);
+        }
+    }
+    let slowest = |times: &[f64]| vec![times.iter().copied().fold(0.0, f64::max)];
+    let figures = [
+        Figure::new("start --at, the slowest", "s", slowest(&starts)).goal(Goal::Most(5.0)),
+        Figure::new("start --at, the median", "s", starts),
+        Figure::new("a passing check, the slowest", "s", slowest(&checks)).goal(Goal::Most(0.3)),
+        Figure::new("a passing check, the median", "s", checks),
+    ];
+    report("the book's exercises", "lesson.json", &figures, &[])
+}
