@@ -64,15 +64,17 @@ impl Executor<'_> {
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
+    /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
+    pub fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), NoStart> {
+        if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
+            self.await_checks(&brief(last)).map_err(NoStart::Trouble)?;
+        }
+        next.map_or(Ok(()), |step| self.await_start(step))
+    }
+
     /// Runs an earlier step and waits for its checks. The inner error says why it failed.
     fn redo(&mut self, step: &Step) -> Result<Result<(), String>, EngineError> {
-        let why = |check: &lab::report::CheckReport| {
-            format!("{} Wanted: {}; now: {}", check.words, check.expected, check.seen)
-        };
-        let mut brief = Step { kind: StepKind::Demo, commands: step.way().to_vec(), ..step.clone() };
-        for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
-            rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
-        }
+        let brief = brief(step);
         // Output is compared only where nothing else shows that the step has had its effect.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
             let report = self.step(&brief, &mut |_| {});
@@ -86,7 +88,11 @@ impl Executor<'_> {
         if let Err(done) = self.commands(step.way(), step.timeout)? {
             return Ok(Err(format!("{}$ {}: {}", done.node, done.command, done.output.trim())));
         }
-        Ok(self.judge(&brief, WaitPolicy::Timeouts, &mut |_| {}).failure().map(why).map_or(Ok(()), Err))
+        Ok(self.await_checks(&brief))
+    }
+
+    fn await_checks(&self, step: &Step) -> Result<(), String> {
+        self.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure().map(why).map_or(Ok(()), Err)
     }
 
     fn await_start(&self, step: &Step) -> Result<(), NoStart> {
@@ -101,4 +107,17 @@ impl Executor<'_> {
         }
         missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("its starting state didn't appear: {missing}"))))
     }
+}
+
+/// An earlier step as a demo that takes no longer than it has to.
+fn brief(step: &Step) -> Step {
+    let mut brief = Step { kind: StepKind::Demo, commands: step.way().to_vec(), ..step.clone() };
+    for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
+        rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
+    }
+    brief
+}
+
+fn why(check: &lab::report::CheckReport) -> String {
+    format!("{} Wanted: {}; now: {}", check.words, check.expected, check.seen)
 }

@@ -130,7 +130,12 @@ impl Summary {
     fn of(cluster: &dyn Cluster) -> Self {
         let mut facts = BTreeSet::new();
         let view = View::of_any(cluster).unwrap_or_default();
-        for node in list(&view.nodes) {
+        let off = cluster.broken().unwrap_or_default().nodes;
+        let is_on = |name: &str| off.iter().all(|off| off.name != name);
+        // The managers may not have noticed yet that a node is off.
+        let is_settled =
+            |node: &&Value| is_on(text(node, "/Description/Hostname")) || node["Status"]["State"] == "down";
+        for node in list(&view.nodes).filter(is_settled) {
             let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
             facts.insert(format!("{} is {state} {reachability}", text(node, "/Description/Hostname")));
         }
@@ -139,8 +144,7 @@ impl Summary {
         let lasts = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
         facts.extend(running.map(|task| text(task, "/ID")).filter(|id| lasts(id)).map(|id| format!("task {id} runs")));
-        let down = cluster.broken().unwrap_or_default().nodes;
-        for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
+        for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
             let Ok(socket) = cluster.socket(&node.name) else { continue };
             let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
             for container in list(&containers).filter(|one| lasts(text(one, "/Labels/com.docker.swarm.task.id"))) {

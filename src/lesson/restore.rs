@@ -84,7 +84,7 @@ pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: 
     let fixtures = spec.binds.first().map(|(outside, _)| outside.as_path());
     let entry = Entry::of(&lesson.lab, steps, fixtures).filter(|_| lesson.engine == "embedded");
     if let Some(entry) = &entry
-        && restore(lesson, &spec, entry, next)?
+        && restore(lesson, &spec, entry, steps.last(), next)?
     {
         return finish(lesson, steps);
     }
@@ -102,14 +102,20 @@ pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: 
 }
 
 /// Boots the lab from a saved state. Returns false, with no cluster running, if there is none or it doesn't work.
-fn restore(lesson: &Lesson, spec: &ClusterSpec, entry: &Entry, next: Option<&Step>) -> Result<bool, Failure> {
+fn restore(
+    lesson: &Lesson,
+    spec: &ClusterSpec,
+    entry: &Entry,
+    last: Option<&Step>,
+    next: Option<&Step>,
+) -> Result<bool, Failure> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
     let attempt = || -> Result<(), Failure> {
         boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot), ..spec.clone() })?;
         let cluster = lesson.cluster()?;
         entry.await_restored(&*cluster).map_err(|fact| Failure::usage(format!("it's no longer true that {fact}")))?;
         let lacks = |feature: &str| lesson.lacks(feature);
-        let started = Executor::new(&*cluster, &lacks).prepare(&[], next, &mut |_| {});
+        let started = Executor::new(&*cluster, &lacks).await_between(last, next);
         started.map_err(|(NoStart::Lacks(why) | NoStart::Trouble(why))| Failure::usage(why))
     };
     match attempt() {

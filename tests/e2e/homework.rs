@@ -5,6 +5,7 @@ use std::fs;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
 
 use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::Value;
@@ -230,25 +231,39 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
         Ok(numbers) => numbers.split(',').map(|number| format!("chapter-{}", number.trim())).collect(),
         Err(_) => all().filter(|id| root.join("labs").join(id).join("lab.toml").is_file()).collect(),
     };
-    let (mut tried, mut failed) = (0, Vec::new());
+    let mut exercises = Vec::new();
     for chapter in chapters {
         let paths = [format!("book/src/{chapter}.md"), format!("labs/{chapter}/lab.toml")];
         let [text, toml] = paths.each_ref().map(|path| fs::read_to_string(root.join(path)).unwrap());
-        let lab = lab::parse(&paths[0], &text, &paths[1], &toml).unwrap();
-        for step in lab.steps.iter().filter(|step| step.kind == lab::StepKind::Exercise) {
-            let from = format!("{chapter}/{}", step.id);
-            let passed = std::thread::scope(|scope| scope.spawn(|| solve_submit_and_grade(&from, step)).join().is_ok());
-            println!("{from}: {}", if passed { "ok" } else { "FAILED" });
-            tried += 1;
-            failed.extend((!passed).then_some(from));
-        }
+        let steps = lab::parse(&paths[0], &text, &paths[1], &toml).unwrap().steps.into_iter();
+        let steps = steps.filter(|step| step.kind == lab::StepKind::Exercise);
+        exercises.extend(steps.map(|step| (format!("{chapter}/{}", step.id), step)));
     }
+    let (queue, failed) = (Mutex::new(exercises.iter()), Mutex::new(Vec::new()));
+    let work = || {
+        while let Some((from, step)) = { queue.lock().unwrap().next() } {
+            let passed = std::thread::scope(|scope| scope.spawn(|| solve_submit_and_grade(from, step)).join().is_ok());
+            println!("{from}: {}", if passed { "ok" } else { "FAILED" });
+            failed.lock().unwrap().extend((!passed).then_some(from));
+        }
+    };
+    // A student mostly waits.
+    let students = 3 * std::thread::available_parallelism().unwrap().get();
+    std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
+    let (failed, tried) = (failed.into_inner().unwrap(), exercises.len());
     assert!(tried > 0 && failed.is_empty(), "{} of {tried} exercises failed: {failed:?}", failed.len());
 }
 
 fn solve_submit_and_grade(from: &str, step: &lab::Step) {
     let student = Student::with("", &[("it", from)]);
     student.ok(&["start"]);
+    // The grader runs the earlier steps, so the student works on the saved state where there is one.
+    let again = student.ok(&["start", "--fresh", "--yes"]);
+    assert!(!again.contains("can't be restored"), "{again}");
+    if again.contains("Restored the state") {
+        let unsolved = Done::of(student.command(&["check"]).output().unwrap());
+        assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
+    }
     // a student copies from the screen what the solution saves in a variable
     let mut copied = String::new();
     for command in &step.solution {

@@ -31,6 +31,7 @@ mod node;
 mod offer;
 mod partition;
 mod persistence;
+mod prepared;
 mod registry;
 mod release_0_1_0;
 mod remote;

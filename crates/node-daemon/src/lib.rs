@@ -168,8 +168,13 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     engine.set_offer(offer);
     engine.set_registries(Registries::new(config.insecure_registries.clone()));
 
-    let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
-    let restored = restored.map_err(|error| format!("restore the checkpoint: {error}"))?;
+    let restores = config.state_dir.join(CHECKPOINT).is_dir();
+    // Containers may mount the socket, so it must exist before they are restarted.
+    let early_listener = restores.then(|| listen(&config.socket)).transpose()?;
+    if restores {
+        let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
+        restored.map_err(|error| format!("restore the checkpoint: {error}"))?;
+    }
 
     let node = NodeOptions {
         advertise_addr: config.advertise_addr,
@@ -180,13 +185,13 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
     // Whoever restores a checkpoint knows whether there was a leader to wait for.
-    handle.led(if restored { Duration::ZERO } else { ELECTION }).await;
+    handle.led(if restores { Duration::ZERO } else { ELECTION }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
     if let Some(addr) = config.metrics_addr {
         serve::metrics(addr, &api).await.map_err(|error| format!("serve metrics at {addr}: {error}"))?;
     }
-    let listener = listen(&config.socket)?;
+    let listener = early_listener.map_or_else(|| listen(&config.socket), Ok)?;
     info!("node {} answers at {}", config.node_name, config.socket.display());
     announce();
     tokio::spawn(give_back_memory());

@@ -23,19 +23,16 @@ pub fn write(state_dir: &Path) -> io::Result<()> {
     files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
 }
 
-/// Restarts the containers that the runtime found dead after `opened`, and deletes the checkpoint. Returns whether there was one.
-pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<bool> {
+/// Restarts the containers that the runtime found dead after `opened`, and deletes the checkpoint.
+pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
-    if !checkpoint.is_dir() {
-        return Ok(false);
-    }
     tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;
     fs::remove_dir_all(&checkpoint)?;
     let opened = i64::try_from(opened.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
     let all = tasks.engine.runtime().list().into_iter();
     let interrupted = all.filter(|one| one.state.status == Status::Exited && one.state.finished_at >= Some(opened));
     futures_util::future::join_all(interrupted.map(|one| restart(tasks, one.id, one.healthcheck.is_some()))).await;
-    Ok(true)
+    Ok(())
 }
 
 async fn restart(tasks: &EngineTasks, id: ContainerId, has_health_check: bool) {

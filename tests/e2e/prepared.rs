@@ -1,0 +1,118 @@
+//! A lab state that took long to prepare is restored the next time, with the same tasks and without the learner's changes.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+
+use crate::support::{Done, Learner, eventually};
+
+const CHAPTER: &str = "# A lab
+
+```console {step=shop}
+manager1$ sleep 3; date +%N > /root/run; echo open | docker secret create word - && docker network create -d overlay inside
+...
+manager1$ docker service create -q --name web --replicas 2 --secret word --network inside --constraint node.hostname!=worker2 swarmlab/web:1.0
+...
+manager1$ docker run -d --name own -v /var/run/docker.sock:/socket swarmlab/web:1.0
+...
+lab$ swarmlab fault kill worker2
+worker2: power cut
+```
+
+```exercise {step=scale}
+Scale `web` to three replicas.
+```
+
+```console {step=three}
+manager1$ docker service scale -d web=3
+...
+```
+";
+
+const LAB: &str = r#"
+format_version = 1
+title = "A lab"
+[cluster]
+managers = 1
+workers = 2
+
+[[step]]
+id = "shop"
+recording = "ignored"
+
+[[step]]
+id = "scale"
+kind = "exercise"
+hints = ["`docker service scale`"]
+solution = ["manager1$ docker service scale -d web=3"]
+reset = ["manager1$ docker service scale -d web=2"]
+[[step.check]]
+kind = "service"
+name = "web"
+expect = { replicas = 3 }
+words = "It has three."
+
+[[step]]
+id = "three"
+[[step.check]]
+kind = "service"
+name = "web"
+expect = { replicas = 3 }
+words = "It has three."
+"#;
+
+const RESTORED: &str = "Restored the state";
+
+/// Starts the lab at the exercise, with a cache that no other test has.
+fn start(learner: &Learner) -> String {
+    let mut command = learner.command(&["start", "chapter-7", "--at", "scale", "--yes"]);
+    let done = Done::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
+    assert_eq!(done.code, Some(0), "as {}: {done:?}", learner.user.name());
+    done.err
+}
+
+/// What must be the same in a restored lab.
+fn state(learner: &Learner) -> String {
+    let line =
+        "cat /root/run; ls /root; docker service ps web --format '{{.ID}} {{.DesiredState}}'; docker ps -q | sort";
+    learner.sh("manager1", line)
+}
+
+#[test]
+fn a_state_that_was_prepared_before_is_restored() {
+    for learner in Learner::all(CHAPTER, LAB) {
+        assert!(!start(&learner).contains(RESTORED));
+        let prepared = state(&learner);
+        learner.sh("manager1", "touch /root/mine; docker service update -d --replicas 3 web");
+        learner.says("check", 0);
+        let said = learner.says("check three", 0);
+        assert!(said.contains("you haven't run this step's commands") && learner.state("three") != "done", "{said}");
+
+        let said = start(&learner);
+        assert!(said.contains(RESTORED), "{said}");
+        assert_eq!(state(&learner), prepared);
+        assert!(learner.says("fault ls", 0).contains("worker2"));
+        let in_task = |line: &str| learner.sh("worker1", &format!("docker exec $(docker ps -q) sh -c '{line}'"));
+        assert_eq!(in_task("cat /run/secrets/word"), "open\n");
+        eventually("both tasks answer", || {
+            let hosts = in_task("for n in 1 2 3 4; do curl -s web; done | grep ^hostname | sort -u | wc -l");
+            if hosts.trim() == "2" { Ok(()) } else { Err(hosts) }
+        });
+        learner.says("check", 1);
+
+        // A power cut in a restored lab is a power cut.
+        learner.says("fault kill worker1", 0);
+        learner.says("fault start worker1", 0);
+        eventually("its task has failed", || {
+            let tasks = learner.docker("service ps web --filter desired-state=shutdown -q");
+            if tasks.is_empty() { Err(learner.docker("service ps web")) } else { Ok(()) }
+        });
+
+        let entry = fs::read_dir(learner.home.join(".cache/swarmlab/prepared")).unwrap().next().unwrap().unwrap();
+        fs::write(entry.path().join("disks/kept"), "damaged").unwrap();
+        let said = start(&learner);
+        assert!(said.contains("Running the steps instead"), "{said}");
+        assert_ne!(state(&learner), prepared);
+        learner.says("stop --discard", 0);
+        learner.leaves_nothing();
+    }
+}
