@@ -143,7 +143,8 @@ impl View {
         // Failures of an earlier spec say nothing about a task that is meant to fix them.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let ended = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
-        list(&self.tasks).filter(|other| ended(other) && same(other)).count() >= FAILURES
+        let was_lost = |task: &Value| LOST.iter().any(|error| text(task, "/Status/Err").contains(error));
+        list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= FAILURES
     }
 
     /// Services that have not come to rest; those that the step speaks of, if it names any.
@@ -178,6 +179,9 @@ impl View {
 
 /// Ended tasks in one slot after which a further one is no motion towards anything.
 const FAILURES: usize = 2;
+
+/// The errors of a task whose container was lost with its node's power or disk, here and with Docker. Its successor may well run.
+const LOST: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
 /// Whether no node fits the task, and its service waits until one does.
 fn is_stuck(task: &Value) -> bool {
@@ -258,6 +262,17 @@ mod tests {
         };
         assert!(moves(""));
         assert!(!moves("no suitable node (host-mode port already in use on 1 node)"));
+    }
+
+    #[test]
+    fn tasks_that_were_lost_with_their_node_are_no_crash_loop() {
+        let is_crash_loop = |errors: [&str; 2]| {
+            let failed = |error| serde_json::json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
+            View { tasks: errors.map(failed).into(), ..View::default() }.fails_again(&serde_json::json!({ "Slot": 1 }))
+        };
+        assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
+        assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));
+        assert!(!is_crash_loop(["task: non-zero exit (137): the container's shim was killed"; 2]));
     }
 
     #[test]
