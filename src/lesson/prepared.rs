@@ -31,16 +31,20 @@ const API_TIMEOUT: Duration = Duration::from_secs(2);
 /// In an entry. Without its summary, an entry is unusable.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
+/// Ends the one fact that waiting can't make true once another manager has been elected.
+const LEADS: &str = " is the leader";
 
 /// The cache entry for one sequence of steps, whether or not it exists.
-pub struct Entry(PathBuf);
+pub struct Entry {
+    dir: PathBuf,
+    /// Whether the same manager must lead. The book relies on the first one leading until a fault says otherwise.
+    keeps_leader: bool,
+}
 
 impl Entry {
-    /// Returns `None` if there is no cache, or if a snapshot wouldn't do for these steps.
+    /// Returns `None` if there is no cache, or nothing to save.
     pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
-        // A restored swarm elects any of its managers. The book relies on the first one leading until a fault says otherwise.
-        let has_fault = steps.iter().flat_map(Step::way).any(|command| command.node == lab::LAB_NODE);
-        if steps.is_empty() || (lab.cluster.managers > 1 && !has_fault) {
+        if steps.is_empty() {
             return None;
         }
         let mut key = Sha256::new();
@@ -51,23 +55,27 @@ impl Entry {
         if age(&entry) > Some(MAX_AGE) {
             state::remove(&entry).ok()?;
         }
-        Some(Self(entry))
+        let keeps_leader = steps.iter().flat_map(Step::way).all(|command| command.node != lab::LAB_NODE);
+        Some(Self { dir: entry, keeps_leader })
     }
 
     /// The snapshot to boot from, if there is a usable one.
     pub fn snapshot(&self) -> Option<PathBuf> {
-        self.0.join(SUMMARY).exists().then(|| self.0.join(DISKS))
+        self.dir.join(SUMMARY).exists().then(|| self.dir.join(DISKS))
     }
 
     /// Waits until a cluster that was booted from the snapshot is as it was. The error names something that is missing.
     pub fn await_restored(&self, cluster: &dyn Cluster) -> Result<(), String> {
-        let saved = fs::read_to_string(self.0.join(SUMMARY)).map_err(|error| error.to_string())?;
+        let saved = fs::read_to_string(self.dir.join(SUMMARY)).map_err(|error| error.to_string())?;
         let deadline = Instant::now() + RESTORE_TIMEOUT;
         loop {
             let Summary(now) = Summary::of(cluster);
             match saved.lines().find(|fact| !now.contains(*fact)) {
                 None => return Ok(()),
                 Some(missing) if Instant::now() > deadline => return Err(missing.to_owned()),
+                Some(missing) if missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS)) => {
+                    return Err(missing.to_owned());
+                }
                 Some(_) => std::thread::sleep(POLL),
             }
         }
@@ -75,17 +83,17 @@ impl Entry {
 
     /// Deletes the snapshot. The empty entry keeps it from being taken again.
     pub fn mark_unusable(&self) {
-        let _ = fs::remove_file(self.0.join(SUMMARY));
-        let _ = state::remove(&self.0.join(DISKS));
+        let _ = fs::remove_file(self.dir.join(SUMMARY));
+        let _ = state::remove(&self.dir.join(DISKS));
     }
 
     /// Takes a snapshot of a cluster that has just been prepared. The caller must hold the lock of the open lab.
     pub fn save(&self, cluster: &dyn Cluster) -> Result<(), EngineError> {
-        if self.0.exists() {
+        if self.dir.exists() {
             return Ok(());
         }
-        let io = |source| crate::sandbox::SandboxError::Io { what: format!("write {}", self.0.display()), source };
-        let partial = self.0.with_file_name("partial");
+        let io = |source| crate::sandbox::SandboxError::Io { what: format!("write {}", self.dir.display()), source };
+        let partial = self.dir.with_file_name("partial");
         state::remove(&partial)?;
         std::os::unix::fs::DirBuilderExt::mode(&mut fs::DirBuilder::new(), 0o700)
             .recursive(true)
@@ -95,11 +103,15 @@ impl Entry {
         if cluster.snapshot(&partial.join(DISKS))? {
             // What changed during the copy may be in it either way.
             let Summary(after) = Summary::of(cluster);
-            let facts: String = before.intersection(&after).map(|fact| format!("{fact}\n")).collect();
-            fs::write(partial.join(SUMMARY), facts).and_then(|()| fs::rename(&partial, &self.0)).map_err(io)?;
+            let facts: String = before
+                .intersection(&after)
+                .filter(|fact| self.keeps_leader || !fact.ends_with(LEADS))
+                .map(|fact| format!("{fact}\n"))
+                .collect();
+            fs::write(partial.join(SUMMARY), facts).and_then(|()| fs::rename(&partial, &self.dir)).map_err(io)?;
         }
         state::remove(&partial)?;
-        let entries = fs::read_dir(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
+        let entries = fs::read_dir(self.dir.parent().unwrap_or(&self.dir)).map_err(io)?;
         let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         entries.sort_by_cached_key(|entry| age(entry));
         Ok(entries.iter().skip(MAX_ENTRIES).try_for_each(|entry| state::remove(entry))?)
@@ -138,6 +150,9 @@ impl Summary {
         for node in list(&view.nodes).filter(is_settled) {
             let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
             facts.insert(format!("{} is {state} {reachability}", text(node, "/Description/Hostname")));
+            if node["ManagerStatus"]["Leader"] == true {
+                facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
+            }
         }
         // A task in a crash loop is gone before anyone looks.
         let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.fails_again(task)).collect();

@@ -233,6 +233,8 @@ pub struct Consensus {
 
 /// The most that one raft message carries, and so the size to which entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
+/// For this many ticks after a restart, only the former leader asks for votes.
+const HEAD_START_TICKS: usize = 2;
 
 /// The first index: bootstrap state stands there as a snapshot, so that later members always begin with one.
 pub const FIRST_INDEX: u64 = 1;
@@ -388,14 +390,17 @@ impl Consensus {
 
     /// A member that comes back has lost no leader, so it need not wait as long as one that has: where all were switched off,
     /// everybody would wait for nobody. It only asks whether others would vote for it, which disturbs no leader that is there;
-    /// and not at every tick, so that several do not split the votes.
+    /// and not at every tick, so that several do not split the votes. One that voted for itself last was most likely the leader. It
+    /// asks at every tick and has a head start, so that a swarm that is switched off and on again keeps its leader.
     fn ask_early(&mut self) -> Result<(), ConsensusError> {
         if self.early == 0 {
             return Ok(());
         }
         self.early = if self.leader().is_some() { 0 } else { self.early - 1 };
         let waits = matches!(self.raw.raft.state, StateRole::Follower | StateRole::PreCandidate);
-        if self.early > 0 && waits && self.raw.raft.promotable() && self.ids.below(2) == 0 {
+        let has_led = self.raw.raft.vote == self.raw.raft.id;
+        let has_waited = self.early + HEAD_START_TICKS < self.raw.raft.election_timeout();
+        if self.early > 0 && waits && self.raw.raft.promotable() && (has_led || has_waited && self.ids.below(2) == 0) {
             self.raw.campaign().map_err(raft_error)?;
         }
         Ok(())

@@ -187,8 +187,19 @@ fn where_all_were_switched_off_a_leader_is_there_before_an_election_timeout() {
         (1..=members).for_each(|id| cluster.restart(id));
         assert!(cluster.members.values().all(|member| member.leader().is_none()));
         cluster.ticks(6);
+        assert_eq!(cluster.leader().raft_id(), 1, "the former leader leads again");
         cluster.propose(1);
     }
+}
+
+#[test]
+fn members_that_come_back_without_their_leader_elect_another_early() {
+    let mut cluster = Cluster::of_one();
+    (2..=3).for_each(|id| cluster.add(id));
+    cluster.members.clear();
+    (2..=3).for_each(|id| cluster.restart(id));
+    cluster.ticks(8);
+    cluster.propose(1);
 }
 
 #[test]
