@@ -24,6 +24,17 @@ pub fn line(event: &Value) -> String {
     out
 }
 
+/// Docker's templates see Go's field names, some of which differ from the JSON keys. Only those in `format` are added, so that
+/// `{{json .}}` prints the event as it came.
+pub fn with_go_names(mut event: Value, format: &str) -> Value {
+    for (field, key) in [("Time", "time"), ("TimeNano", "timeNano"), ("Scope", "scope")] {
+        if let Some(fields) = event.as_object_mut().filter(|_| format.contains(&format!(".{field}"))) {
+            fields.insert(field.to_owned(), fields.get(key).cloned().unwrap_or_default());
+        }
+    }
+    event
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -35,5 +46,7 @@ mod tests {
             "time": 1, "timeNano": 1_500_000_000i64,
         });
         assert_eq!(line(&event), "1970-01-01T00:00:01.500000000Z container start abc (image=i, name=web)");
+        assert_eq!(with_go_names(event.clone(), "{{.TimeNano}}")["TimeNano"], 1_500_000_000i64);
+        assert_eq!(with_go_names(event.clone(), "{{json .}}"), event);
     }
 }

@@ -43,7 +43,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         let Some(event) = next else { return Ok(()) };
         match &template {
             None => context.line(event::line(&event)),
-            Some(template) => context.line(template.execute(&event, inspect::UNTYPED)?),
+            Some(template) => context.line(template.execute(&event::with_go_names(event, format), inspect::UNTYPED)?),
         }
     }
 }
