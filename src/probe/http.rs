@@ -40,21 +40,25 @@ pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr
             return Ok(SocketAddr::new(ip, port));
         }
     }
-    Err(format!("{host}: the name server knows no such name"))
+    Err(format!("{host}: the name doesn't resolve"))
 }
 
 /// `GET` a URL whose host is at this address.
 pub async fn get(url: &str, at: SocketAddr) -> Reply {
     match tokio::time::timeout(TIMEOUT, request(url, at)).await {
         Ok(Ok(reply)) => reply,
-        Ok(Err(why)) => Reply::Err(format!("{at}: {why}")),
-        Err(_) => Reply::Err(format!("{at}: no reply within {} s", TIMEOUT.as_secs())),
+        Ok(Err(why)) => Reply::Err(format!("{}: {why}", peer(at))),
+        Err(_) => Reply::Err(format!("{}: no reply within {} s", peer(at), TIMEOUT.as_secs())),
     }
+}
+
+fn peer(at: SocketAddr) -> String {
+    if at.ip().is_loopback() { format!("localhost:{}", at.port()) } else { at.to_string() }
 }
 
 async fn request(url: &str, at: SocketAddr) -> Result<Reply, String> {
     let uri: hyper::Uri = url.parse().map_err(|error| format!("{error}"))?;
-    let stream = tokio::net::TcpStream::connect(at).await.map_err(|e| e.to_string())?;
+    let stream = tokio::net::TcpStream::connect(at).await.map_err(|error| error.kind().to_string())?;
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
     tokio::spawn(connection);
@@ -65,7 +69,7 @@ async fn request(url: &str, at: SocketAddr) -> Result<Reply, String> {
         .header("User-Agent", "swarmlab")
         .body(Empty::<Bytes>::new())
         .map_err(|error| error.to_string())?;
-    let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
+    let response = sender.send_request(request).await.map_err(|_| "the connection ended without an HTTP reply")?;
     let status = response.status().as_u16();
     let body = Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| error.to_string())?;
     Ok(Reply::Ok { status, body: String::from_utf8_lossy(&body.to_bytes()).into_owned() })

@@ -113,7 +113,7 @@ impl Feedback {
         let inner = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
         let each = counts(list).into_iter().map(|(value, count)| match count {
             1 => inner.value(Some(value)),
-            _ => format!("{} ({count} times)", inner.value(Some(value))),
+            _ => format!("{count} × {}", inner.value(Some(value))),
         });
         let each = each.collect::<Vec<_>>().join(", ");
         match self.noun() {
