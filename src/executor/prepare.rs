@@ -9,6 +9,8 @@ use crate::engine::EngineError;
 
 /// How long the starting state may take to appear after the steps before it.
 const STARTING_STATE: Duration = Duration::from_secs(20);
+const START_WAIT: WaitPolicy =
+    WaitPolicy::WhileConverging { grace: STARTING_STATE, limit: STARTING_STATE.saturating_mul(3) };
 /// An earlier step's `stable_for` is cut to this: it's there for the reader to watch, and the starting state is checked anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// Between two looks at the nodes.
@@ -65,11 +67,11 @@ impl Executor<'_> {
     }
 
     /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
-    pub fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), NoStart> {
+    pub fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
         if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
-            self.await_checks(&brief(last)).map_err(NoStart::Trouble)?;
+            self.await_checks(&brief(last))?;
         }
-        next.map_or(Ok(()), |step| self.await_start(step))
+        next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err(why(&missing)))
     }
 
     /// Runs an earlier step and waits for its checks. The inner error says why it failed.
@@ -96,8 +98,7 @@ impl Executor<'_> {
     }
 
     fn await_start(&self, step: &Step) -> Result<(), NoStart> {
-        let wait = WaitPolicy::WhileConverging { grace: STARTING_STATE, limit: STARTING_STATE * 3 };
-        let mut missing = self.await_given(step, wait).map(|check| check.words);
+        let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // A reader takes a while to get to an exercise, and by then no node is still changing its role.
         let end = Instant::now() + STARTING_STATE;
         while missing.is_none() && step.kind == StepKind::Exercise {

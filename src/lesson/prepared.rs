@@ -31,6 +31,8 @@ const API_TIMEOUT: Duration = Duration::from_secs(2);
 /// In an entry. Without its summary, an entry is unusable.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
+/// Starts a fact that only a swarm with a leader can tell.
+const NODE: &str = "node ";
 /// Ends the one fact that waiting can't make true once another manager has been elected.
 const LEADS: &str = " is the leader";
 
@@ -69,7 +71,8 @@ impl Entry {
         let saved = fs::read_to_string(self.dir.join(SUMMARY)).map_err(|error| error.to_string())?;
         let deadline = Instant::now() + RESTORE_TIMEOUT;
         loop {
-            let Summary(now) = Summary::of(cluster);
+            // Managers without a quorum take seconds to refuse a request.
+            let Summary(now) = Summary::of(cluster, saved.lines().any(|fact| fact.starts_with(NODE)));
             match saved.lines().find(|fact| !now.contains(*fact)) {
                 None => return Ok(()),
                 Some(missing) if Instant::now() > deadline => return Err(missing.to_owned()),
@@ -99,10 +102,10 @@ impl Entry {
             .recursive(true)
             .create(&partial)
             .map_err(io)?;
-        let Summary(before) = Summary::of(cluster);
+        let Summary(before) = Summary::of(cluster, true);
         if cluster.snapshot(&partial.join(DISKS))? {
             // What changed during the copy may be in it either way.
-            let Summary(after) = Summary::of(cluster);
+            let Summary(after) = Summary::of(cluster, true);
             let facts: String = before
                 .intersection(&after)
                 .filter(|fact| self.keeps_leader || !fact.ends_with(LEADS))
@@ -139,9 +142,9 @@ fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
 struct Summary(BTreeSet<String>);
 
 impl Summary {
-    fn of(cluster: &dyn Cluster) -> Self {
+    fn of(cluster: &dyn Cluster, with_swarm: bool) -> Self {
         let mut facts = BTreeSet::new();
-        let view = View::of_any(cluster).unwrap_or_default();
+        let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
         // The managers may not have noticed yet that a node is off.
@@ -149,7 +152,7 @@ impl Summary {
             |node: &&Value| is_on(text(node, "/Description/Hostname")) || node["Status"]["State"] == "down";
         for node in list(&view.nodes).filter(is_settled) {
             let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
-            facts.insert(format!("{} is {state} {reachability}", text(node, "/Description/Hostname")));
+            facts.insert(format!("{NODE}{} is {state} {reachability}", text(node, "/Description/Hostname")));
             if node["ManagerStatus"]["Leader"] == true {
                 facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
             }

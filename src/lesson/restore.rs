@@ -11,7 +11,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use lab::{Check, Lab, ProgressEvent, Step};
+use lab::{Check, Lab, ProgressEvent, Step, StepKind};
 
 use super::prepared::{Entry, WORTH_SAVING};
 use super::{Lesson, belongings};
@@ -115,8 +115,7 @@ fn restore(
         let cluster = lesson.cluster()?;
         entry.await_restored(&*cluster).map_err(|fact| Failure::usage(format!("it's no longer true that {fact}")))?;
         let lacks = |feature: &str| lesson.lacks(feature);
-        let started = Executor::new(&*cluster, &lacks).await_between(last, next);
-        started.map_err(|(NoStart::Lacks(why) | NoStart::Trouble(why))| Failure::usage(why))
+        Executor::new(&*cluster, &lacks).await_between(last, next).map_err(Failure::usage)
     };
     match attempt() {
         Ok(()) => eprintln!("Restored the state that was prepared earlier."),
@@ -198,12 +197,13 @@ fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
     Ok(worked && lesson.missing(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
-/// Whether what the step asks for is no longer so. The author's commands undo the author's way; who went another may
-/// still have it.
+/// Whether the step is unsolved and can be solved. The author's commands undo the author's solution. After another attempt the
+/// step may still pass, or something that it must keep, such as the original service, may be gone for good.
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
-    let asked: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();
+    let (kept, asked): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
+    let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();
     let end = Instant::now() + SETTLE;
-    while !asked.is_empty() && executor.first_failing(asked.iter().copied()).is_none() {
+    while (!asked.is_empty() && passes(&asked)) || (step.kind == StepKind::Exercise && !passes(&kept)) {
         if Instant::now() > end {
             return false;
         }

@@ -50,6 +50,12 @@ kind = "service"
 name = "web"
 expect = { replicas = 3 }
 words = "It has three."
+[[step.check]]
+kind = "command"
+run = "ls /root"
+expect = { contains = "run" }
+always = "the first step wrote it"
+words = "The file `run` is still there."
 
 [[step]]
 id = "three"
@@ -62,9 +68,13 @@ words = "It has three."
 
 const RESTORED: &str = "Restored the state";
 
-/// Starts the lab at the exercise, with a cache that no other test has.
 fn start(learner: &Learner) -> String {
-    let mut command = learner.command(&["start", "chapter-7", "--at", "scale", "--yes"]);
+    prepare(learner, &["start", "chapter-7", "--at", "scale", "--yes"])
+}
+
+/// Runs a command with a cache that no other test has.
+fn prepare(learner: &Learner, args: &[&str]) -> String {
+    let mut command = learner.command(args);
     let done = Done::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
     assert_eq!(done.code, Some(0), "as {}: {done:?}", learner.user.name());
     done.err
@@ -87,7 +97,9 @@ fn a_state_that_was_prepared_before_is_restored() {
         let said = learner.says("check three", 0);
         assert!(said.contains("you haven't run this step's commands") && learner.state("three") != "done", "{said}");
 
-        let said = start(&learner);
+        // The exercise's own reset can't bring the file back.
+        learner.sh("manager1", "rm /root/run");
+        let said = prepare(&learner, &["reset", "scale", "--yes"]);
         assert!(said.contains(RESTORED), "{said}");
         assert_eq!(state(&learner), prepared);
         assert!(learner.says("fault ls", 0).contains("worker2"));
