@@ -1,5 +1,6 @@
 //! Ctrl-C and SIGTERM end a run cleanly: the cluster goes, then the process.
 
+use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 
@@ -63,10 +64,12 @@ pub fn watch() {
                 }
             });
             STOPPING.store(true, Ordering::SeqCst);
-            eprintln!("\nswarmlab: stopped; {}", *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner));
+            // `eprintln!` panics if nobody reads any more, and the process would then never exit.
+            let farewell = *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner);
+            let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {farewell}");
             let cluster = current().take();
             if let Some(Err(error)) = cluster.map(|cluster| cluster.shutdown()) {
-                eprintln!("swarmlab: {error}");
+                let _ = writeln!(std::io::stderr(), "swarmlab: {error}");
             }
             std::process::exit(EXIT_INTERRUPTED);
         });

@@ -8,8 +8,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::Stdio;
 
 use nix::fcntl::{Flock, FlockArg};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 
-use crate::support::{Done, Learner, Terminal};
+use crate::support::{Done, Learner, Terminal, eventually};
 
 const CHAPTER: &str = "# A lab
 
@@ -590,5 +592,24 @@ fn who_has_named_a_later_step_is_not_taken_back_to_a_demo() {
         let said = learner.says("check", 1);
         assert!(said.contains("(riddle)"), "{said}");
         learner.says("stop", 0);
+    }
+}
+
+#[test]
+fn a_signal_ends_a_run_whose_messages_nobody_reads() {
+    let chapter = "# A lab\n```console {step=wait}\nmanager1$ touch /root/waits; sleep 600\n```\n";
+    let lab =
+        "format_version = 1\ntitle = \"A lab\"\n[cluster]\nworkers = 0\n[[step]]\nid = \"wait\"\ntimeout = \"10m\"\n";
+    for learner in Learner::all(chapter, lab) {
+        let mut command = learner.command(&["run", "chapter-7"]);
+        let mut run = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+        let marker = learner.user.state().join(format!("chapter-7-{}/nodes/manager1/home/waits", run.id()));
+        eventually("the step runs", || fs::metadata(&marker).map(drop).map_err(|error| error.to_string()));
+        drop(run.stderr.take());
+        kill(Pid::from_raw(run.id().cast_signed()), Signal::SIGTERM).unwrap();
+        let run = std::cell::RefCell::new(run);
+        eventually("it has exited", || run.borrow_mut().try_wait().unwrap().map(drop).ok_or("it still runs".into()));
+        assert_eq!(run.into_inner().wait().unwrap().code(), Some(130));
+        learner.leaves_nothing();
     }
 }
