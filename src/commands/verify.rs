@@ -127,7 +127,9 @@ fn grade_answers(
             _ => Ok(0),
         };
     }
-    let site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+    let mut site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+    let replays = (0..args.repeat).flat_map(|_| &trials);
+    site.expect(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
     let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
     let outcomes = examples::run(&site, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;

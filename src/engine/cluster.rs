@@ -126,7 +126,7 @@ pub fn boot(
     spec.validate()?;
     let began = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, mut saved } =
+    let BootDisks { dir, saved } =
         if spec.persistent { stopped::prepare(spec, &*daemon)? } else { BootDisks::default() };
     let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
@@ -141,7 +141,9 @@ pub fn boot(
         budget: spec.strict.then_some(Budget::STRICT),
         share: None,
     };
-    let sandbox = Sandbox::boot_by(&layout.keeper, &wanted).map_err(explain)?;
+    let read = |snapshot: &Path| SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()));
+    let mut saved = spec.snapshot.as_deref().map_or(Ok(saved), read)?;
+    let sandbox = Sandbox::boot_by(&layout.keeper, &wanted, spec.snapshot.as_deref()).map_err(explain)?;
     progress(Progress::Sandbox { nodes: nodes.len() });
     let cluster = SandboxCluster {
         record: Record {
@@ -453,7 +455,8 @@ impl Cluster for SandboxCluster {
         for node in &self.record.nodes {
             state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
         }
-        Ok(copied.map(|()| true)?)
+        copied?;
+        SavedState::while_running(self).write(to).map(|()| true)
     }
 
     fn halt(&self) -> Result<(), EngineError> {

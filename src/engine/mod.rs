@@ -94,7 +94,7 @@ pub struct ClusterSpec {
     pub persistent: bool,
     /// Whether a persistent cluster goes on where a halted one of this name stopped, see [`Cluster::halt`]; else that is forgotten.
     pub resume: bool,
-    /// A [snapshot](Cluster::snapshot) that a persistent cluster boots from if it doesn't resume.
+    /// A [snapshot](Cluster::snapshot) that the cluster boots from, instead of resuming.
     pub snapshot: Option<PathBuf>,
     /// Whether it runs strangers' commands: it is held to a small budget, and refused where the machine cannot do that. Its disks
     /// are gone with it.
@@ -469,7 +469,7 @@ pub trait Cluster: Send + Sync {
         EngineError::Spec(format!("the engine {} has no network between its nodes that could be broken", self.engine()))
     }
 
-    /// Copies an idle, persistent cluster to a new directory. A cluster that boots from the copy has the same tasks, containers and
+    /// Copies an idle cluster that isn't strict to a new directory. A cluster that boots from the copy has the same tasks, containers and
     /// faults, but its processes start over. Returns false if the engine can't do that.
     fn snapshot(&self, _to: &Path) -> Result<bool, EngineError> {
         Ok(false)

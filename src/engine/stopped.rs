@@ -50,11 +50,7 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
         store.discard(&spec.name)?;
     }
     move_to_persistent(&store);
-    if let Some(snapshot) = &spec.snapshot {
-        store.restore(&spec.name, snapshot)?;
-    }
-    let saved =
-        if spec.resume || spec.snapshot.is_some() { resumable(&store.dir_of(&spec.name), spec, daemon)? } else { None };
+    let saved = if spec.resume { resumable(&store.dir_of(&spec.name), spec, daemon)? } else { None };
     Ok(BootDisks { dir: store.separate_dir_of(&spec.name).filter(|_| daemon.keeps_disks()), saved })
 }
 

@@ -13,6 +13,7 @@ mod names;
 mod observe;
 mod prepare;
 mod reach;
+mod snapshot;
 mod tokens;
 mod verify;
 
@@ -26,6 +27,7 @@ pub use chapter::{Options, boot, cluster_spec, run_chapter};
 pub use judge::{Judged, LEARNER_WAIT};
 pub use observe::Observer;
 pub use prepare::NoStart;
+pub use snapshot::Snapshot;
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use crate::engine::{self, Cluster, EngineError, ExecOptions, Progress};
@@ -57,6 +59,14 @@ pub enum Event<'a> {
 
 /// Takes events.
 pub type Listener<'l> = dyn FnMut(Event<'_>) + 'l;
+
+/// What an executor has learned from the commands that it ran. It also holds for a cluster that boots from a snapshot.
+#[derive(Clone)]
+pub struct Memory {
+    saved: BTreeMap<String, String>,
+    bindings: BTreeMap<String, String>,
+    loose: Vec<(&'static str, String)>,
+}
 
 /// Runs steps on one cluster. Keeps what later commands need of earlier ones: saved variables, and which recorded id
 /// or token stands for which one of this run.
@@ -109,6 +119,16 @@ impl<'a> Executor<'a> {
     /// The same for whoever waits for the step: a command that fails is tried again only while something is under way.
     pub fn in_a_hurry(self) -> Self {
         Self { hurries: true, ..self }
+    }
+
+    /// What it has learned so far.
+    pub fn memory(&self) -> Memory {
+        Memory { saved: self.saved.clone(), bindings: self.bindings.clone(), loose: self.loose.clone() }
+    }
+
+    /// Continues from what another executor has learned.
+    pub fn recall(&mut self, memory: Memory) {
+        Memory { saved: self.saved, bindings: self.bindings, loose: self.loose } = memory;
     }
 
     /// Runs a step's way (a demo's commands, an exercise's solution) and makes its checks.

@@ -67,7 +67,7 @@ impl Executor<'_> {
     }
 
     /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
-    pub fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
+    pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
         if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
         }

@@ -149,8 +149,9 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
-        let site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+        let mut site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
         let mut progress = Progress::new(todo.len(), order.jobs);
+        site.expect(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), order.jobs);
         let mut unkept = None;
         let work = |task: &&Task<'_>| site.replay(&task.answer);
         crew::side_by_side(order.jobs, &todo, work, |task, (replay, took)| {

@@ -16,15 +16,17 @@ use classroom::grade::Replay;
 use lab::report::CheckReport;
 use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 
-use super::crew::{self, Gate};
+use super::crew::{self, Gate, Jobs};
 use super::known_replays;
 use crate::content::Content;
 use crate::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 use crate::executor::answer_shell;
-use crate::executor::{Executor, NoStart, Proof, boot, cluster_spec, verify_step};
+use crate::executor::{Executor, Memory, NoStart, Proof, Snapshot, boot, cluster_spec, verify_step};
 
 /// How often an answer is replayed at most before what was seen last counts.
 const ATTEMPTS: u32 = 3;
+/// A starting state is saved if at least this many answers need it.
+const SHARED_BY: usize = 3;
 
 /// A grader waits longer than a learner would, because nobody can ask again. DNS and connections converge last.
 fn wait_policy(step: &Step) -> WaitPolicy {
@@ -46,6 +48,32 @@ pub struct Site<'a> {
     clusters: AtomicUsize,
     /// Whether clusters are held to a budget, as strangers' commands need.
     strict: bool,
+    /// Saved starting states, by [`start_key`].
+    starts: BTreeMap<String, (Snapshot, Memory)>,
+}
+
+impl Drop for Site<'_> {
+    fn drop(&mut self) {
+        // They hold files of a sandbox's users, which the temporary directory can't delete.
+        self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
+    }
+}
+
+/// Whether an earlier step waits for a rolling update, which is most of what such a replay costs. Processes start over in a restored
+/// cluster, and a check may notice that. So this is limited to the book, whose answers `verify` grades in the same way, and it doesn't
+/// depend on measured time.
+fn is_worth_saving(exercise: &Exercise) -> bool {
+    let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
+    let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
+    exercise.of_book && exercise.before().iter().flat_map(|step| step.way()).any(waits)
+}
+
+/// Equal for exercises that start from the same state.
+fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
+    let steps =
+        format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), exercise.step().given);
+    let files = fixtures.into_iter().flat_map(Files::iter).flat_map(|(path, content)| [path.as_bytes(), content]);
+    known_replays::key(&files.chain([steps.as_bytes()]).collect::<Vec<_>>())
 }
 
 /// How long the replay of an answer took.
@@ -86,7 +114,38 @@ impl<'a> Site<'a> {
             boots: Gate::new(crew::processors()),
             clusters: AtomicUsize::new(0),
             strict: crate::sandbox::state::privileged() && engine.name() == "embedded",
+            starts: BTreeMap::new(),
         })
+    }
+
+    /// Saves the starting states that several of these replays share and that are [worth it](is_worth_saving).
+    pub fn expect<'e>(&mut self, replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>, jobs: Jobs) {
+        let mut groups = BTreeMap::new();
+        for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
+            groups.entry(start_key(exercise, fixtures)).or_insert((exercise, fixtures, 0)).2 += 1;
+        }
+        groups.retain(|_, (_, _, count)| *count >= SHARED_BY && self.engine.name() == "embedded");
+        let (groups, mut starts) = (Vec::from_iter(groups), BTreeMap::new());
+        crew::side_by_side(
+            jobs,
+            &groups,
+            |(key, (exercise, fixtures, _))| self.save_start(key, exercise, *fixtures),
+            |(key, _), start| starts.extend(start.map(|start| (key.clone(), start))),
+        );
+        self.starts.append(&mut starts);
+    }
+
+    /// Whatever goes wrong here is met again, and reported, by the replays that then run the steps themselves.
+    fn save_start(&self, key: &str, exercise: &Exercise, fixtures: Option<&Files>) -> Option<(Snapshot, Memory)> {
+        // Only the author's steps run here, and the disks of a strict cluster can't be read from outside.
+        let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
+        let lacks = |feature: &str| self.engine.lacks(feature);
+        let (mut executor, before) = (Executor::for_grades(&*cluster, &lacks), exercise.before());
+        let prepared = executor.prepare(&before, Some(exercise.step()), &mut |_| {});
+        let take = || Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten();
+        let snapshot = prepared.is_ok().then(take).flatten();
+        let _ = cluster.shutdown();
+        Some((snapshot?, executor.memory()))
     }
 
     /// Replays an answer until what it shows is sure. Also tells how long that took.
@@ -146,26 +205,51 @@ impl<'a> Site<'a> {
         fixtures: Option<&Files>,
         work: impl FnOnce(&mut Executor<'_>, &dyn Cluster, Duration) -> Result<T, EngineError>,
     ) -> Result<T, NoStart> {
-        let trouble = |error: io::Error| NoStart::Trouble(format!("the files of the lab: {error}"));
-        let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
-        let number = self.clusters.fetch_add(1, Ordering::SeqCst);
-        let name = format!("grade-{}-{number}", std::process::id());
-        let lab = cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown);
-        let spec = ClusterSpec { strict: self.strict, ..lab };
-        let (cluster, began): (Arc<dyn Cluster>, _) = {
-            let _pass = self.boots.pass();
-            let began = Instant::now();
-            (boot(self.engine, &spec, &mut |_| {})?, began)
-        };
         let lacks = |feature: &str| self.engine.lacks(feature);
-        let mut executor = Executor::for_grades(&*cluster, &lacks);
-        let result = match executor.prepare(&exercise.before(), Some(exercise.step()), &mut |_| {}) {
-            Ok(()) => work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from),
-            Err(why) => Err(why),
+        let before = exercise.before();
+        let saved = (!self.starts.is_empty()).then(|| self.starts.get(&start_key(exercise, fixtures))).flatten();
+        let restored = saved.and_then(|(snapshot, memory)| {
+            let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
+            let (cluster, began) = self.boot(&spec).ok()?;
+            let executor = Executor::for_grades(&*cluster, &lacks);
+            if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
+                eprintln!("{}: running the earlier steps, because its saved start didn't restore: {why}", exercise.id);
+                let _ = cluster.shutdown();
+                return None;
+            }
+            Some((cluster, began, Some(memory.clone())))
+        });
+        let (cluster, began, memory) = match restored {
+            Some(restored) => restored,
+            None => self.boot(&self.spec(exercise, fixtures)?).map(|(cluster, began)| (cluster, began, None))?,
         };
+        let mut executor = Executor::for_grades(&*cluster, &lacks);
+        let prepared = match memory {
+            Some(memory) => {
+                executor.recall(memory);
+                Ok(())
+            }
+            None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
+        };
+        let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from));
         // one that does not end well has nothing to do with the answer; the next boot removes what it left
         let _ = cluster.shutdown();
         result
+    }
+
+    /// A new cluster for this exercise, with a name of its own.
+    fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, NoStart> {
+        let trouble = |error: io::Error| NoStart::Trouble(format!("the files of the lab: {error}"));
+        let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
+        let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
+        Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })
+    }
+
+    /// Boots a cluster when it's its turn. Also returns when that was.
+    fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
+        let _pass = self.boots.pass();
+        let began = Instant::now();
+        Ok((boot(self.engine, spec, &mut |_| {})?, began))
     }
 
     /// The folder that nodes see as `/lab`.

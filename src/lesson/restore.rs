@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use lab::{Check, Lab, ProgressEvent, Step, StepKind};
 
-use super::prepared::{Entry, WORTH_SAVING};
+use super::prepared::Entry;
 use super::{Lesson, belongings};
 use crate::background;
 use crate::engine::{self, ClusterSpec, Lifetime, Progress};
@@ -23,6 +23,8 @@ use crate::sandbox::state;
 use crate::session::{Session, cluster_name};
 use crate::support::{Consent, Failure};
 
+/// Steps that take less time than this are simply run again, which also restores what processes had in memory.
+const WORTH_SAVING: Duration = Duration::from_secs(3);
 /// How long a swarm may take to be as it was before a step, and the pause between two looks.
 const SETTLE: Duration = Duration::from_secs(5);
 const LOOK: Duration = Duration::from_millis(200);
@@ -94,7 +96,7 @@ pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: 
         replay(lesson, steps)?;
     }
     if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
-        && let Err(error) = entry.save(&*lesson.cluster()?)
+        && let Err(error) = entry.save(&*lesson.cluster()?, steps)
     {
         eprintln!("This state couldn't be saved for next time: {error}");
     }
@@ -111,17 +113,16 @@ fn restore(
 ) -> Result<bool, Failure> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
     let attempt = || -> Result<(), Failure> {
-        boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot), ..spec.clone() })?;
+        boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
         let cluster = lesson.cluster()?;
-        entry.await_restored(&*cluster).map_err(|fact| Failure::usage(format!("it's no longer true that {fact}")))?;
         let lacks = |feature: &str| lesson.lacks(feature);
-        Executor::new(&*cluster, &lacks).await_between(last, next).map_err(Failure::usage)
+        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(Failure::usage)
     };
     match attempt() {
         Ok(()) => eprintln!("Restored the state that was prepared earlier."),
         Err(why) => {
             eprintln!("The state that was prepared earlier can't be restored ({why}). Running the steps instead.");
-            entry.mark_unusable();
+            snapshot.discard();
             lesson.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
             return Ok(false);
         }

@@ -3,7 +3,7 @@
 //! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in the
 //! persistent directory, and the sandbox mounts the disks from there. It is the sandbox's own [state](super::state) directory
 //! if `SWARMLAB_STATE_DIR` is set, if the home directory can't hold disks, or if swarmlab 0.1.0 stopped the lab and it hasn't
-//! been moved yet. Throw-away clusters never use this module.
+//! been moved yet. Throw-away clusters use only the snapshots of this module.
 
 use std::fs::{self, File};
 use std::io;
@@ -16,7 +16,9 @@ use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::AccessFlags;
 
 use super::state::{self, KEPT};
-use super::{NodeSpec, SandboxError, guard, io_error};
+use super::tree_copy::copy_tree_as;
+use super::users::Users;
+use super::{NodeSpec, SandboxError, SandboxSpec, guard, io_error};
 
 /// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -84,13 +86,6 @@ impl DiskStore {
             Some(dir) => lock(&dir).and_then(|_lock| state::remove(&dir)),
             None => Ok(()),
         }
-    }
-
-    /// Gives a lab that has no disks a copy of a [`snapshot`].
-    pub fn restore(&self, name: &str, snapshot: &Path) -> Result<(), SandboxError> {
-        create_private(&self.persistent)?;
-        let _persistent = state::serialize(&self.persistent)?;
-        guard::copy_as_mapped_root(snapshot, &self.dir_of(name))
     }
 
     /// The names of the stopped labs that are still in the runtime directory.
@@ -215,10 +210,29 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
         state::remove(&to.join("nodes"))?;
         attempts.next().ok_or(error)?;
     }
-    for name in [KEPT, state::BACKUP].into_iter().filter(|name| dir.join(name).exists()) {
-        fs::copy(dir.join(name), to.join(name)).map_err(io_error(format!("copy {}", dir.join(name).display())))?;
-    }
+    copy_backup(dir, to)?;
     state::leave_disks(to)
+}
+
+/// Replaces the empty disks of a sandbox that is about to boot in the state directory `dir` with copies of a [`snapshot`].
+pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), SandboxError> {
+    let (users, target) = (Users::of(dir, spec), spec.disks.as_deref().unwrap_or(dir));
+    for (node, disk) in spec.nodes.iter().flat_map(|node| state::DISKS.map(|disk| (&node.name, disk))) {
+        let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
+        fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
+        match users {
+            Users::SetAside { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
+            Users::Machine | Users::Caller => guard::copy_as_mapped_root(&from, &to)?,
+        }
+    }
+    copy_backup(snapshot, target)
+}
+
+fn copy_backup(from: &Path, to: &Path) -> Result<(), SandboxError> {
+    match fs::copy(from.join(state::BACKUP), to.join(state::BACKUP)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("copy the backup")(error)),
+        _ => Ok(()),
+    }
 }
 
 /// Deletes a separate disk directory whose sandbox has exited, unless its disks are to be kept.

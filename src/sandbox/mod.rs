@@ -174,11 +174,11 @@ pub struct Sandbox {
 impl Sandbox {
     /// Boots, and waits until every node has its namespaces, network and files.
     pub fn boot(spec: &SandboxSpec) -> Result<Self, SandboxError> {
-        Self::boot_by(&Keeper::GUARD, spec)
+        Self::boot_by(&Keeper::GUARD, spec, None)
     }
 
-    /// The same by another keeper than the guard.
-    pub fn boot_by(keeper: &Keeper, spec: &SandboxSpec) -> Result<Self, SandboxError> {
+    /// The same by another keeper than the guard, and with a copy of a [snapshot](disks::snapshot) in place of empty disks.
+    pub fn boot_by(keeper: &Keeper, spec: &SandboxSpec, snapshot: Option<&Path>) -> Result<Self, SandboxError> {
         let base = state::base_dir()?;
         // This comes first because an earlier sandbox on these disks may still be cleaning up.
         let disk_lock = spec.disks.as_deref().map(|dir| disks::claim(dir, &spec.nodes)).transpose()?;
@@ -188,6 +188,7 @@ impl Sandbox {
             }
         }
         let (dir, lock) = state::create(&base, spec)?;
+        snapshot.map_or(Ok(()), |snapshot| disks::fill(&dir, spec, snapshot))?;
         let program = program::put(&dir);
         let (ours, theirs) = protocol::pair()?;
         let log = std::fs::File::create(dir.join("sandbox.log")).map_err(io_error("create sandbox.log"))?;

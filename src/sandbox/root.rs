@@ -105,9 +105,11 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
     mount_tmpfs(&disks, &budget::size(disk))?;
     for node in &spec.nodes {
         for name in state::DISKS {
-            let mount_point = disks.join(&node.name).join(name);
-            make_dir(&mount_point)?;
-            bind(&mount_point, &state::node_dir(state, &node.name).join(name), MsFlags::empty())?;
+            let (disk, sized) = (state::node_dir(state, &node.name).join(name), disks.join(&node.name).join(name));
+            make_dir(&disks.join(&node.name))?;
+            // It's empty unless the sandbox boots from a snapshot.
+            super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("fill a disk"))?;
+            bind(&sized, &disk, MsFlags::empty())?;
         }
     }
     Ok(())

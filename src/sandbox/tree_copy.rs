@@ -22,6 +22,11 @@ const MAX_ATTRIBUTE_BYTES: usize = 64 << 10;
 
 /// Copies `from` to `to`, which must not exist. Symbolic links are not followed.
 pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
+    copy_tree_as(from, to, &|id| id)
+}
+
+/// The same, with user and group ids translated by `owner`.
+pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::Result<()> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     let mut pending = vec![(from.to_owned(), to.to_owned())];
     let mut copied: Vec<(PathBuf, PathBuf, Metadata)> = Vec::new();
@@ -47,7 +52,7 @@ pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     }
     // Children come first: filling a directory changes its time, and its mode may forbid filling it.
     for (source, target, metadata) in copied.iter().rev() {
-        copy_metadata(source, target, metadata).map_err(|error| named(source, error))?;
+        copy_metadata(source, target, metadata, owner).map_err(|error| named(source, error))?;
     }
     Ok(())
 }
@@ -81,9 +86,9 @@ fn copy_contents(mut source: &File, mut target: &File, length: u64) -> io::Resul
     }
 }
 
-fn copy_metadata(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
+fn copy_metadata(source: &Path, target: &Path, metadata: &Metadata, owner: &dyn Fn(u32) -> u32) -> io::Result<()> {
     // The owner comes first because changing it clears setuid bits and file capabilities.
-    std::os::unix::fs::lchown(target, Some(metadata.uid()), Some(metadata.gid()))?;
+    std::os::unix::fs::lchown(target, Some(owner(metadata.uid())), Some(owner(metadata.gid())))?;
     copy_attributes(&c_path(source)?, &c_path(target)?)?;
     if !metadata.is_symlink() {
         fs::set_permissions(target, fs::Permissions::from_mode(metadata.mode() & 0o7777))?;

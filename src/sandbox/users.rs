@@ -52,6 +52,14 @@ impl Users {
         }
     }
 
+    /// The id here of a user or group that owns a file in another sandbox of the same kind.
+    pub fn adopt(self, id: u32) -> u32 {
+        match self {
+            Self::SetAside { first } if id >= FIRST => first + id % COUNT,
+            _ => id,
+        }
+    }
+
     /// The flag of `clone` for a user namespace, where they need one.
     pub fn namespace(self) -> i32 {
         if self == Self::Machine { 0 } else { nix::libc::CLONE_NEWUSER }
