@@ -60,12 +60,13 @@ impl Drop for Site<'_> {
 }
 
 /// Whether an earlier step waits for a rolling update, which is most of what such a replay costs. Processes start over in a restored
-/// cluster, and a check may notice that. So this is limited to the book, whose answers `verify` grades in the same way, and it doesn't
-/// depend on measured time.
+/// cluster, and an answer follows at once. So the exercise's `given` must probe the running application, not just the API. This is
+/// limited to the book, whose answers `verify` grades in the same way, and it doesn't depend on measured time.
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
-    exercise.of_book && exercise.before().iter().flat_map(|step| step.way()).any(waits)
+    let probes = exercise.step().given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
+    exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.way()).any(waits)
 }
 
 /// Equal for exercises that start from the same state.
