@@ -13,13 +13,15 @@ use serde_json::Value;
 
 use super::Executor;
 use super::motion::{View, list, text, under_way};
-use crate::engine::{Cluster, EngineError, api};
+use crate::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use crate::sandbox::{SandboxError, state};
 
 /// How long a restored cluster may take to match its summary.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the swarm to converge before it's saved.
 const SETTLE: Duration = Duration::from_secs(3);
+/// How long nodes get to learn of each other's endpoints, which a summary doesn't show.
+const GOSSIP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -81,15 +83,18 @@ impl Executor<'_> {
         let saved = fs::read_to_string(snapshot.0.join(SUMMARY)).map_err(|error| error.to_string())?;
         // Managers without a quorum take seconds to refuse a request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
-        let deadline = Instant::now() + RESTORE_TIMEOUT;
+        let began = Instant::now();
         loop {
             let Summary(now) = Summary::of(self.cluster, has_leader);
             let Some(missing) = saved.lines().find(|fact| !now.contains(*fact)) else { break };
-            if Instant::now() > deadline || (missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS))) {
+            if began.elapsed() > RESTORE_TIMEOUT
+                || (missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS)))
+            {
                 return Err(format!("it's no longer true that {missing}"));
             }
             std::thread::sleep(POLL);
         }
+        std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         self.await_between(last, next)
     }
 }
@@ -119,6 +124,8 @@ impl Summary {
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
         facts.extend(running.map(|task| text(task, "/ID")).filter(|id| lasts(id)).map(|id| format!("task {id} runs")));
         for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
+            let open = open_ports(cluster, &node.name, &view.services);
+            facts.extend(open.lines().map(|port| format!("port {port} of {} is open", node.name)));
             let Ok(socket) = cluster.socket(&node.name) else { continue };
             let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
             for container in list(&containers).filter(|one| lasts(text(one, "/Labels/com.docker.swarm.task.id"))) {
@@ -129,4 +136,18 @@ impl Summary {
         }
         Self(facts)
     }
+}
+
+/// The services' published TCP ports that accept a connection on this node, one per line. Nothing is sent, so nothing is logged.
+fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
+    let ports = list(services).flat_map(|service| list(&service["Endpoint"]["Ports"]));
+    let ports = ports.filter(|port| port["Protocol"] == "tcp").filter_map(|port| port["PublishedPort"].as_u64());
+    let connect = |port| format!("timeout 1 bash -c '</dev/tcp/127.0.0.1/{port}' && echo {port} &\n");
+    let script: String = ports.map(connect).collect();
+    if script.is_empty() {
+        return script;
+    }
+    let options = ExecOptions { timeout: API_TIMEOUT, judges: true, ..ExecOptions::default() };
+    let done = cluster.exec(node, &Command::Shell(script + "wait"), &options).unwrap_or_default();
+    String::from_utf8_lossy(&done.stdout).into_owned()
 }

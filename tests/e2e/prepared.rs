@@ -10,7 +10,7 @@ const CHAPTER: &str = "# A lab
 ```console {step=shop}
 manager1$ sleep 3; date +%N > /root/run; echo open | docker secret create word - && docker network create -d overlay inside
 ...
-manager1$ docker service create -q --name web --replicas 2 --secret word --network inside --constraint node.hostname!=worker2 swarmlab/web:1.0
+manager1$ docker service create -q --name web --replicas 2 -p PORT:80 --secret word --network inside --constraint node.hostname!=worker2 swarmlab/web:1.0
 ...
 manager1$ docker run -d --name own -v /var/run/docker.sock:/socket swarmlab/web:1.0
 ...
@@ -101,6 +101,7 @@ fn a_state_that_was_prepared_before_is_restored() {
         learner.sh("manager1", "rm /root/run");
         let said = prepare(&learner, &["reset", "scale", "--yes"]);
         assert!(said.contains(RESTORED), "{said}");
+        learner.sh("manager1", &format!("curl -sf 127.0.0.1:{}", learner.port));
         assert_eq!(state(&learner), prepared);
         assert!(learner.says("fault ls", 0).contains("worker2"));
         let in_task = |line: &str| learner.sh("worker1", &format!("docker exec $(docker ps -q) sh -c '{line}'"));
