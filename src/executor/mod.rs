@@ -6,6 +6,7 @@
 mod answer;
 pub mod answer_shell;
 mod chapter;
+mod cluster_snapshot;
 mod judge;
 mod loss;
 pub mod motion;
@@ -13,7 +14,6 @@ mod names;
 mod observe;
 mod prepare;
 mod reach;
-mod snapshot;
 mod tokens;
 mod verify;
 
@@ -24,10 +24,10 @@ use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, WaitPolicy, Watch, recording};
 
 pub use chapter::{Options, boot, cluster_spec, run_chapter};
+pub use cluster_snapshot::Snapshot;
 pub use judge::{Judged, LEARNER_WAIT};
 pub use observe::Observer;
 pub use prepare::NoStart;
-pub use snapshot::Snapshot;
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use crate::engine::{self, Cluster, EngineError, ExecOptions, Progress};
