@@ -1,4 +1,4 @@
-//! What must hold of addresses and ports: none has two holders, and whoever needs one has it.
+//! Invariants for addresses and ports: none is allocated twice, and every object that needs one has one.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use swarm_manager::store::{Event, Store};
 use swarm_types::*;
 
-/// Whether a change may have given addresses or ports.
+/// Returns whether a store event may have allocated addresses or ports.
 pub(crate) fn concerns(event: &Event) -> bool {
     match event {
         Event::Updated { old: Object::Task(old), new: Object::Task(new) } => {
@@ -19,7 +19,7 @@ pub(crate) fn concerns(event: &Event) -> bool {
     }
 }
 
-/// Who has an address on a network.
+/// The owner of an address on a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Holder {
     Gateway,
@@ -28,7 +28,7 @@ enum Holder {
     Node(NodeId),
 }
 
-/// Checks all of a store.
+/// Checks the address and port allocations in `store`.
 pub(crate) fn check(store: &Store) -> Result<(), String> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), Holder> = BTreeMap::new();
     for (network, address, holder) in held(store) {
@@ -41,11 +41,11 @@ pub(crate) fn check(store: &Store) -> Result<(), String> {
             let network = store.networks().get(attachment.network_id);
             let expected = network.map_or(0, |network| families(network));
             if attachment.addresses.len() < expected {
-                return Err(format!("task {} has {:?} on a network", task.id, attachment.addresses));
+                return Err(format!("task {} has too few addresses on a network: {:?}", task.id, attachment.addresses));
             }
         }
         if task.networks.len() < task.spec.networks.len() {
-            return Err(format!("task {} is not on all of its networks", task.id));
+            return Err(format!("task {} is not attached to all of its networks", task.id));
         }
     }
     let mut ports: BTreeMap<(PortProtocol, u16), ServiceId> = BTreeMap::new();
@@ -61,7 +61,7 @@ pub(crate) fn check(store: &Store) -> Result<(), String> {
     Ok(())
 }
 
-/// All that is held on networks that exist.
+/// Returns every allocated address on the networks that still exist.
 fn held(store: &Store) -> impl Iterator<Item = (NetworkId, IpAddr, Holder)> {
     let gateways = store.networks().iter().flat_map(|network| {
         let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
@@ -81,7 +81,7 @@ fn held(store: &Store) -> impl Iterator<Item = (NetworkId, IpAddr, Holder)> {
             attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Node(node.id)))
         })
     });
-    // Tasks of before serve under the address that they were made with until they end.
+    // Old tasks keep serving the virtual IP that they were created with until they exit.
     let former = store.tasks().iter().filter(|task| is_placed(task)).flat_map(|task| {
         let vips = task.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let service = task.service_id.into_iter();
@@ -95,14 +95,14 @@ fn is_placed(task: &Task) -> bool {
     task.status.state >= TaskState::Assigned && !task.status.state.is_terminal()
 }
 
-/// How many addresses an attachment to the network has.
+/// Returns the number of IP families on the network. An attachment has one address per family.
 fn families(network: &Network) -> usize {
     let configs = || network.ipam.iter().flat_map(|ipam| &ipam.configs);
     let has = |ipv6: bool| configs().any(|config| config.subnet.contains(':') == ipv6);
     usize::from(has(false)) + usize::from(has(true))
 }
 
-/// Whether each node has the addresses that its tasks and the routing mesh need.
+/// Checks that each node has the addresses that its tasks and the routing mesh need.
 pub(crate) fn nodes_attached(store: &Store) -> Result<(), String> {
     for node in store.nodes().iter() {
         let tasks = store.node_tasks(node.id).filter(|task| is_placed(task));

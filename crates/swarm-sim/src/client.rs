@@ -1,4 +1,5 @@
-//! Users: they create, scale, update and remove services, drain nodes, and remember what was acknowledged.
+//! The simulated client. It creates, scales, updates and removes services, drains nodes, and records which requests
+//! were acknowledged.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use crate::history::{Fate, GONE, History};
 use crate::linear::Op;
 use crate::runtime::{FINISHING, IMAGES, SLOW, STEADY};
 
-/// A request, and what it is about.
+/// A control API request, with a description for the trace.
 #[derive(Debug)]
 pub(crate) struct Ask {
     pub what: String,
@@ -24,23 +25,23 @@ pub(crate) struct Ask {
 #[derive(Debug, Clone)]
 enum Subject {
     Create,
-    /// From one revision to another.
+    /// An update from the first revision to the second.
     Update(ServiceId, u64, u64),
     Remove(ServiceId),
     Node,
     Role,
-    /// A network, or a container on one; a secret or a config.
+    /// A request about a network, a network attachment, a secret or a config.
     Network,
 }
 
-/// What is known of a service from answers alone.
+/// The state of a service according to the responses that the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Known {
-    /// It exists since this version of the store, with at least this revision.
+    /// The service has existed since store version `since` and has at least this revision.
     There { since: Version, revision: u64 },
-    /// Its removal was asked for, and nobody knows yet.
+    /// Its removal was requested, and the outcome is not known yet.
     Unsure,
-    /// It is gone since this version.
+    /// The service was removed at store version `since`.
     Gone { since: Version },
 }
 
@@ -51,22 +52,22 @@ pub(crate) struct Client {
     revisions: u64,
     known: BTreeMap<ServiceId, Known>,
     waiting: BTreeMap<(usize, RequestId), Subject>,
-    /// Once the faults stopped: when to create the last service.
+    /// When to create the last service. Set once the faults have stopped.
     winding_up: Option<Timestamp>,
     last_created: bool,
-    /// Changes of roles whose outcome is not known.
+    /// The number of role changes whose outcome is unknown.
     roles: u64,
     pub acknowledged: u64,
     pub history: History,
-    /// How long tasks of images that always fail wait before they are started anew.
+    /// The restart delay for tasks whose image always fails.
     pub delay_of_failing: Duration,
 }
 
-/// What services ask for between a task's failure and the next one.
+/// The default restart delay of simulated services.
 pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(4);
 /// The label that counts a service's updates.
 const REVISION: &str = "revision";
-/// The service that is created after the faults, to see how tasks are spread.
+/// The name of the service that is created after the faults to check how tasks are spread.
 pub(crate) const LAST: &str = "last";
 
 impl Client {
@@ -86,7 +87,8 @@ impl Client {
         }
     }
 
-    /// From now on: all nodes active, nothing that keeps failing, and once it is calm one last service.
+    /// Starts the final phase: reactivate all nodes, remove failing services, and create one last service no earlier
+    /// than `calm`.
     pub fn wind_up(&mut self, calm: Timestamp) {
         self.winding_up = Some(calm);
     }
@@ -95,13 +97,15 @@ impl Client {
         !self.last_created
     }
 
-    /// Whether a role may still change by what was asked.
+    /// Returns whether a requested role change may still take effect.
     pub fn awaits_roles(&self) -> bool {
         self.roles > 0
     }
 
-    /// The next request, given what a user sees now; `busy`: the operator is at work on a node. `choice` decides which of all
-    /// that is possible; there is none when it comes to the last requests.
+    /// Returns the next request, based on the current store.
+    ///
+    /// `busy` means that the operator is replacing a node. `choice` selects among the possible requests, and is `None`
+    /// in the final phase.
     pub fn next(&mut self, now: Timestamp, store: &Store, busy: bool, choice: Option<u64>) -> Option<Ask> {
         if let Some(calm) = self.winding_up {
             return self.next_of_the_last(now >= calm && !busy, store);
@@ -134,10 +138,10 @@ impl Client {
             self.last_created = true;
             return None;
         }
-        // What keeps failing would go on for ever and tell nothing new; the rest must come to what it should be.
+        // Failing services would restart forever without testing anything new. All other services must converge.
         let failing = store.services().iter().find(|s| {
             let image = s.spec.task.container.image.as_str();
-            // One whose port or network another request took in between waits for ever.
+            // A service stays pending forever if another request took its port or network in the meantime.
             let waits =
                 store.service_tasks(s.id).any(|t| t.status.state <= TaskState::Pending && !t.status.err.is_empty());
             (waits || !is_sound(image)) && !self.is_being_removed(s.id)
@@ -158,8 +162,9 @@ impl Client {
         })
     }
 
-    /// Whether an answer to a removal is still to come. (Where nobody knows what became of one, and the service is there,
-    /// it is asked for again.)
+    /// Returns whether a request to remove the service is still unanswered.
+    ///
+    /// If a removal's outcome is unknown and the service still exists, the removal is requested again.
     fn is_being_removed(&self, service: ServiceId) -> bool {
         self.waiting.values().any(|subject| matches!(subject, Subject::Remove(of) if *of == service))
     }
@@ -195,7 +200,7 @@ impl Client {
         Ask { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
 
-    /// A job: a number of tasks that end well, or one on each node.
+    /// Creates a replicated or global job whose tasks exit successfully.
     fn create_job(&mut self, store: &Store) -> Ask {
         self.names += 1;
         let name = format!("j{}", self.names);
@@ -212,7 +217,7 @@ impl Client {
         Ask { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
 
-    /// Has a task use secrets and configs, if there are any.
+    /// Randomly adds an existing secret and an existing config to the task.
     fn refer(&mut self, store: &Store, task: &mut TaskSpec) {
         let target =
             |name: &str| FileTarget { name: name.to_owned(), uid: "0".to_owned(), gid: "0".to_owned(), mode: 0o444 };
@@ -254,7 +259,7 @@ impl Client {
         Some(Ask { what: "remove a secret or config".to_owned(), request, subject: Subject::Network })
     }
 
-    /// Networks for a service: often none.
+    /// Picks up to two networks for a service, often none.
     fn networks(&mut self, store: &Store) -> Vec<NetworkAttachmentConfig> {
         let overlays = overlays(store);
         let count = [0, 0, 1, 1, 2][usize::try_from(self.random.below(5)).unwrap_or(0)];
@@ -268,7 +273,8 @@ impl Client {
         chosen.into_values().collect()
     }
 
-    /// Ports to publish: one that is assigned, one that others may want too, or none.
+    /// Picks the ports to publish: dynamically assigned ones, fixed ones that may conflict with other services, or
+    /// none.
     fn endpoint(&mut self) -> Option<EndpointSpec> {
         let port = |published_port| PortConfig { target_port: 80, published_port, ..PortConfig::default() };
         let ports = match self.random.below(8) {
@@ -297,7 +303,7 @@ impl Client {
         Some(Ask { what, request, subject: Subject::Network })
     }
 
-    /// A node's user runs a container on a network.
+    /// Attaches a standalone container on a random node to a network.
     fn attach(&mut self, store: &Store) -> Option<Ask> {
         let network = self.pick(&overlays(store))?.id.to_string();
         let node = self.pick(&store.nodes().iter().collect::<Vec<_>>())?.id;
@@ -326,7 +332,7 @@ impl Client {
         };
         let spec = NodeSpec { desired_role, ..node.spec.clone() };
         let (name, version) = (node.id.to_string(), node.meta.version);
-        let what = format!("make node {name} a {desired_role:?}");
+        let what = format!("set the role of node {name} to {desired_role:?}");
         Some(Ask { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Role })
     }
 
@@ -356,7 +362,7 @@ impl Client {
         Some(update(service, spec))
     }
 
-    /// A service's spec with the next revision.
+    /// Returns the service's spec with the next revision number.
     fn revised(&mut self, service: &Service) -> ServiceSpec {
         let mut spec = service.spec.clone();
         self.revisions += 1;
@@ -364,7 +370,7 @@ impl Client {
         spec
     }
 
-    /// An update that changes nothing but the revision of a service, as it was read some time ago.
+    /// Builds an update that changes only the revision label. `service` may be a stale read.
     pub fn revise(&mut self, service: &Service) -> Ask {
         let spec = self.revised(service);
         update(service, spec)
@@ -400,13 +406,13 @@ impl Client {
         self.waiting.insert((host, request), ask.subject);
     }
 
-    /// The manager's process is gone: it will not answer any more.
+    /// Drops the pending requests to a manager whose process has exited.
     pub fn manager_lost(&mut self, host: usize) {
         self.waiting.retain(|(at, _), _| *at != host);
         self.history.manager_lost(host);
     }
 
-    /// The managers go on from the state that one of them had at this version: what was acknowledged later may be lost.
+    /// Records that the cluster was restored to store version `version`, so later acknowledged changes may be lost.
     pub fn lost_after(&mut self, version: Version) -> Result<(), String> {
         self.known.retain(|_, known| match known {
             Known::There { since, .. } | Known::Gone { since } => *since <= version,
@@ -415,7 +421,8 @@ impl Client {
         self.history.begin_anew()
     }
 
-    /// An answer; `version` is the store's on the manager that answers. Returns what to trace.
+    /// Records a response and returns a line for the trace, if any. `version` is the responding manager's store
+    /// version.
     pub fn answered(
         &mut self,
         host: usize,
@@ -424,11 +431,11 @@ impl Client {
         version: Version,
         now: Timestamp,
     ) -> Option<String> {
-        // A read, or a refusal at once, may be answered before `asked` is called; both change nothing that is known.
+        // Reads and immediate rejections may be answered before the request is registered. Neither changes any state.
         let subject = self.waiting.remove(&(host, request))?;
         let fate = match &answer {
             Ok(_) => Fate::Done,
-            // nobody knows whether the change is in the log
+            // The change may or may not be in the Raft log.
             Err(error) if error.kind == ControlErrorKind::Unavailable => Fate::Unknown,
             Err(_) => Fate::Refused,
         };
@@ -437,11 +444,11 @@ impl Client {
             Ok(Answer::Control(response)) => response,
             Ok(_) => return None,
             Err(error) => {
-                // Without a leader nobody knows whether the change is in the log.
+                // Without a leader the role change may still be in the Raft log, so it stays pending.
                 if let (Subject::Role, true) = (subject, error.kind != ControlErrorKind::Unavailable) {
                     self.roles -= 1;
                 }
-                return Some(format!("client is refused: {error}"));
+                return Some(format!("request rejected: {error}"));
             }
         };
         self.acknowledged += 1;
@@ -461,7 +468,7 @@ impl Client {
         None
     }
 
-    /// What was acknowledged at a version is in every store of that version or a later one.
+    /// Checks that a change acknowledged at some version is in every store at that version or later.
     pub fn check_kept(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         for (host, manager) in managers {
             let store = manager.store();
@@ -474,12 +481,12 @@ impl Client {
                         let has = revision_of(&service.spec);
                         if has < *revision {
                             return Err(format!(
-                                "host {host} has revision {has} of service {id}, {revision} was acknowledged"
+                                "host {host} has revision {has} of service {id}, but revision {revision} was acknowledged"
                             ));
                         }
                     }
                     Known::Gone { since } if store.version() >= *since && service.is_some() => {
-                        return Err(format!("host {host} has service {id} again, whose removal was acknowledged"));
+                        return Err(format!("host {host} has service {id}, although its removal was acknowledged"));
                     }
                     _ => {}
                 }
@@ -488,7 +495,7 @@ impl Client {
         Ok(())
     }
 
-    /// At the end the leader must have reached all that was acknowledged.
+    /// Checks that the leader has applied every acknowledged change. Called at the end of a run.
     pub fn check_reached(&self, leader: &Store) -> Result<(), String> {
         let newest = self.known.values().filter_map(|known| match known {
             Known::There { since, .. } | Known::Gone { since } => Some(*since),
@@ -503,7 +510,7 @@ impl Client {
     }
 }
 
-/// Which update a spec is of; 0 for the first spec.
+/// Returns the revision number of a spec, or 0 for the initial spec.
 pub(crate) fn revision_of(spec: &ServiceSpec) -> u64 {
     spec.annotations.labels.get(REVISION).and_then(|revision| revision.parse().ok()).unwrap_or(0)
 }
@@ -531,7 +538,7 @@ fn availability(node: &Node, wanted: NodeAvailability) -> Ask {
     Ask { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Node }
 }
 
-/// Whether tasks of it run as they should.
+/// Returns whether tasks with this image run without failing.
 fn is_sound(image: &str) -> bool {
     [STEADY, SLOW, FINISHING].contains(&image)
 }
@@ -550,7 +557,7 @@ pub(crate) fn service(name: &str, image: &str, mode: ServiceMode) -> ServiceSpec
     }
 }
 
-/// The swarm's networks that users made.
+/// Returns the user-defined networks.
 fn overlays(store: &Store) -> Vec<&Arc<Network>> {
     store.networks().iter().filter(|network| !network.spec.ingress && !network.is_predefined()).collect()
 }

@@ -1,9 +1,9 @@
-//! One number for all that happened, so that two runs of a seed can be told apart.
+//! A hash of everything that happened in a run, used to detect nondeterminism.
 
 use swarm_manager::store::Event;
 use swarm_types::Object;
 
-/// Folds numbers (FNV-1a by whole words; it need not resist anybody).
+/// A non-cryptographic hash: FNV-1a over whole words.
 #[derive(Debug)]
 pub(crate) struct Digest(u64);
 
@@ -14,7 +14,7 @@ impl Default for Digest {
 }
 
 impl Digest {
-    /// What became of all that was added.
+    /// Returns the hash of everything added so far.
     pub fn value(&self) -> u64 {
         self.0
     }
@@ -23,7 +23,7 @@ impl Digest {
         self.0 = (self.0 ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(17);
     }
 
-    /// A change of a store.
+    /// Adds a store event to the hash.
     pub fn event(&mut self, event: &Event) {
         let object = event.object();
         self.add(match event {

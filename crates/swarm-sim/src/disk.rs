@@ -1,5 +1,5 @@
-//! Disks: what is written is there after a killed process, but after a power failure only what was synced, and a part
-//! of the rest.
+//! Simulated disks. All writes survive a process crash. After a power failure, only synced writes and a random prefix
+//! of the rest survive.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use swarm_agent::StoredTask;
 use swarm_manager::consensus::{Persist, PersistedState};
 use swarm_types::{IdSource, TaskId};
 
-/// A manager's raft log and snapshot.
+/// A manager's Raft log and snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct ManagerDisk {
     synced: PersistedState,
-    /// Written in this order, not known to be synced.
+    /// The writes that are not known to be synced, oldest first.
     tail: Vec<Persist>,
 }
 
@@ -20,7 +20,7 @@ impl ManagerDisk {
         Self { synced: state, tail: Vec::new() }
     }
 
-    /// Whether a manager could go on with it alone.
+    /// Returns whether the disk holds enough state to force a new cluster.
     pub fn has_state(&self) -> bool {
         self.synced.snapshot.is_some()
     }
@@ -29,9 +29,9 @@ impl ManagerDisk {
         self.tail.push(persist);
     }
 
-    /// The disk says that the write of this number is done: with `sync`, all up to it is safe.
+    /// Completes write `number`. If it has `sync` set, it and all earlier writes become durable.
     pub fn done(&mut self, number: u64) {
-        // Every heartbeat is an empty write, so in a quiet hour there are thousands.
+        // Use a binary search: every heartbeat is an empty write, so an idle hour leaves thousands.
         let this = self.tail.binary_search_by_key(&number, |persist| persist.number).ok();
         if let Some(last) = this.filter(|this| self.tail[*this].sync) {
             for persist in self.tail.drain(..=last) {
@@ -40,13 +40,13 @@ impl ManagerDisk {
         }
     }
 
-    /// The machine loses power: of what was not synced a random part at the end is gone.
+    /// Simulates a power failure by dropping a random suffix of the unsynced writes.
     pub fn power_failure(&mut self, random: &mut IdSource) {
         let keep = usize::try_from(random.below(self.tail.len() as u64 + 1)).unwrap_or(0);
         self.tail.truncate(keep);
     }
 
-    /// What a process that starts now finds.
+    /// Returns the state that a newly started process would read.
     pub fn read(&mut self) -> PersistedState {
         for persist in std::mem::take(&mut self.tail) {
             apply(&mut self.synced, persist);
@@ -69,14 +69,14 @@ fn apply(state: &mut PersistedState, persist: Persist) {
     }
 }
 
-/// A node's tasks. Writes are synced one by one; a power failure may take the last few.
+/// An agent's task store. Writes are synced one by one, and a power failure may lose the last few.
 #[derive(Debug, Default)]
 pub(crate) struct AgentDisk {
     synced: BTreeMap<TaskId, StoredTask>,
     tail: Vec<(TaskId, Option<Box<StoredTask>>)>,
 }
 
-/// Writes that are under way at most: older ones are synced.
+/// The maximum number of unsynced writes.
 const AGENT_TAIL: usize = 4;
 
 impl AgentDisk {

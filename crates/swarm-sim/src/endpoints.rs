@@ -1,5 +1,5 @@
-//! What a host says of its endpoints: as a node's `networking` makes it of its containers, of what the managers said of
-//! their tasks, and of the node's own addresses.
+//! Builds the endpoint records that a host gossips. Like a real node's `networking` module, it derives them from the
+//! running containers, their tasks and the node's own addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,10 +9,10 @@ use swarm_types::*;
 use crate::host::Host;
 use crate::runtime::{Plugged, container_id};
 
-/// An endpoint: its network, and its id there.
+/// Identifies an endpoint by its network and its ID in that network.
 pub(crate) type Key = (NetworkId, String);
 
-/// A container that runs here, with its attachments to overlay networks.
+/// A container running on this host, with its overlay network attachments.
 pub(crate) struct Local {
     pub container: String,
     pub attachments: Vec<(NetworkId, Vec<Cidr>)>,
@@ -41,7 +41,7 @@ pub(crate) fn of(host: &Host) -> BTreeMap<Key, EndpointRecord> {
     balancers.chain(containers).map(|record| ((record.network, record.id.clone()), record)).collect()
 }
 
-/// The containers that run, with their attachments to overlay networks.
+/// Returns the running containers with their overlay network attachments.
 pub(crate) fn local(host: &Host) -> Vec<Local> {
     let addressed = |container: &Plugged<'_>, attachment: &NetworkAttachment| {
         let network = container.networks.iter().find(|network| network.id == attachment.network_id)?;
@@ -54,7 +54,7 @@ pub(crate) fn local(host: &Host) -> Vec<Local> {
     host.runtime.plugged().map(local).collect()
 }
 
-/// A container's id: its task's, or that of the one that was attached by hand.
+/// Returns the ID of a task's container, or of the standalone container for an attachment task.
 fn container_of(task: &Task) -> String {
     task.spec.attachment.as_ref().map_or_else(|| container_id(task.id), |attached| attached.container_id.clone())
 }
@@ -92,7 +92,7 @@ fn binding(task: &Task, network: &Network, attachment: &NetworkAttachment) -> Op
     })
 }
 
-/// The addresses without the lengths of their subnets.
+/// Returns the addresses without their prefix lengths.
 pub(crate) fn addresses(cidrs: &[Cidr]) -> Vec<IpAddr> {
     cidrs.iter().map(|cidr| cidr.address).collect()
 }

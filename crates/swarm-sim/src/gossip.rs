@@ -1,9 +1,9 @@
-//! The hosts' gossip beside the managers: a [`Gossip`] per host over the same faulty network, told of each endpoint that
-//! comes, changes and goes on its host ([`crate::endpoints`]).
+//! The gossip simulation. Each host runs a [`Gossip`] over the same faulty network as the managers, and publishes every
+//! change to its endpoints ([`crate::endpoints`]).
 //!
-//! It has its own queue and its own random choices, so that it changes nothing of what managers and agents go through
-//! under a seed. Checked at every event: a record that its owner took back does not come back. What hosts know of each
-//! other is looked at in [`crate::world::views`]. Left out: sealing.
+//! Gossip has its own event queue and random source, so it doesn't affect what managers and agents experience under a
+//! seed. Every event is checked for a withdrawn record reappearing. [`crate::world::views`] checks what hosts know
+//! about each other. Encryption is not modelled.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -18,13 +18,13 @@ use crate::host::Host;
 use crate::network::Network;
 
 const PORT: u16 = 7946;
-/// With nothing more happening, all hold the same after this.
+/// The time within which all hosts converge once nothing changes.
 const QUIET: Duration = Duration::from_secs(10);
-/// A host that started less than this ago may not have said all anew yet.
+/// A host that started less than this long ago may not have republished all of its records.
 const YOUNG: Duration = Duration::from_secs(30);
-/// Who reaches a manager for so long has met it.
+/// A host that can reach a manager for this long is assumed to have contacted it.
 const MEETING: Duration = Duration::from_secs(5);
-/// What was said before is remembered so long.
+/// How long superseded records are remembered.
 const PAST: Duration = Duration::from_secs(5);
 
 struct Packet {
@@ -34,7 +34,7 @@ struct Packet {
     bytes: Vec<u8>,
 }
 
-/// What a host says of an endpoint, and since when.
+/// A published endpoint record and the time of its publication.
 pub(crate) struct Told {
     pub record: EndpointRecord,
     pub since: Timestamp,
@@ -42,32 +42,32 @@ pub(crate) struct Told {
 
 /// One host's gossip.
 pub(crate) struct HostGossip {
-    /// Who the host is, or last was: it changes when it comes back after it left the swarm.
+    /// The host's current or last node ID. It changes when the host leaves the swarm and rejoins.
     pub node: Option<NodeId>,
     /// `None` while the host's processes are down.
     pub gossip: Option<Gossip>,
     timeout: Option<Timestamp>,
-    /// When the host's processes last started or ended.
+    /// When the host's processes last started or stopped.
     pub since: Timestamp,
-    /// The endpoints that are there.
+    /// The currently published endpoints.
     pub told: BTreeMap<Key, Told>,
-    /// What it said until when and does not any more, of the last seconds.
+    /// Recently withdrawn or replaced records, with the time at which each was superseded.
     pub past: VecDeque<(Timestamp, EndpointRecord)>,
-    /// The endpoints that it told of and that are gone.
+    /// The endpoints that this host has published and then withdrawn.
     ended: BTreeSet<Key>,
-    /// What it has heard the end of, of whom.
+    /// Other nodes' endpoints whose withdrawal this host has seen.
     buried: BTreeSet<(NodeId, Key)>,
-    /// It has said nothing yet in this life.
+    /// Whether the host has yet to publish anything since it started.
     anew: bool,
-    /// How often it was told of something by another.
+    /// The number of gossip events received from other hosts.
     pub heard: u64,
-    /// What changed on the host until it last told.
+    /// The host's change counters at the time it last published.
     seen: (u64, u64),
     managers: Vec<ManagerPeer>,
-    /// Since when it has met a manager that it knows, in this life. Before that it knows of nobody: who the others are is
-    /// not kept on disk, with Docker neither.
+    /// When the host first contacted a known manager after starting. Until then it knows no peers because, as in
+    /// Docker, the peer list is not stored on disk.
     introduced: Option<Timestamp>,
-    /// When it last could not reach others as it should, by who they are.
+    /// For each other host, the last time the link to it was partitioned or degraded.
     apart: BTreeMap<usize, Timestamp>,
 }
 
@@ -80,11 +80,11 @@ pub(crate) struct Talk {
     random: IdSource,
     digest: Digest,
     violation: Option<String>,
-    /// In a long life they ask less often after each other.
+    /// Whether peers are probed less often, as in day-long scenarios.
     pub is_slow: bool,
 }
 
-/// Where a host is reached, and its data path leads.
+/// Returns a host's gossip address. Its IP is also the host's data path address.
 pub(crate) fn address(host: usize) -> SocketAddr {
     SocketAddr::from(([10, 77, 0, u8::try_from(11 + host).unwrap_or(u8::MAX)], PORT))
 }
@@ -112,7 +112,7 @@ impl Talk {
             members: (0..hosts).map(|_| member()).collect(),
             flying: BTreeMap::new(),
             serial: 0,
-            // Far from what the world draws with the same seed.
+            // Keep this random stream independent of the one that the world derives from the same seed.
             random: IdSource::from_seed(seed ^ 0x6055_1900_6055_1900),
             digest: Digest::default(),
             violation: None,
@@ -124,20 +124,22 @@ impl Talk {
         Duration::from_secs(if self.is_slow { 2 } else { 1 })
     }
 
-    /// The longest time until a host that died is dropped. Of `n` peers each is probed within `2n - 1` periods (Das, Gupta and
-    /// Motivala, "SWIM", section 4.3); the probe takes one more, then the peer is suspected, and may object.
+    /// Returns the maximum time until a dead host is dropped.
+    ///
+    /// Each of `n` peers is probed within `2n - 1` periods (Das, Gupta and Motivala, "SWIM", section 4.3). The probe
+    /// takes one more period. The peer is then suspected and has time to refute the suspicion.
     pub fn longest_detection(&self) -> Duration {
         let peers = u32::try_from(self.members.len().saturating_sub(1)).unwrap_or(0);
         let Timings { suspicion, objection, .. } = Timings::default();
         self.probe_period() * 2 * peers + suspicion + objection
     }
 
-    /// The host's processes start.
+    /// Starts gossip on a host whose processes have started.
     pub fn start(&mut self, host: usize, as_it_is: &Host, now: Timestamp, network: &Network) {
         let now = self.now.max(now);
         let (addr, id) = (address(host), as_it_is.node);
         let me = NetworkPeer { id, name: format!("host-{host}"), addr, data_path: addr.ip() };
-        // Slower than a real node: the packets are most of what a run costs.
+        // Probe less often than a real node, because gossip packets dominate the cost of a run.
         let period = self.probe_period();
         let timings = Timings {
             probe_period: period,
@@ -158,7 +160,7 @@ impl Talk {
         self.tell(host, as_it_is, now, network);
     }
 
-    /// The host's processes are gone.
+    /// Stops gossip on a host whose processes have exited.
     pub fn stop(&mut self, host: usize, now: Timestamp) {
         let now = self.now.max(now);
         if let Some(member) = self.members.get_mut(host).filter(|member| member.gossip.is_some()) {
@@ -166,13 +168,13 @@ impl Talk {
         }
     }
 
-    /// The host leaves the swarm, and says so.
+    /// Announces that the host is leaving the swarm, then stops its gossip.
     pub fn leave(&mut self, host: usize, now: Timestamp, network: &Network) {
         self.input(host, now, Input::Leave, network);
         self.stop(host, now);
     }
 
-    /// A host is out of the swarm: nothing of it is there any more.
+    /// Stops gossip on a host that is out of the swarm and discards its records.
     pub fn forget(&mut self, host: usize, now: Timestamp) {
         self.stop(host, now);
         if let Some(member) = self.members.get_mut(host) {
@@ -181,9 +183,9 @@ impl Talk {
         }
     }
 
-    /// Tells a host's gossip which managers and endpoints there are.
+    /// Passes the current managers and endpoints to a host's gossip.
     pub fn tell(&mut self, number: usize, host: &Host, now: Timestamp, network: &Network) {
-        // The talk may have gone on ahead of the managers: what is said now is under way from then on.
+        // The gossip clock may be ahead of the world's. In that case, send at the later time.
         let now = self.now.max(now);
         let Some(member) = self.members.get_mut(number).filter(|member| member.gossip.is_some()) else { return };
         let mut inputs = Vec::new();
@@ -193,7 +195,7 @@ impl Talk {
             let seeds = host.managers.iter().filter_map(ip).map(|ip| SocketAddr::new(ip, PORT));
             inputs.push(Input::Seeds(seeds.collect()));
         }
-        // Most often nothing has changed, and this is asked after every event.
+        // This runs after every event and usually nothing has changed, so compare the counters first.
         let (seen, anew) = ((host.runtime.changes(), host.facts.changes), std::mem::take(&mut member.anew));
         if anew || std::mem::replace(&mut member.seen, seen) != seen {
             member.say(endpoints::of(host), anew, now, &mut inputs);
@@ -203,7 +205,8 @@ impl Talk {
         }
     }
 
-    /// The network is about to change: who was cut off or served badly until now has to find together again.
+    /// Records which hosts have been partitioned or degraded until now and need time to resync. Call this before
+    /// changing the network.
     pub fn disturbed(&mut self, network: &Network, now: Timestamp) {
         let now = self.now.max(now);
         let count = self.members.len();
@@ -213,7 +216,7 @@ impl Talk {
         }
     }
 
-    /// Looks who has met a manager.
+    /// Records which hosts have contacted a manager.
     pub fn introduce(&mut self, network: &Network, now: Timestamp) {
         for host in 0..self.members.len() {
             let met = |other: usize| self.together(host, other, network).is_some_and(|at| now.since(at) >= MEETING);
@@ -222,7 +225,7 @@ impl Talk {
             let seeds: BTreeSet<IpAddr> = member.managers.iter().filter_map(ip).collect();
             let others = || (0..self.members.len()).filter(|other| *other != host);
             let mut known = others().filter(|other| seeds.contains(&address(*other).ip())).peekable();
-            // The only manager waits for the others to come.
+            // A sole manager has no seeds and waits for the others to contact it.
             let met_one = known.peek().is_none() || known.any(met);
             if let Some(member) = self.members.get_mut(host).filter(|_| met_one) {
                 member.introduced = Some(now);
@@ -230,14 +233,14 @@ impl Talk {
         }
     }
 
-    /// Since when the two hosts can know each other: they reach each other well, and both have met a manager; `None`:
-    /// they cannot.
+    /// Returns since when two hosts have been able to know each other, or `None` if they can't. They need a healthy
+    /// link, and both must have contacted a manager.
     pub fn in_touch(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         let introduced = |host: usize| self.members.get(host).and_then(|member| member.introduced);
         Some(self.together(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
     }
 
-    /// Since when the two hosts reach each other well and both gossip; `None`: they do not.
+    /// Returns since when two hosts have both been gossiping over a healthy link, or `None` if they aren't.
     fn together(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         if !network.is_calm() || !network.reaches(one, other) {
             return None;
@@ -259,7 +262,7 @@ impl Talk {
         self.drain(host, network);
     }
 
-    /// Lets pass what happens up to `end`.
+    /// Processes all packets and timeouts up to `end`.
     pub fn run_until(&mut self, end: Timestamp, network: &Network) -> Result<(), String> {
         loop {
             let packet = self.flying.first_key_value().map(|((at, _), _)| *at);
@@ -317,7 +320,7 @@ impl Talk {
         self.flying.insert((self.now.plus(wait), self.serial), Packet { from, to, stream, bytes });
     }
 
-    /// What a host is told of another one.
+    /// Records and checks a gossip event that `host` received about another host.
     fn heard(&mut self, host: usize, event: &Event) {
         let owner = match event {
             Event::Up(peer) => peer.id,
@@ -338,14 +341,13 @@ impl Talk {
             Event::Changed { record, .. } => {
                 let key = (record.network, record.id.clone());
                 let buried = self.members.get(host).is_some_and(|m| m.buried.contains(&(owner, key.clone())));
-                // A balancer is told of again under the same id when its node comes back to a network.
+                // A load balancer endpoint is republished under the same ID when its node rejoins a network.
                 if buried && over(&key) && record.kind != EndpointKind::LoadBalancer {
-                    self.violation =
-                        Some(format!("host {host} takes {}, which has ended, for there again", record.name));
+                    self.violation = Some(format!("withdrawn endpoint {} reappeared on host {host}", record.name));
                 }
             }
-            // What a host held of another's earlier life goes when that says nothing more of it, and may still come:
-            // so only the words of hosts that have been up for a while are final.
+            // When a host restarts, its peers drop the old records that it hasn't republished yet, and those may come
+            // back. So a removal is final only if the owner has been up for a while.
             Event::Removed { network, id, .. } => {
                 let key = (*network, id.clone());
                 if old
@@ -355,7 +357,7 @@ impl Talk {
                     member.buried.insert((owner, key));
                 }
             }
-            // Who gave a host up learns about it anew from whoever knows anything, be it old.
+            // A host that declared a peer dead relearns the peer's records from any other host, possibly stale ones.
             Event::Down(_) => {
                 if let Some(member) = self.members.get_mut(host) {
                     member.buried.retain(|(of, _)| *of != owner);
@@ -365,34 +367,34 @@ impl Talk {
         }
     }
 
-    /// How far the talk has come.
+    /// Returns the current time of the gossip simulation.
     pub fn now(&self) -> Timestamp {
         self.now
     }
 
-    /// Whether all hosts can know each other by now; else two that cannot.
+    /// Checks that all hosts are able to know each other. The error names a pair that isn't.
     pub fn all_have_met(&self, network: &Network) -> Result<(), String> {
         let hosts = 0..self.members.len();
         let strangers = |one: usize| hosts.clone().find(|other| self.in_touch(one, *other, network).is_none());
         if let Some((one, other)) = hosts.clone().find_map(|one| Some((one, strangers(one)?))) {
-            return Err(format!("hosts {one} and {other} never met"));
+            return Err(format!("hosts {one} and {other} never made contact"));
         }
         Ok(())
     }
 
-    /// Lets all word arrive, with nothing more happening.
+    /// Runs gossip with no new input for long enough to converge.
     pub fn come_to_rest(&mut self, network: &Network) -> Result<(), String> {
         self.run_until(self.now.plus(QUIET), network)
     }
 
-    /// Of all that hosts heard of each other.
+    /// Returns a digest of all gossip events that the hosts received.
     pub fn digest(&self) -> u64 {
         self.digest.value()
     }
 }
 
 impl HostGossip {
-    /// Says what has changed since it last spoke, or everything.
+    /// Publishes the changes since the last call, or all records after a restart.
     fn say(&mut self, wanted: BTreeMap<Key, EndpointRecord>, anew: bool, now: Timestamp, inputs: &mut Vec<Input>) {
         let gone: Vec<Key> = self.told.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
         for key in gone {

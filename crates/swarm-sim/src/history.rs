@@ -1,9 +1,11 @@
-//! What users did to services, and whether it could have been done one after the other.
+//! Records the clients' operations on services and checks that they are linearizable.
 //!
-//! A service is a register that is only written by who has read its present version; its value is the label that counts its
-//! updates, unique for each. Acknowledged writes must be in one order, whichever managers took them. Reads are answered by whoever
-//! believes to lead, without asking the others, as Docker's are: one that was deposed may not know it yet. So a read may be as old
-//! as such a belief can be, and no older.
+//! Each service is modelled as a compare-and-swap register. Its value is the revision label, which is unique per
+//! update. Acknowledged writes must have a single order, regardless of which manager accepted them.
+//!
+//! As in Docker, a manager that believes it is the leader answers reads without consulting the others, and a deposed
+//! leader may not know that yet. So a read may be stale, but by no more than the time a deposed leader takes to step
+//! down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,12 +15,13 @@ use swarm_types::{ServiceId, Timestamp};
 
 use crate::linear::{Call, Op, is_linearizable};
 
-/// How long a manager believes to lead that reaches nobody: it counts who answered every ten ticks, so two such spans at most.
+/// How long an isolated manager can believe that it is the leader. It checks its quorum every ten ticks, so it steps
+/// down within two such intervals.
 const BELIEF: Duration = Duration::from_secs(21);
 /// The value of a service that was removed.
 pub(crate) const GONE: u64 = u64::MAX;
 
-/// What became of a write.
+/// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Done,
@@ -29,21 +32,21 @@ pub(crate) enum Fate {
 #[derive(Debug, Default)]
 pub(crate) struct History {
     services: BTreeMap<ServiceId, Vec<Call>>,
-    /// Writes whose answer is still to come, by who was asked.
+    /// Unanswered writes, keyed by host and request ID.
     open: BTreeMap<(usize, RequestId), (ServiceId, Call)>,
-    /// Services may be older than this history.
+    /// Whether the history was reset, so that services may predate it.
     began_anew: bool,
 }
 
 impl History {
-    /// A user sees a service.
+    /// Records a read of a service.
     pub fn read(&mut self, service: ServiceId, value: u64, now: Timestamp) {
         let asked = now.as_nanos().saturating_sub(i64::try_from(BELIEF.as_nanos()).unwrap_or(i64::MAX));
         let call = Call { op: Op::Read(value), asked, answered: Some(now.as_nanos()) };
         self.services.entry(service).or_default().push(call);
     }
 
-    /// A user asks a host's manager for a change.
+    /// Records a write request sent to a host's manager.
     pub fn asked(&mut self, of: (usize, RequestId), service: ServiceId, op: Op, now: Timestamp) {
         self.open.insert(of, (service, Call { op, asked: now.as_nanos(), answered: None }));
     }
@@ -54,7 +57,7 @@ impl History {
         self.services.entry(service).or_default().push(Call { answered, ..call });
     }
 
-    /// The host's manager is gone: it will not answer any more.
+    /// Marks the pending writes to a manager whose process has exited as never answered.
     pub fn manager_lost(&mut self, host: usize) {
         let services = &mut self.services;
         self.open.retain(|(at, _), (service, call)| {
@@ -65,7 +68,7 @@ impl History {
         });
     }
 
-    /// The managers go on from an earlier state. What was until now must have been right by itself.
+    /// Checks the history so far and then resets it. Called when the cluster is restored to an earlier state.
     pub fn begin_anew(&mut self) -> Result<(), String> {
         self.check()?;
         *self = Self { began_anew: true, ..Self::default() };
@@ -79,7 +82,7 @@ impl History {
             calls.sort_by_key(|call| call.asked);
             if !is_linearizable((!self.began_anew).then_some(0), &calls) {
                 let told: Vec<String> = calls.iter().map(tell).collect();
-                return Err(format!("service {service} cannot have gone through this: {}", told.join(", ")));
+                return Err(format!("the history of service {service} is not linearizable: {}", told.join(", ")));
             }
         }
         Ok(())

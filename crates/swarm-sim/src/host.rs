@@ -1,4 +1,4 @@
-//! One machine of the simulated swarm: its agent, perhaps its manager, its disks and its containers.
+//! One machine in the simulated swarm: its agent, its manager (if any), its disks and its containers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,63 +11,63 @@ use crate::disk::{AgentDisk, ManagerDisk};
 use crate::papers::Papers;
 use crate::runtime::Runtime;
 
-/// The managers' word on a node's networks, which outlives its processes.
+/// The network assignments that a node received from the managers. They survive process restarts.
 #[derive(Debug, Default)]
 pub(crate) struct Facts {
     pub networks: BTreeMap<NetworkId, Arc<Network>>,
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
-    /// Raised whenever they change.
+    /// Incremented on every change.
     pub changes: u64,
 }
 
 pub(crate) struct Host {
     pub node: NodeId,
     pub addr: String,
-    /// The processes: `None` while they are down.
+    /// The agent process, or `None` while the host is down.
     pub agent: Option<Agent>,
     pub manager: Option<Manager>,
     pub disk: AgentDisk,
     pub manager_disk: Option<(ManagerConfig, ManagerDisk)>,
-    /// Which raft group that disk is of: a new one begins with each manager that goes on alone.
+    /// The Raft group that the manager disk belongs to. Each forced new cluster starts a new group.
     pub group: u64,
     pub runtime: Runtime,
-    /// Raised by every start, so that what was meant for a former process does not reach the next.
+    /// Incremented on every start and kill, so that events for an earlier process don't reach its successor.
     pub life: u64,
-    /// Raised whenever the machine loses its power.
+    /// Incremented on every power failure.
     pub boots: u64,
-    /// Raised with every manager process, so that a disk's answer does not reach another one.
+    /// Incremented for every manager process, so that disk completions don't reach a later one.
     pub manager_generation: u64,
-    /// The agent's connection: its number, and to which host.
+    /// The agent's connection number and the host that it is connected to.
     pub connection: Option<(u64, usize)>,
-    /// A connection that lost a message: nothing more arrives on it, until the agent has waited long enough and gives it up.
+    /// A connection that lost a message. Nothing more arrives on it, and the agent eventually times out.
     pub severed: Option<u64>,
-    /// Messages on a connection arrive one after the other.
+    /// The latest arrival time per connection and direction, used to deliver messages in order.
     pub arrival: BTreeMap<(u64, bool), Timestamp>,
-    /// Known managers, as the agent's disk keeps them.
+    /// The known managers, as stored on the agent's disk.
     pub managers: Vec<ManagerPeer>,
     /// The role in the node's certificate.
     pub role: NodeRole,
-    /// The role that the last session's facts gave it.
+    /// The role assigned in the latest session message.
     pub role_told: NodeRole,
-    /// The raft id that the last session's facts gave it.
+    /// The Raft ID assigned in the latest session message.
     pub raft_id_told: Option<u64>,
-    /// What the agent was last told to have of the swarm's networks.
+    /// The networks most recently assigned to the agent.
     pub networks: BTreeSet<NetworkId>,
-    /// The node's own addresses, as it was last told.
+    /// The node's own addresses from the latest session message.
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
-    /// What the node's networks keep on disk of what the managers said.
+    /// The network assignments stored on disk.
     pub facts: Facts,
-    /// The Lamport time of the newest network key that it was told.
+    /// The Lamport time of the newest network key received.
     pub newest_key: u64,
-    /// Its certificate, and which root it trusts.
+    /// The node's certificate and trusted root.
     pub papers: Papers,
-    /// Who should have signed its certificate, as it was last told.
+    /// The issuer that the node's certificate should have, according to the latest session message.
     pub issuer_told: Option<Vec<u8>>,
-    /// The unlock key that its manager's disk is sealed with.
+    /// The unlock key that encrypts the manager's disk.
     pub lock: Option<SecretBytes>,
-    /// Its clock is ahead of the world's by so many nanoseconds.
+    /// How far the host's clock is ahead of the world's, in nanoseconds.
     pub clock: i64,
-    /// Out of the swarm, until it has joined anew.
+    /// Whether the host is out of the swarm and has yet to rejoin.
     pub out: bool,
 }
 
@@ -104,28 +104,28 @@ impl Host {
         }
     }
 
-    /// Whether messages arrive on this connection of the agent to that host.
+    /// Returns whether this connection from the agent to host `to` still delivers messages.
     pub fn is_connected(&self, connection: u64, to: usize) -> bool {
         self.connection == Some((connection, to)) && self.severed != Some(connection)
     }
 
-    /// Whether it does not start without its key.
+    /// Returns whether the host needs an unlock key to start.
     pub fn is_locked(&self) -> bool {
         self.is_manager() && self.lock.is_some()
     }
 
-    /// Whether it is, or was when it went down, a member of the raft group.
+    /// Returns whether the host is a member of the Raft group, or was one when it went down.
     pub fn is_manager(&self) -> bool {
         self.manager_disk.is_some()
     }
 
-    /// Whether the managers have another raft id for it than it knows, or none: it was demoted and
-    /// promoted again while it was away.
+    /// Returns whether the cluster has a different Raft ID for this manager, or none. This happens if it was demoted
+    /// and promoted again while it was down.
     pub fn is_misplaced(&self) -> bool {
         self.manager_disk.as_ref().is_some_and(|(config, _)| self.raft_id_told != Some(config.raft_id))
     }
 
-    /// Its state in the swarm is gone, and with it who it was.
+    /// Erases the host's swarm state, including its identity.
     pub fn forget_swarm(&mut self) {
         self.kill();
         self.lose_disk();
@@ -135,14 +135,14 @@ impl Host {
         self.out = true;
     }
 
-    /// The agent's part of it, and all containers.
+    /// Erases the agent's state and all containers.
     pub fn lose_disk(&mut self) {
         self.disk.lose_all();
         self.runtime.lose_all();
         self.facts = Facts { changes: self.facts.changes + 1, ..Facts::default() };
     }
 
-    /// The agent was told of the swarm's networks.
+    /// Records the networks assigned to the agent.
     pub fn told_networks(&mut self, networks: &[Arc<Network>]) {
         self.networks = networks.iter().map(|network| network.id).collect();
         let known = networks.iter().map(|network| (network.id, Arc::clone(network))).collect();
@@ -152,7 +152,7 @@ impl Host {
         }
     }
 
-    /// The agent was told of the node's own addresses.
+    /// Records the node's own addresses.
     pub fn told_attachments(&mut self, attachments: &BTreeMap<NetworkId, NetworkAttachment>) {
         if self.facts.attachments != *attachments {
             self.facts.attachments.clone_from(attachments);
@@ -161,12 +161,12 @@ impl Host {
         self.attachments.clone_from(attachments);
     }
 
-    /// The time by its clock.
+    /// Converts world time to the host's local time.
     pub fn time(&self, now: Timestamp) -> Timestamp {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
-    /// When the first of its processes wants to be woken, by the world's time; and whether that is the manager.
+    /// Returns the earliest timeout of the host's processes in world time, and whether it is the manager's.
     pub fn timeout(&self) -> Option<(Timestamp, bool)> {
         let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), true));
         let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, false));
@@ -186,7 +186,7 @@ impl Host {
         self.agent.is_some()
     }
 
-    /// Starts what is on disk.
+    /// Starts the agent and, if there is one, the manager from their state on disk.
     pub fn start(&mut self, now: Timestamp, seed: u64) -> Result<(), String> {
         self.life += 1;
         self.connection = None;
@@ -199,17 +199,18 @@ impl Host {
         self.start_manager(now)
     }
 
-    /// Starts the manager, if one is on disk.
+    /// Starts the manager if the host has manager state on disk.
     pub fn start_manager(&mut self, now: Timestamp) -> Result<(), String> {
         if let Some((config, disk)) = &mut self.manager_disk {
             self.manager_generation += 1;
             let manager = Manager::new(now, config.clone(), disk.read());
-            self.manager = Some(manager.map_err(|error| format!("manager of {} does not start: {error}", self.addr))?);
+            self.manager =
+                Some(manager.map_err(|error| format!("the manager on {} failed to start: {error}", self.addr))?);
         }
         Ok(())
     }
 
-    /// The processes are killed; disks and containers go on.
+    /// Kills the processes. Disks and containers are unaffected.
     pub fn kill(&mut self) {
         self.life += 1;
         self.agent = None;
@@ -220,7 +221,7 @@ impl Host {
         self.runtime.agent_killed();
     }
 
-    /// The machine stops at once.
+    /// Simulates a power failure.
     pub fn power_failure(&mut self, random: &mut IdSource) {
         self.kill();
         self.disk.power_failure(random);
@@ -245,6 +246,6 @@ impl Host {
 }
 
 pub(crate) fn node_id(number: usize) -> NodeId {
-    // Far apart and not in the order of their numbers, as real ids are.
+    // Like real IDs, these are far apart and not ordered by host number.
     Id::from_bits(u128::from(IdSource::from_seed(number as u64 + 1).next_u64()) << 40 | number as u128)
 }

@@ -1,25 +1,28 @@
-//! A whole swarm in virtual time, from one seed.
+//! A deterministic simulation of a whole swarm in virtual time.
 //!
-//! Real managers ([`swarm_manager::manager::Manager`]), real agents ([`swarm_agent::Agent`]) and real gossip between all
-//! hosts ([`swarm_gossip::Gossip`]) run against a network, disks and containers that are made up here and that misbehave
-//! as real ones do: messages are lost, late, doubled and out of order, hosts are cut off from each other, processes are
-//! killed, machines lose power and with it what was not synced, workers lose their disk, managers lose theirs for good
-//! and come back as other nodes, workers leave and return. Meanwhile clients create, scale, update and
-//! remove services, jobs, networks, secrets and configs, publish ports, attach containers, drain nodes, promote and
-//! demote them; in some runs an operator locks the managers ([`world::locks`]).
+//! Real managers ([`swarm_manager::manager::Manager`]), agents ([`swarm_agent::Agent`]) and gossip
+//! ([`swarm_gossip::Gossip`]) run against a simulated network, disks and containers that fail in realistic ways:
 //!
-//! The gossip carries what nodes say of their tasks' real networks, addresses and services, and what every host makes of
-//! it ([`swarm_gossip::view`]) is held against what runs ([`world::views`]). Every host has a modelled kernel ([`data_plane`]), which
-//! the plans and steps that nodes make ([`network_plan`]) bring to what the view asks for, through deaths in the middle and
-//! changes by hand; ways through these kernels are walked from each container to each other.
+//! - Messages are lost, delayed, duplicated and reordered, and the network is partitioned.
+//! - Processes are killed, and machines lose power along with their unsynced writes.
+//! - Workers lose their disks, or leave and rejoin. Managers lose their disks and rejoin as new nodes.
 //!
-//! Everything follows from the seed: the same seed and commit give the same run, event for event, so a failure found
-//! by a test on one machine is replayed on another by `cargo sim -- --seed N`. After every step the [`world::invariants`] are
-//! checked; once the faults stop, the swarm must come to what its users asked for, and do so again without one of its
-//! hosts.
+//! Meanwhile, clients create, scale, update and remove services, jobs, networks, secrets and configs. They publish
+//! ports, attach containers, and drain, promote and demote nodes. In some runs an operator enables autolock
+//! ([`world::locks`]).
 //!
-//! Left out: what certificates say but for who signed them, and encodings (messages are handed over as values, but for the gossip's), what containers do
-//! inside, and what real kernels make of a step: `overlay-network`'s own tests hold the model against one.
+//! Gossip carries the networks, addresses and services of each node's tasks. Each host's resulting view
+//! ([`swarm_gossip::view`]) is compared with what is actually running ([`world::views`]). Each host also has a model
+//! kernel ([`data_plane`]), which the real plans ([`network_plan`]) reconcile with that view despite crashes and manual
+//! changes. Packets are traced through these kernels between all containers.
+//!
+//! The same seed and commit produce the same run, event for event, so `cargo sim -- --seed N` replays a failure on any
+//! machine. The [`world::invariants`] are checked after every step. Once the faults stop, the swarm must converge to
+//! the desired state, and then converge again with one host down.
+//!
+//! Not modelled: certificate contents other than the issuer, wire encodings (except for gossip, messages are passed as
+//! values), what runs inside containers, and real kernel behaviour. The tests in `overlay-network` compare the model
+//! with a real kernel.
 
 mod addresses;
 mod client;

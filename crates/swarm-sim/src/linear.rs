@@ -1,32 +1,32 @@
-//! Whether a history of calls could have come from one register that does one thing at a time.
+//! A linearizability checker for a single register.
 //!
-//! Wing and Gong ("Testing and Verifying Concurrent Objects"): look for an order of the calls that the register would have
-//! answered in the same way, in which no call comes before one that had ended when it began. Lowe ("Testing for
-//! Linearizability"): two orders that have done the same calls and left the same value go on alike, so one is enough.
+//! It follows Wing and Gong ("Testing and Verifying Concurrent Objects"): search for a sequential order that gives the
+//! same responses, in which no call precedes one that completed before it began. It prunes the search as Lowe does
+//! ("Testing for Linearizability"): two orders with the same set of calls and the same resulting value are equivalent.
 
 use std::collections::BTreeSet;
 
-/// What is asked of a register.
+/// An operation on a register.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Op {
-    /// It has this value.
+    /// A read that returned this value.
     Read(u64),
-    /// It had the first value, and has the second from then on.
+    /// A compare-and-swap from the first value to the second.
     Swap(u64, u64),
-    /// It has this value from then on, whatever it had.
+    /// An unconditional write.
     Put(u64),
 }
 
-/// One call. Those that changed nothing, and said so, are none.
+/// One call in a history. Rejected writes are not recorded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Call {
     pub op: Op,
     pub asked: i64,
-    /// `None`: nobody knows whether it was done, or will be.
+    /// The time of the response. If `None`, the call may take effect at any later time, or never.
     pub answered: Option<i64>,
 }
 
-/// The register's value after a call; `None` for a call that it would not have answered so.
+/// Returns the register's value after `op`, or `None` if `op` is impossible with the current value.
 fn after(value: Option<u64>, op: Op) -> Option<u64> {
     match op {
         Op::Read(read) => value.is_none_or(|value| value == read).then_some(read),
@@ -35,7 +35,7 @@ fn after(value: Option<u64>, op: Op) -> Option<u64> {
     }
 }
 
-/// Looks for an order, on a register that begins with `first`, or with anything.
+/// Returns whether `calls` are linearizable. `first` is the register's initial value, or `None` if that is unknown.
 pub(crate) fn is_linearizable(first: Option<u64>, calls: &[Call]) -> bool {
     let mut seen = BTreeSet::new();
     let mut open = vec![(vec![false; calls.len()], first)];
@@ -68,7 +68,10 @@ mod tests {
         let write = call(Op::Swap(0, 1), 0, 10);
         assert!(is_linearizable(Some(0), &[write, call(Op::Read(1), 20, 21)]));
         assert!(!is_linearizable(Some(0), &[write, call(Op::Read(0), 20, 21)]), "an acknowledged write was lost");
-        assert!(!is_linearizable(Some(0), &[write, call(Op::Swap(0, 2), 20, 30)]), "two wrote over the same version");
+        assert!(
+            !is_linearizable(Some(0), &[write, call(Op::Swap(0, 2), 20, 30)]),
+            "two writes replaced the same version"
+        );
     }
 
     #[test]
@@ -77,7 +80,7 @@ mod tests {
         assert!(is_linearizable(Some(0), &[write, read]));
         assert!(is_linearizable(Some(0), &[write, call(Op::Read(1), 5, 6)]));
         let back = [write, call(Op::Read(1), 5, 6), call(Op::Read(0), 7, 8)];
-        assert!(!is_linearizable(Some(0), &back), "what one has seen, the next must see");
+        assert!(!is_linearizable(Some(0), &back), "a later read returned an older value");
     }
 
     #[test]
@@ -86,7 +89,7 @@ mod tests {
         assert!(is_linearizable(Some(0), &[lost, call(Op::Read(0), 50, 51)]));
         assert!(is_linearizable(Some(0), &[lost, call(Op::Read(0), 50, 51), call(Op::Read(1), 60, 61)]));
         let undone = [lost, call(Op::Read(1), 50, 51), call(Op::Read(0), 60, 61)];
-        assert!(!is_linearizable(Some(0), &undone), "done and undone");
+        assert!(!is_linearizable(Some(0), &undone), "a write took effect and was then undone");
     }
 
     #[test]

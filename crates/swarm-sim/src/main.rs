@@ -1,6 +1,6 @@
-//! Replays seeds, or runs new ones on all processors for as long as one likes: see [`USAGE`].
+//! Replays seeds, or runs new ones on all CPUs for a given simulated time. See [`USAGE`].
 //!
-//! Exits 0 when every seed kept the invariants, 1 when one did not, 2 on wrong usage.
+//! Exits with 0 if all seeds pass, 1 if a seed violates an invariant, and 2 on a usage error.
 
 mod many;
 
@@ -12,12 +12,12 @@ use swarm_sim::{Story, run};
 
 const USAGE: &str = "usage: cargo sim -- --hours N [--seed N] [--time SECONDS]
        cargo sim -- --seed N [--count N] [--time SECONDS] [--day] [--trace]
-  --hours N       run seeds on all processors until so many hours of clusters' time are simulated; every other one lives a day
+  --hours N       run seeds on all CPUs until N cluster-hours are simulated; odd seeds run with --day
   --seed N        the seed to run, or the first of several
-  --count N       run so many seeds from there on
-  --time SECONDS  how long users are at work and things go wrong in each cluster; 90 if not given
-  --day           the same things within a day
-  --trace         tell what happens";
+  --count N       run N consecutive seeds
+  --time SECONDS  how long requests and faults are injected into each cluster (default: 90)
+  --day           spread the same operations over a day
+  --trace         print each event";
 
 fn main() -> ExitCode {
     let arguments = match Arguments::parse(std::env::args().skip(1)) {
@@ -30,7 +30,7 @@ fn main() -> ExitCode {
     if let Some(hours) = arguments.hours {
         return many::run_for(hours, arguments.seed, arguments.time);
     }
-    // A reader that has seen enough (`| head`) is no failure.
+    // Write errors are ignored because a closed pipe (`| head`) is not a failure.
     let mut out = std::io::stdout().lock();
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.count) {
         let story = Story::of(seed, arguments.time);
@@ -44,7 +44,7 @@ fn main() -> ExitCode {
             Ok(report) => {
                 let _ = writeln!(
                     out,
-                    "seed {seed}: ok, {} managers, {} workers, {} acts, {} events in {:.1} s, {} requests, digest {:016x}, gossip {:016x}, data planes {:016x}",
+                    "seed {seed}: ok, {} managers, {} workers, {} operations, {} events in {:.1} s, {} requests, digest {:016x}, gossip {:016x}, data planes {:016x}",
                     story.managers,
                     story.workers,
                     story.acts.len(),
@@ -81,8 +81,8 @@ impl Arguments {
         let mut seed = None;
         while let Some(word) = words.next() {
             let mut number = || {
-                let text = words.next().ok_or_else(|| format!("{word} wants a number"))?;
-                text.parse::<u64>().map_err(|_| format!("{word} wants a number, not '{text}'"))
+                let text = words.next().ok_or_else(|| format!("{word} requires a number"))?;
+                text.parse::<u64>().map_err(|_| format!("{word} requires a number, not '{text}'"))
             };
             match word.as_str() {
                 "--hours" => arguments.hours = Some(number()?),
@@ -91,7 +91,7 @@ impl Arguments {
                 "--time" => arguments.time = Duration::from_secs(number()?),
                 "--day" => arguments.day = true,
                 "--trace" => arguments.trace = true,
-                // `cargo sim -- --seed N`: the alias already ends in `--`, so that `cargo sim --seed N` works too.
+                // The `cargo sim` alias already ends in `--`, so `cargo sim -- --seed N` passes a second one.
                 "--" => {}
                 _ => return Err(format!("unknown argument '{word}'")),
             }
@@ -99,7 +99,7 @@ impl Arguments {
         arguments.seed = match seed {
             Some(seed) => seed,
             None if arguments.hours.is_some() => many::new_seed(),
-            None => return Err("which seed, or how many hours?".to_owned()),
+            None => return Err("either --seed or --hours is required".to_owned()),
         };
         Ok(arguments)
     }

@@ -1,5 +1,7 @@
-//! Many seeds side by side, one on each processor, for a given time of the simulated clusters. Time and threads are real here,
-//! as nowhere else in this crate: they decide how many seeds run, and nothing in any of them.
+//! Runs seeds in parallel, one per CPU, until a given amount of cluster time has been simulated.
+//!
+//! This is the only module in the crate that uses real time and threads. They affect how many seeds run, but never the
+//! outcome of a seed.
 #![allow(clippy::disallowed_methods)]
 
 use std::hash::{BuildHasher, RandomState};
@@ -12,20 +14,20 @@ use std::time::{Duration, Instant};
 use swarm_sim::{Report, Story, Told, Violation, run, shrink};
 
 const HOUR: Duration = Duration::from_secs(3600);
-/// Between two words on how far it is.
+/// The interval between progress reports.
 const WORD: Duration = Duration::from_secs(60);
-/// Runs that may be spent on making a failure short: a minute or two.
+/// The maximum number of runs spent on shrinking a failure, which takes a minute or two.
 const TRIES: usize = 1_500;
-/// And the time: as many lives of a day would take hours.
+/// The time limit for shrinking. Without it, day-long scenarios would take hours.
 const SHRINKING: Duration = Duration::from_secs(300);
 
-/// Where to begin, so that each run sees other clusters.
+/// Returns a random first seed, so that each invocation tests different clusters.
 pub fn new_seed() -> u64 {
-    // short, as people copy it
+    // Keep it short, because people copy it.
     RandomState::new().hash_one(0) % 1_000_000_000
 }
 
-/// Short lives show what haste does, long ones what time does.
+/// Returns whether a seed runs for a day. Short runs find races, and long runs find bugs that depend on elapsed time.
 fn lives_a_day(seed: u64) -> bool {
     seed % 2 == 1
 }
@@ -35,7 +37,7 @@ fn life(seed: u64, time: Duration) -> Story {
     if lives_a_day(seed) { story.in_a_day() } else { story }
 }
 
-/// What all threads work on.
+/// The state shared by all threads.
 struct Work {
     next: u64,
     seeds: u64,
@@ -44,7 +46,8 @@ struct Work {
     failed: Option<u64>,
 }
 
-/// Runs seeds from `first` on until clusters have lived for so many hours together, or one fails, whose story is then made short.
+/// Runs seeds starting at `first` until `hours` cluster-hours have been simulated. If a seed fails, stops and shrinks
+/// its scenario.
 pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
     let began = Instant::now();
     let goal = HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX));
@@ -78,7 +81,7 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
             if lives_a_day(seed) { " --day" } else { "" }
         );
     }
-    println!("looking for a shorter story that fails");
+    println!("shrinking the failing scenario");
     let end = Instant::now() + SHRINKING;
     let short = shrink(&story, TRIES, &mut |story| Instant::now() < end && live(story).is_err());
     if let Err(violation) = live(&short) {
@@ -97,13 +100,13 @@ fn next(work: &Mutex<Work>, goal: Duration) -> Option<u64> {
     (all.failed.is_none() && all.simulated < goal).then_some(all.next - 1)
 }
 
-/// A panic is a failure like any other.
+/// Runs a scenario and reports a panic as a violation.
 fn live(story: &Story) -> Result<Report, Violation> {
-    let panicked = |_| Violation { reason: "it panicked".to_owned(), ..Violation::default() };
+    let panicked = |_| Violation { reason: "the simulation panicked".to_owned(), ..Violation::default() };
     catch_unwind(AssertUnwindSafe(|| run(story, &mut |_| {}))).unwrap_or_else(|panic| Err(panicked(panic)))
 }
 
 fn progress(all: &Work, began: Instant) -> String {
     let (simulated, real) = (all.simulated.as_secs_f64() / 3600.0, began.elapsed().as_secs_f64() / 3600.0);
-    format!("{simulated:.1} cluster-hours in {} seeds, {:.0} an hour", all.seeds, simulated / real.max(1e-9))
+    format!("{simulated:.1} cluster-hours in {} seeds, {:.0} per hour", all.seeds, simulated / real.max(1e-9))
 }

@@ -1,14 +1,14 @@
-//! The network: who reaches whom, and how long it takes.
+//! The simulated network: partitions, loss and latency.
 //!
-//! Raft messages may be lost, doubled and overtake each other. Between agents and managers there are connections, as
-//! over TCP: in order and whole, until they break.
+//! Raft messages may be lost, duplicated and reordered. Agents talk to managers over TCP-like connections, which
+//! deliver messages reliably and in order until they break.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use swarm_types::IdSource;
 
-/// The longest usual delay while nothing is wrong.
+/// The maximum typical delay on a healthy network.
 const CALM_DELAY: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
@@ -16,10 +16,10 @@ pub(crate) struct Network {
     random: IdSource,
     /// Hosts on the other side of a partition.
     cut_off: BTreeSet<usize>,
-    /// How many raft messages of a thousand are lost, and doubled.
+    /// The loss and duplication rates of Raft messages, per thousand.
     pub loss: u64,
     pub doubled: u64,
-    /// The longest usual delay.
+    /// The maximum delay, not counting outliers.
     pub delay: Duration,
 }
 
@@ -39,7 +39,7 @@ impl Network {
         self.delay = CALM_DELAY;
     }
 
-    /// Whether it serves those who reach each other well.
+    /// Returns whether the network is free of loss, duplication and extra delay. It may still be partitioned.
     pub fn is_calm(&self) -> bool {
         self.loss == 0 && self.doubled == 0 && self.delay <= CALM_DELAY
     }
@@ -48,7 +48,7 @@ impl Network {
         from == to || self.cut_off.contains(&from) == self.cut_off.contains(&to)
     }
 
-    /// How long one message takes; a few take much longer than the rest.
+    /// Draws the delay of one message. One in a hundred takes ten times as long.
     pub fn draw_delay(&mut self) -> Duration {
         let mut random = self.random.clone();
         let delay = self.draw_delay_with(&mut random);
@@ -56,7 +56,7 @@ impl Network {
         delay
     }
 
-    /// When the copies of a message without connection arrive: none, one or two.
+    /// Draws the delays of a datagram's copies: none if it is lost, two if it is duplicated.
     pub fn draw_copies(&mut self) -> Vec<Duration> {
         let mut random = self.random.clone();
         let copies = self.draw_copies_with(&mut random);
@@ -64,7 +64,7 @@ impl Network {
         copies
     }
 
-    /// Whether a message breaks the connection that carries it.
+    /// Draws whether a message breaks its connection.
     pub fn breaks(&mut self) -> bool {
         let mut random = self.random.clone();
         let breaks = self.breaks_with(&mut random);
@@ -72,14 +72,14 @@ impl Network {
         breaks
     }
 
-    /// As [`Self::draw_delay`], by the choices of another source.
+    /// Like [`Self::draw_delay`], but uses the given random source.
     pub fn draw_delay_with(&self, random: &mut IdSource) -> Duration {
         let most = u64::try_from(self.delay.as_micros()).unwrap_or(u64::MAX);
         let usual = Duration::from_micros(100 + random.below(most));
         if random.below(100) == 0 { usual * 10 } else { usual }
     }
 
-    /// As [`Self::draw_copies`], by the choices of another source.
+    /// Like [`Self::draw_copies`], but uses the given random source.
     pub fn draw_copies_with(&self, random: &mut IdSource) -> Vec<Duration> {
         if random.below(1000) < self.loss {
             return Vec::new();
@@ -91,9 +91,9 @@ impl Network {
         copies
     }
 
-    /// As [`Self::breaks`], by the choices of another source.
+    /// Like [`Self::breaks`], but uses the given random source.
     pub fn breaks_with(&self, random: &mut IdSource) -> bool {
-        // Connections survive lost packets; a tenth of the loss stands for resets.
+        // Connections survive packet loss, so model resets at a tenth of the loss rate.
         random.below(10_000) < self.loss
     }
 }

@@ -1,24 +1,24 @@
-//! A node's certificate, of which it only matters who signed it, and the root that it trusts: who accepts whom.
+//! A model of mutual TLS between nodes, reduced to each node's certificate issuer and trusted root.
 //!
-//! Left out: what a certificate says of its node, and that it ends.
+//! Not modelled: the certificate's subject and expiry.
 
 use swarm_types::{Cluster, RootCa};
 
-/// What a node shows and what it trusts.
+/// A node's certificate chain and trusted root.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Papers {
-    /// The root that signed its certificate.
+    /// The root that signed the node's certificate.
     root: String,
-    /// The former root that signed a copy of that one, which the node shows as well.
+    /// The previous root, if it cross-signed `root`. The node presents the cross-signed certificate as an intermediate.
     beside: Option<String>,
-    /// The root that it trusts.
+    /// The root that the node trusts.
     pub trusts: String,
     /// The signer's public key, as the node reports it.
     pub issuer: Vec<u8>,
 }
 
 impl Papers {
-    /// What a node is given now.
+    /// Returns the credentials that the cluster currently issues.
     pub fn of(cluster: &Cluster) -> Self {
         let RootCa { certificate, rotation, .. } = &cluster.root_ca;
         let trusts = certificate.clone();
@@ -31,26 +31,27 @@ impl Papers {
         }
     }
 
-    /// The managers said which root there is. Whether that is news.
+    /// Trusts the root announced by the managers. Returns whether it changed.
     pub fn trust(&mut self, root: &str) -> bool {
         !root.is_empty() && std::mem::replace(&mut self.trusts, root.to_owned()) != root
     }
 
-    /// The root that signed its certificate, and the one that this is known by to others.
+    /// Describes the certificate's issuer and any cross-signer, for the trace.
     pub fn signer(&self) -> String {
-        let beside = self.beside.as_ref().map(|old| format!(", which {old} signed"));
+        let beside = self.beside.as_ref().map(|old| format!(", cross-signed by {old}"));
         format!("{}{}", self.root, beside.unwrap_or_default())
     }
 
-    /// Takes a new certificate. Which root to trust, a session may have told meanwhile.
+    /// Installs a new certificate. During a session the trusted root is kept, because the session may have announced a
+    /// newer one.
     pub fn renew(&mut self, new: Self, in_session: bool) {
         let trusts = if in_session { std::mem::take(&mut self.trusts) } else { new.trusts.clone() };
         *self = Self { trusts, ..new };
     }
 
-    /// Whether two nodes can talk.
+    /// Returns whether two nodes accept each other's certificates.
     pub fn accept(&self, other: &Self) -> bool {
-        // whose own signer an older root vouches for also trusts that signer
+        // A node whose issuer is cross-signed by the old root also trusts that issuer.
         let trusted = |one: &Self, by: &Self| {
             let shown = [Some(&one.root), one.beside.as_ref()];
             shown.contains(&Some(&by.trusts)) || by.beside.is_some() && shown.contains(&Some(&by.root))
@@ -59,7 +60,7 @@ impl Papers {
     }
 }
 
-/// A root's public key, which its made-up certificate stands for.
+/// Returns a fake public key derived from a fake root certificate.
 pub(crate) fn public_key(certificate: &str) -> Vec<u8> {
     certificate.as_bytes().to_vec()
 }

@@ -1,4 +1,5 @@
-//! Containers that run nowhere: they take time to prepare, start and stop, and behave as their image's name says.
+//! A fake container runtime. Containers take time to prepare, start and stop, and the image name determines how they
+//! behave.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,26 +8,26 @@ use std::time::Duration;
 use swarm_agent::{RuntimeCommand, RuntimeEvent};
 use swarm_types::*;
 
-/// What the images do.
+/// An image that runs until it is stopped. Each image is named after its behaviour.
 pub(crate) const STEADY: &str = "steady";
 pub(crate) const CRASHING: &str = "crashing";
 pub(crate) const UNHEALTHY: &str = "unhealthy";
 pub(crate) const SLOW: &str = "slow";
 pub(crate) const MISSING: &str = "missing";
-/// Ends well after a while: what jobs run.
+/// An image that exits successfully after a while. Jobs use it.
 pub(crate) const FINISHING: &str = "finishing";
-/// All of the others, the well-behaved more than once.
+/// The images for services, weighted towards `STEADY`.
 pub(crate) const IMAGES: [&str; 8] = [STEADY, STEADY, STEADY, STEADY, CRASHING, UNHEALTHY, SLOW, MISSING];
 
 #[derive(Debug)]
 struct Container {
     task: Arc<Task>,
-    /// Of the task's attachments.
+    /// The networks that the task is attached to.
     networks: Vec<Arc<Network>>,
     state: State,
-    /// Takes connections: it runs, is well and was not told to stop.
+    /// Whether the container accepts connections: it is running, healthy and not being stopped.
     serving: bool,
-    /// Tells what is due for this state from what was due for a former one.
+    /// Identifies the current timer, so that timers from earlier states are ignored.
     nonce: u64,
 }
 
@@ -44,7 +45,7 @@ impl Container {
     }
 }
 
-/// A container that runs, as its node's networks see it.
+/// A running container, as seen by the node's networking.
 pub(crate) struct Plugged<'a> {
     pub task: &'a Task,
     pub networks: &'a [Arc<Network>],
@@ -60,7 +61,7 @@ enum State {
     Exited(i32),
 }
 
-/// Something that is due to a container.
+/// A scheduled state change of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Due {
     pub task: TaskId,
@@ -78,22 +79,22 @@ enum What {
     StopDone,
 }
 
-/// What a command or a due thing leads to.
+/// The result of a command or a timer.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
-    /// For the agent, if it is there to hear it.
+    /// Events for the agent, delivered only if it is running.
     pub events: Vec<(TaskId, RuntimeEvent)>,
-    /// To be handed to [`Runtime::due`] after that time.
+    /// Timers to pass to [`Runtime::due`] after the given delay.
     pub due: Vec<(Duration, Due)>,
 }
 
-/// One host's containers. They outlive the agent's process, but not the machine's power.
+/// One host's containers. They survive an agent crash but not a power failure.
 #[derive(Debug)]
 pub(crate) struct Runtime {
     containers: BTreeMap<TaskId, Container>,
     random: IdSource,
     nonces: u64,
-    /// Raised whenever something may have changed about what runs.
+    /// Incremented whenever the running containers may have changed.
     changes: u64,
 }
 
@@ -102,23 +103,23 @@ impl Runtime {
         Self { containers: BTreeMap::new(), random: IdSource::from_seed(seed), nonces: 0, changes: 0 }
     }
 
-    /// Tasks whose container runs.
+    /// Returns the tasks whose containers are running.
     pub fn running(&self) -> impl Iterator<Item = TaskId> {
         self.containers.iter().filter(|(_, container)| container.is_up()).map(|(task, _)| *task)
     }
 
-    /// The containers that run, with their networks.
+    /// Returns the running containers with their networks.
     pub fn plugged(&self) -> impl Iterator<Item = Plugged<'_>> {
         let up = self.containers.values().filter(|container| container.is_up());
         up.map(|one| Plugged { task: &one.task, networks: &one.networks, serving: one.serving })
     }
 
-    /// Equal numbers: nothing changed about what runs.
+    /// Returns the change counter. If it is unchanged, so are the running containers.
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// The machine lost power: nothing runs any more.
+    /// Stops all containers, as a power failure does.
     pub fn power_failure(&mut self) {
         self.changes += 1;
         self.containers.retain(|_, container| container.state != State::Preparing);
@@ -131,7 +132,7 @@ impl Runtime {
         }
     }
 
-    /// The agent's process was killed: what it was preparing is left undone.
+    /// Discards the containers that the agent was preparing when it was killed.
     pub fn agent_killed(&mut self) {
         self.changes += 1;
         self.containers.retain(|_, container| container.state != State::Preparing);
@@ -203,7 +204,7 @@ impl Runtime {
         outcome.events.push((task, event));
     }
 
-    /// A container runs: what it does from here on is decided now.
+    /// Schedules the next event of a running container and returns its `Started` event.
     fn started(&mut self, task: TaskId, outcome: &mut Outcome) -> RuntimeEvent {
         let (mut crashes, mut finishes, mut health_check) = (false, false, false);
         if let Some(container) = self.containers.get_mut(&task) {
@@ -221,7 +222,7 @@ impl Runtime {
         RuntimeEvent::Started { container_id: container_id(task), pid: 7, host_ports: Vec::new(), health_check }
     }
 
-    /// Something that was due happens, unless the container went another way meanwhile.
+    /// Fires a timer, unless the container has changed state since it was set.
     pub fn due(&mut self, due: Due) -> Outcome {
         let mut outcome = Outcome::default();
         let Some(container) = self.containers.get_mut(&due.task).filter(|c| c.nonce == due.nonce) else {
@@ -277,7 +278,8 @@ fn exited(code: i32) -> RuntimeEvent {
     RuntimeEvent::Exited { code, oom: false, message: String::new() }
 }
 
-/// As real ones, they differ from the beginning: names of interfaces are made of it.
+/// Returns the ID of a task's container. As with real IDs, the first characters differ, because interface names are
+/// derived from them.
 pub(crate) fn container_id(task: TaskId) -> String {
     format!("{:0<64}", format!("{:032x}", task.bits()))
 }

@@ -1,15 +1,16 @@
-//! From a story that ends badly to a short one that does so too.
+//! Shrinks a failing scenario to a short one that still fails.
 //!
-//! Acts are left out in halves, quarters and so on down to single ones, as long as the rest still fails (Zeller and Hildebrandt,
-//! "Simplifying and Isolating Failure-Inducing Input"). Whatever is left out changes when everything after it happens, to the
-//! microsecond, and a failure may hang on that: so a shorter story is tried with a few other seeds before it is given up.
+//! Operations are removed in halves, then quarters, and so on down to single ones, as long as the rest still fails
+//! (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input"). Removing an operation shifts the
+//! timing of everything after it, and a failure may depend on exact timing. So each candidate is tried with several
+//! seeds before it is rejected.
 
 use crate::story::Story;
 
-/// Seeds that are tried for each shorter story.
+/// The number of seeds tried for each candidate.
 const SEEDS: u64 = 6;
 
-/// The shortest story that was found to fail. `fails` is asked at most `tries` times.
+/// Returns the shortest failing scenario found. Calls `fails` at most `tries` times.
 pub fn shrink(story: &Story, mut tries: usize, fails: &mut dyn FnMut(&Story) -> bool) -> Story {
     let mut best = story.clone();
     let mut fails_with_some_seed = |shorter: Story| {
@@ -34,7 +35,7 @@ pub fn shrink(story: &Story, mut tries: usize, fails: &mut dyn FnMut(&Story) -> 
         }
         size = size.div_ceil(2).min(best.acts.len().max(1));
     }
-    // nobody needs to read of hosts that have no part in it
+    // Drop workers that the failure doesn't need, to make the result easier to read.
     while best.workers > 0
         && let Some(smaller) = fails_with_some_seed(Story { workers: best.workers - 1, ..best.clone() })
     {
@@ -56,18 +57,18 @@ mod tests {
     use crate::story::{Act, Told};
     use crate::world::{World, run_in};
 
-    /// A life with disks that say that all is safe on them when nothing is.
+    /// Runs a scenario with disks that acknowledge syncs without persisting anything.
     fn with_lying_disks(story: &Story) -> Result<(), Violation> {
         let mut silent = |_: &str| {};
         let mut world = World::of(IdSource::from_seed(story.seed), story.managers, story.workers, &mut silent);
         world.disks_lie = true;
-        // raft gives up by a panic for some holes in its log
-        let panicked = |_| Err(Violation { reason: "it panicked".to_owned(), ..Violation::default() });
+        // The Raft library panics on some gaps in its log.
+        let panicked = |_| Err(Violation { reason: "the simulation panicked".to_owned(), ..Violation::default() });
         catch_unwind(AssertUnwindSafe(|| run_in(&mut world, story).map(drop))).unwrap_or_else(panicked)
     }
 
     #[test]
-    #[ignore = "a minute: `.ci/run deep` runs it"]
+    #[ignore = "takes a minute; `.ci/run deep` runs it"]
     fn what_lying_disks_lead_to_is_told_in_a_few_acts() {
         let fails = |story: &Story| with_lying_disks(story).is_err();
         let story = (0..).map(|seed| Story::of(seed, Duration::from_secs(10))).find(fails).unwrap();
@@ -77,6 +78,6 @@ mod tests {
         assert!(short.acts.len() <= 5 && short.acts.len() < story.acts.len(), "{told}");
         let loses_power = |(_, act): &(u64, Act)| matches!(act, Act::PowerFailure { .. });
         assert!(short.acts.iter().any(loses_power), "{told}");
-        assert_eq!(crate::run(&short, &mut |_| {}).map(drop), Ok(()), "with honest disks it ends well");
+        assert_eq!(crate::run(&short, &mut |_| {}).map(drop), Ok(()), "the scenario should pass with working disks");
     }
 }

@@ -1,8 +1,10 @@
-//! What befalls a swarm as a list: who asks for something when, and what goes wrong. The seed of a story decides everything
-//! else, and a story itself is drawn from a seed, so that one number names it. Any act can be left out, and the rest still
-//! makes a story: that is how [`crate::shrink`] finds out what a failure needs.
+//! Scenarios: timed lists of client requests and faults.
 //!
-//! Hosts are numbered from 0, the managers of the beginning first; all times are in milliseconds.
+//! A scenario's seed determines everything that the list leaves open. The list itself is generated from the seed, so
+//! one number identifies a whole run. A scenario stays valid when any operation is removed, which [`crate::shrink`]
+//! relies on.
+//!
+//! Hosts are numbered from 0, starting with the initial managers. All times are in milliseconds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,33 +12,33 @@ use std::time::Duration;
 
 use swarm_types::{IdSource, Timestamp};
 
-/// When virtual time begins.
+/// The start of virtual time.
 pub(crate) const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 
-/// A swarm, and what happens to it.
+/// The size of a swarm and the operations to apply to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Story {
-    /// Decides everything that the acts leave open.
+    /// The seed for all random choices that the operations leave open.
     pub seed: u64,
-    /// Hosts that are managers at the beginning.
+    /// The initial number of managers.
     pub managers: usize,
-    /// The other hosts.
+    /// The initial number of workers.
     pub workers: usize,
-    /// What happens, and when: counted from the moment in which the swarm is complete.
+    /// The operations, each with its time in milliseconds after the swarm has formed.
     pub acts: Vec<(u64, Act)>,
-    /// How many times slower than usual the acts come. So much longer also waits a task that failed until it is started anew:
-    /// else a day would hold little but restarts.
+    /// The factor by which the operations are slowed down. The restart delay of failing tasks is scaled too, or a
+    /// day-long run would consist mostly of restarts.
     pub pace: u32,
 }
 
-/// Something that must never be, was.
+/// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Violation {
-    /// When, in virtual time.
+    /// The virtual time of the violation.
     pub at: Duration,
-    /// What.
+    /// A description of the violation.
     pub reason: String,
-    /// What there was to tell of the story's acts when they happened, by their positions.
+    /// The first trace line of each operation, keyed by its index in the scenario.
     pub told: BTreeMap<usize, String>,
 }
 
@@ -48,105 +50,105 @@ impl fmt::Display for Violation {
 
 impl std::error::Error for Violation {}
 
-/// Something that happens. What is impossible when its turn comes does not happen.
+/// A client request, an operator action or a fault. An operation that is impossible when it is due is skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Act {
-    /// A user asks for something. This number and what is there then decide what for.
+    /// Sends a client request, chosen by this number and the cluster's current state.
     Request(u64),
-    /// One of the slow users reads a service, chosen by the number from those that are there, and thinks about it.
+    /// A slow user reads a service, to update it later.
     Read {
-        /// Which of them.
+        /// The index of the user.
         user: usize,
-        /// Which service, and of which manager.
+        /// Selects the service and the manager to read it from.
         choice: u64,
     },
-    /// That user writes what it has read, with a change.
+    /// A slow user updates the service that it last read.
     Write {
-        /// Which.
+        /// The index of the user.
         user: usize,
     },
-    /// A host's processes are killed.
+    /// Kills a host's processes.
     Kill {
-        /// Which.
+        /// The index of the host.
         host: usize,
-        /// When they start again.
+        /// The time until the processes restart, in milliseconds.
         back_after: u64,
     },
-    /// A host loses its power, and what was not on its disk.
+    /// Cuts a host's power, which loses unsynced writes.
     PowerFailure {
-        /// Which.
+        /// The index of the host.
         host: usize,
-        /// When it has power again.
+        /// The time until power returns, in milliseconds.
         back_after: u64,
     },
-    /// A worker loses its power and all of its disk but who it is.
+    /// Cuts a worker's power and erases its disk, except for its identity.
     DiskFailure {
-        /// Which.
+        /// The index of the host.
         host: usize,
-        /// When it has another disk.
+        /// The time until the host restarts, in milliseconds.
         back_after: u64,
     },
-    /// These hosts reach each other, and nobody else.
+    /// Partitions some hosts from the rest.
     CutOff {
-        /// Who.
+        /// The hosts on one side of the partition.
         hosts: Vec<usize>,
-        /// How long.
+        /// The duration in milliseconds.
         time: u64,
     },
-    /// The network is bad.
+    /// Degrades the network.
     BadNetwork {
-        /// Lost messages of a thousand.
+        /// The number of messages lost per thousand.
         lost: u64,
-        /// Doubled ones of a thousand.
+        /// The number of messages duplicated per thousand.
         doubled: u64,
-        /// The longest usual delay.
+        /// The maximum delay in milliseconds, not counting outliers.
         delay: u64,
-        /// How long.
+        /// The duration in milliseconds.
         time: u64,
     },
-    /// A manager loses all of its disk, and comes back as another node. Only where the others are a majority.
+    /// Erases a manager's disk and rejoins it as a new node. Skipped unless the other managers form a quorum.
     ReplaceManager {
-        /// Which.
+        /// The index of the host.
         host: usize,
     },
-    /// A worker leaves the swarm, and comes back as another node.
+    /// Makes a worker leave the swarm and rejoin as a new node.
     Leave {
-        /// Which.
+        /// The index of the host.
         host: usize,
     },
-    /// All managers but one are lost; after a while the operator has that one go on alone.
+    /// Destroys all managers but one. After a delay, the operator forces a new cluster on the survivor.
     LoseMajority {
-        /// The one that is left.
+        /// The index of the surviving manager.
         survivor: usize,
-        /// When the operator gives the others up.
+        /// The time until the operator forces a new cluster, in milliseconds.
         patience: u64,
     },
-    /// A manager's disk is copied, while its processes are stopped for a moment.
+    /// Stops a manager briefly and backs up its disk.
     BackUp {
-        /// Whose.
+        /// The index of the host.
         host: usize,
     },
-    /// All managers are lost, and the last copy of one takes their place.
+    /// Destroys all managers and restores the latest backup.
     Restore,
-    /// The managers are locked, or get another unlock key.
+    /// Enables autolock, or rotates the unlock key if it is already enabled.
     Lock,
-    /// They are not locked any more.
+    /// Disables autolock.
     EndLock,
-    /// The swarm is to have another root certificate.
+    /// Rotates the root CA.
     NewRoot,
 }
 
-/// A story, and how it ended.
+/// Formats a failing scenario and its violation as a regression test.
 pub struct Told<'a>(pub &'a Story, pub &'a Violation);
 
-/// Milliseconds.
+/// One day in milliseconds.
 const DAY: u64 = 24 * 3_600_000;
 
-/// Users that think before they write.
+/// The number of users that pause between reading a service and updating it.
 pub(crate) const SLOW_USERS: usize = 3;
 
 impl Story {
-    /// The story of a seed. So long things happen; then all is mended, and must come right again.
+    /// Generates the scenario for `seed`. Requests and faults are injected for `time`, and then the swarm must recover.
     pub fn of(seed: u64, time: Duration) -> Self {
         let mut random = IdSource::from_seed(seed);
         let mut draw = |below: u64| random.below(below);
@@ -168,7 +170,7 @@ impl Story {
                 at = write + draw(8_000);
             }
         }
-        // of ten stories one is without faults: what fails there fails everywhere
+        // One scenario in ten has no faults, to expose bugs that don't need any.
         let mut at = if draw(10) == 0 { time } else { 5_000 };
         while at < time {
             fault(&mut draw, managers, hosts).into_iter().for_each(|act| acts.push((at, act)));
@@ -184,7 +186,7 @@ impl Story {
             acts.push((at, Act::NewRoot));
             at += 1_000 + draw(60_000);
         }
-        // once in a life at most
+        // A scenario has at most one disaster.
         match draw(10) {
             0 => acts.push((
                 draw(time),
@@ -201,7 +203,7 @@ impl Story {
         Self { seed, managers, workers, acts, pace: 1 }
     }
 
-    /// The same within a day: as much happens, with hours between in which keys and certificates grow old.
+    /// Spreads the same operations over a day, so that keys and certificates age between them.
     pub fn in_a_day(mut self) -> Self {
         let last = self.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
         self.pace = u32::try_from(DAY / last.clamp(1, DAY)).unwrap_or(1);
@@ -209,7 +211,7 @@ impl Story {
         self
     }
 
-    /// Whether anything goes wrong in it.
+    /// Returns whether the scenario contains any faults.
     pub(crate) fn has_faults(&self) -> bool {
         self.acts.iter().any(|(_, act)| act.is_fault())
     }
@@ -219,7 +221,7 @@ fn index(number: u64) -> usize {
     usize::try_from(number).unwrap_or(0)
 }
 
-/// Something that goes wrong.
+/// Generates a random fault.
 fn fault(draw: &mut impl FnMut(u64) -> u64, managers: usize, hosts: usize) -> Vec<Act> {
     let host = index(draw(hosts as u64));
     let worker = managers + index(draw((hosts - managers) as u64));
@@ -232,13 +234,13 @@ fn fault(draw: &mut impl FnMut(u64) -> u64, managers: usize, hosts: usize) -> Ve
         7..=8 => Act::BadNetwork { lost: draw(300), doubled: draw(200), delay: 1 + draw(300), time },
         10 => Act::ReplaceManager { host: index(draw(managers as u64)) },
         11 => Act::Leave { host: worker },
-        // the whole room loses power
+        // All hosts lose power at the same time.
         _ => return (0..hosts).map(|host| Act::PowerFailure { host, back_after: 100 + draw(5_000) }).collect(),
     }]
 }
 
 impl Act {
-    /// Whether it is something that goes wrong, and not something that somebody wants.
+    /// Returns whether this is a fault rather than a client request or an operator action.
     pub(crate) fn is_fault(&self) -> bool {
         !matches!(
             self,
@@ -247,12 +249,12 @@ impl Act {
     }
 }
 
-/// A story that ended badly, as a test that can be pasted into `tests/stories.rs`.
+/// The output can be pasted into `tests/scenarios.rs`.
 impl fmt::Display for Told<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(Story { seed, managers, workers, acts, pace }, violation) = self;
         writeln!(f, "/// {violation}")?;
-        writeln!(f, "#[test]\nfn name_it_after_what_must_hold() {{\n    holds(Story {{")?;
+        writeln!(f, "#[test]\nfn rename_me_after_the_expected_behaviour() {{\n    assert_passes(Scenario {{")?;
         writeln!(
             f,
             "        seed: {seed},\n        managers: {managers},\n        workers: {workers},\n        acts: vec!["
@@ -261,7 +263,7 @@ impl fmt::Display for Told<'_> {
             if let Some(told) = violation.told.get(&position) {
                 writeln!(f, "            // {told}")?;
             }
-            writeln!(f, "            ({at}, Act::{}),", format!("{act:?}").replace('[', "vec!["))?;
+            writeln!(f, "            ({at}, Op::{}),", format!("{act:?}").replace('[', "vec!["))?;
         }
         write!(f, "        ],\n        pace: {pace},\n    }});\n}}")
     }

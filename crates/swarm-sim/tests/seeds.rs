@@ -1,4 +1,4 @@
-//! A few hundred seeds, each a small swarm with faults. A failure names the command that replays it.
+//! Runs 150 seeds, each a small swarm with faults. A failure prints the command that replays it.
 #![allow(clippy::unwrap_used)]
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use swarm_sim::{Story, run};
 
-/// Of each seed's faults, in seconds of virtual time.
+/// How long faults are injected for each seed, in seconds of virtual time.
 const TIME: u64 = 30;
 
 fn run_all(seeds: std::ops::Range<u64>) {
@@ -32,13 +32,13 @@ fn a_few_other_seeds_keep_the_invariants() {
 }
 
 #[test]
-#[ignore = "minutes: `.ci/run deep` runs it"]
+#[ignore = "takes minutes; `.ci/run deep` runs it"]
 fn seeds_7_to_74_keep_the_invariants() {
     run_all(7..75);
 }
 
 #[test]
-#[ignore = "minutes: `.ci/run deep` runs it"]
+#[ignore = "takes minutes; `.ci/run deep` runs it"]
 fn seeds_82_to_149_keep_the_invariants() {
     run_all(82..150);
 }

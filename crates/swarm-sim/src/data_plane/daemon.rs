@@ -1,8 +1,10 @@
-//! What a host's daemon does for its overlay networks, in the order in which a node's `networking` and its `OverlayDriver` do
-//! it, with their own plans, each step of which may be the last before it dies. What these know of a network they forget with
-//! the process; what the managers said is on disk, and what containers run can be seen.
+//! A model of how a host's daemon reconciles its overlay networks.
 //!
-//! Left out: the ingress network's way in from the node, names, and the flushing of connections.
+//! It uses the same plans, in the same order, as a real node's `networking` module and `OverlayDriver`, and may crash
+//! before any step. In-memory network state is lost in a crash. The managers' assignments survive on disk, and running
+//! containers can be rediscovered.
+//!
+//! Not modelled: the path from the node into the ingress network, DNS names, and conntrack flushing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,18 +17,18 @@ use swarm_types::*;
 use super::kernel::{Kernel, Refusal};
 use crate::endpoints::Local;
 
-/// Why the daemon goes on with something else.
+/// The reason why the daemon stopped working on a network.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// It died.
+    /// The daemon crashed.
     Died,
-    /// The network cannot be had now; it is tried again later.
+    /// The network is not available yet and will be retried.
     Later,
-    /// The kernel refused what no plan should ask for.
+    /// The kernel rejected a step that no plan should contain.
     Wrong(String),
 }
 
-/// What a daemon knows when it has its turn.
+/// The inputs to one reconciliation pass.
 pub(crate) struct Knowledge<'a> {
     pub underlay: Underlay,
     pub networks: &'a BTreeMap<NetworkId, std::sync::Arc<Network>>,
@@ -37,25 +39,25 @@ pub(crate) struct Knowledge<'a> {
 
 #[derive(Default)]
 pub(crate) struct Daemon {
-    /// What is wished for each network that has a namespace here.
+    /// The desired state of each network that has a namespace on this host.
     pub wishes: BTreeMap<NetworkId, OverlayWish>,
-    /// The networks of containers that were plugged in, in the order of their interfaces.
+    /// The networks of each attached container, in interface order.
     joined: BTreeMap<String, Vec<NetworkId>>,
 }
 
-/// A daemon at work on its host's kernel.
+/// One reconciliation pass of a daemon against its host's kernel.
 pub(crate) struct Work<'a> {
     pub daemon: &'a mut Daemon,
     pub kernel: &'a mut Kernel,
     pub knowledge: &'a Knowledge<'a>,
-    /// So many steps are made before it dies; `None`: it lives.
+    /// The number of steps left before the daemon crashes, or `None` if it doesn't crash.
     pub left: Option<u64>,
-    /// Steps that were made.
+    /// The number of steps executed.
     pub made: u64,
 }
 
 impl Work<'_> {
-    /// Takes in who came and went, and makes the data plane follow. The networks that have to be tried again.
+    /// Attaches and detaches containers, then reconciles every network. Returns the networks that need a retry.
     pub fn turn(&mut self, holds: bool, audit: bool) -> Result<BTreeSet<NetworkId>, Stop> {
         let mut again = BTreeSet::new();
         self.leave()?;
@@ -85,7 +87,7 @@ impl Work<'_> {
         Ok(again)
     }
 
-    /// Counts a step; a daemon dies before the one that it has no life left for.
+    /// Counts a step, or crashes the daemon if it has no steps left.
     fn step(&mut self) -> Result<(), Stop> {
         match &mut self.left {
             Some(0) => return Err(Stop::Died),
@@ -126,7 +128,8 @@ impl Work<'_> {
             let mac = wishes::mac(&hosts).ok_or_else(|| Stop::Wrong(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
-            // at once: the next network may not be had, and the container must leave this one all the same
+            // Record this immediately: the next network may be unavailable, and the container must still leave this one
+            // later.
             let joined = self.daemon.joined.entry(local.container.clone()).or_default();
             if joined.len() == number {
                 joined.push(*network);
@@ -147,7 +150,7 @@ impl Work<'_> {
         let view = (self.knowledge.view)(id);
         let (peers, services) = (wishes::peers(&view), wishes::services(&view));
         let Some(wish) = self.daemon.wishes.get_mut(&id) else { return Ok(()) };
-        // what was wished for before has just been settled
+        // The previous desired state was just applied, so only changes need more work.
         if wish.peers.replace(peers) != wish.peers {
             self.settle_tables(id)?;
         }
@@ -199,7 +202,8 @@ impl Work<'_> {
                 if self.daemon.wishes.contains_key(&by) {
                     return Err(Stop::Later);
                 }
-                // a network of an earlier life, which this daemon was never told to remove
+                // The VNI belongs to a network left over from an earlier run, which this daemon was never told to
+                // remove.
                 self.remove(by)?;
                 done = self.kernel.execute(id, step);
             }
@@ -238,7 +242,10 @@ impl Work<'_> {
         if !self.kernel.is_pair(id, &name, port.pid, &port.interface) {
             let inside = self.kernel.containers.get(&port.pid);
             if inside.is_some_and(|inside| inside.namespace.links().any(|link| link == port.interface)) {
-                return Err(Stop::Wrong(format!("{} has another interface {}", port.endpoint, port.interface)));
+                return Err(Stop::Wrong(format!(
+                    "{} already has a different interface named {}",
+                    port.endpoint, port.interface
+                )));
             }
             self.step()?;
             self.kernel.delete_link(id, &name);
@@ -272,7 +279,8 @@ impl Work<'_> {
         Ok(())
     }
 
-    /// Removes namespaces of networks that this node has no part in: of an earlier life, which ended before it came to it.
+    /// Removes the namespaces of networks that this node no longer uses, left behind by a daemon that crashed before
+    /// cleaning up.
     fn retain(&mut self) -> Result<(), Stop> {
         let kept = |id: &NetworkId| {
             self.daemon.wishes.contains_key(id)
@@ -283,7 +291,7 @@ impl Work<'_> {
         left.into_iter().try_for_each(|id| self.remove(id))
     }
 
-    /// What is still to be done for a network. Nothing, once it was followed.
+    /// Returns the steps still needed for a network. The list is empty after a successful pass.
     pub fn due(&self, id: NetworkId) -> Vec<Step> {
         let (Some(wish), Some(overlay)) = (self.daemon.wishes.get(&id), self.kernel.overlays.get(&id)) else {
             return Vec::new();

@@ -1,5 +1,5 @@
-//! One host's kernel, as far as overlay networks go: a namespace for each network and one for each container, the cables
-//! between them, and the tables of the packet filter. It outlives the daemon, and not the machine's power.
+//! A model of one host's kernel, limited to overlay networking: a namespace per network and per container, the veth
+//! pairs between them, and the nftables tables. It survives a daemon crash but not a power failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,15 +13,15 @@ use swarm_types::*;
 #[derive(Default)]
 pub(crate) struct Overlay {
     pub namespace: ModelNamespace,
-    /// Its packet filter's table of ours.
+    /// Our nftables table in this namespace.
     pub table: Option<Table>,
-    /// Where the far ends of its cables are, by the names of the near ones: the container, and the interface in it.
+    /// Maps the name of each veth in this namespace to its peer: the container's PID and the interface name.
     pub cables: BTreeMap<String, (u32, String)>,
 }
 
 /// A container's namespace.
 pub(crate) struct Inside {
-    /// The container's id.
+    /// The container's ID.
     pub container: String,
     pub namespace: ModelNamespace,
 }
@@ -29,22 +29,23 @@ pub(crate) struct Inside {
 #[derive(Default)]
 pub(crate) struct Kernel {
     pub overlays: BTreeMap<NetworkId, Overlay>,
-    /// By the number of a process in it.
+    /// The container namespaces, keyed by PID.
     pub containers: BTreeMap<u32, Inside>,
     started: u32,
 }
 
-/// Why a step was not made.
+/// The reason why the kernel rejected a step.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
-    /// The VXLAN id belongs to another network's namespace.
+    /// The VNI is in use in another network's namespace.
     VniTaken(NetworkId),
-    /// A plan should not ask for it.
+    /// The step is invalid, so the plan has a bug.
     Wrong(String),
 }
 
 impl Kernel {
-    /// Containers start and end, whether a daemon is there or not. Those that end take their cables along.
+    /// Updates the set of running containers, which changes even while the daemon is down. A container's veth pairs
+    /// disappear when it exits.
     pub fn run(&mut self, running: &BTreeSet<String>) {
         let ended: Vec<u32> =
             self.containers.iter().filter(|(_, one)| !running.contains(&one.container)).map(|(pid, _)| *pid).collect();
@@ -63,25 +64,25 @@ impl Kernel {
         }
     }
 
-    /// The process of a container.
+    /// Returns the PID of a container.
     pub fn pid_of(&self, container: &str) -> Option<u32> {
         self.containers.iter().find(|(_, one)| one.container == container).map(|(pid, _)| *pid)
     }
 
-    /// Whether a near end is of the cable to this interface of the container.
+    /// Returns whether the veth `near` is paired with `interface` in the container with this PID.
     pub fn is_pair(&self, network: NetworkId, near: &str, pid: u32, interface: &str) -> bool {
         let far = self.overlays.get(&network).and_then(|overlay| overlay.cables.get(near));
         far.is_some_and(|(at, name)| *at == pid && name == interface)
     }
 
-    /// Whether packets can pass a cable: both ends are up.
+    /// Returns whether both ends of a veth pair are up.
     pub fn carries(&self, network: NetworkId, near: &str) -> bool {
         let Some(overlay) = self.overlays.get(&network) else { return false };
         let far = overlay.cables.get(near).and_then(|(pid, name)| Some((self.containers.get(pid)?, name)));
         overlay.namespace.is_up(near) && far.is_some_and(|(inside, name)| inside.namespace.is_up(name))
     }
 
-    /// Makes a step in the namespace of a network.
+    /// Executes a step in a network's namespace.
     pub fn execute(&mut self, network: NetworkId, step: &Step) -> Result<(), Refusal> {
         if let Step::Create(link) = step
             && let LinkKind::Vxlan(wanted) = &link.kind
@@ -94,11 +95,11 @@ impl Kernel {
             }
         }
         let wrong = |why: String| Refusal::Wrong(format!("network {network}: {why}: {step:?}"));
-        let overlay = self.overlays.get_mut(&network).ok_or_else(|| wrong("it has no namespace".into()))?;
+        let overlay = self.overlays.get_mut(&network).ok_or_else(|| wrong("the namespace does not exist".into()))?;
         if let Step::Create(link) = step
             && let LinkKind::Veth { peer, peer_mac, peer_namespace: Namespace::Pid(pid) } = &link.kind
         {
-            let inside = self.containers.get_mut(pid).ok_or_else(|| wrong("its container is gone".into()))?;
+            let inside = self.containers.get_mut(pid).ok_or_else(|| wrong("the container has exited".into()))?;
             overlay.namespace.execute(step).map_err(wrong)?;
             inside.namespace.appear_far_end(peer, *peer_mac, link.mtu.unwrap_or(1500)).map_err(wrong)?;
             overlay.cables.insert(link.name.clone(), (*pid, peer.clone()));
@@ -107,14 +108,14 @@ impl Kernel {
         overlay.namespace.execute(step).map_err(wrong)
     }
 
-    /// Makes a step in a container.
+    /// Executes a step in a container's namespace.
     pub fn execute_inside(&mut self, pid: u32, step: &Step) -> Result<(), Refusal> {
         let wrong = |why: String| Refusal::Wrong(format!("process {pid}: {why}: {step:?}"));
-        let inside = self.containers.get_mut(&pid).ok_or_else(|| wrong("it is gone".into()))?;
+        let inside = self.containers.get_mut(&pid).ok_or_else(|| wrong("the container has exited".into()))?;
         inside.namespace.execute(step).map_err(wrong)
     }
 
-    /// Removes a link of a network's namespace, with its far end; whether it was there.
+    /// Deletes a link in a network's namespace, along with its veth peer. Returns whether the link existed.
     pub fn delete_link(&mut self, network: NetworkId, name: &str) -> bool {
         let Some(overlay) = self.overlays.get_mut(&network) else { return false };
         if let Some((pid, far)) = overlay.cables.remove(name)
@@ -125,7 +126,7 @@ impl Kernel {
         overlay.namespace.delete_link(name)
     }
 
-    /// The links of a network's namespace that are ours to remove.
+    /// Returns the links in a network's namespace that the daemon owns and may delete.
     pub fn own_links(&self, network: NetworkId) -> Vec<String> {
         let ours = |name: &&str| *name != "lo" && *name != INGRESS;
         let links = self.overlays.get(&network).into_iter().flat_map(|overlay| overlay.namespace.links());
@@ -142,7 +143,8 @@ impl Overlay {
         }
     }
 
-    /// The container and interface behind a port, if its link-layer address is this one.
+    /// Returns the container and interface behind a bridge port, if the link is up and the interface has this MAC
+    /// address.
     pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a Inside, &str)> {
         let (pid, interface) = self.cables.get(port)?;
         let inside = kernel.containers.get(pid)?;

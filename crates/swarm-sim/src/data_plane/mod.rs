@@ -1,10 +1,11 @@
-//! Every host's data plane: a modelled kernel ([`kernel`]), and a daemon that makes it follow the gossip and the managers'
-//! word ([`daemon`]) by the plans and steps that a node makes ([`network_plan`]).
+//! Each host's data plane: a model [`kernel`], and a [`daemon`] that reconciles it with gossip and the managers'
+//! assignments, using the same plans as a real node ([`network_plan`]).
 //!
-//! A daemon has its turn when the world is looked at, if anything changed for it. Faults, drawn from a source of their own: the
-//! daemon dies in the middle of a turn, so that only the first of its steps were made, and another one finds the kernel as
-//! it is; and somebody takes away entries, links or tables by hand, which the next audit mends. Checked after each turn:
-//! another one would change nothing. How packets then go is looked at in [`walk`].
+//! A daemon runs a pass at each periodic check if its inputs have changed. Two kinds of fault are injected, from a
+//! separate random source. The daemon can crash partway through a pass, so that its successor finds a half-configured
+//! kernel. Entries, links or tables can also be deleted manually, which the next audit repairs.
+//!
+//! After each pass, the simulator checks that another pass would change nothing. [`walk`] checks where packets go.
 
 mod daemon;
 mod kernel;
@@ -26,14 +27,14 @@ use daemon::{Daemon, Knowledge, Stop, Work};
 use kernel::Kernel;
 
 const PORT: u16 = 4789;
-/// A daemon that starts leaves everything as it is for so long, as a node's does.
+/// How long a newly started daemon leaves the existing state untouched, as on a real node.
 const HOLD: Duration = Duration::from_secs(2);
-/// So often it compares the kernel with what it should have, as a node's does.
+/// How often the daemon compares the kernel with the desired state, as on a real node.
 const AUDIT: Duration = Duration::from_secs(30);
-/// Of so many turns one is cut short by the daemon's death, and in so many looks somebody changes something by hand.
+/// On average, one pass in `CRASH_ONE_IN` ends in a crash, and one check in `DRIFT_ONE_IN` injects a manual change.
 const DEATHS: u64 = 6;
 const DRIFTS: u64 = 12;
-/// A daemon that dies has made less than so many steps.
+/// A crashing daemon executes fewer steps than this.
 const LONGEST: u64 = 60;
 
 /// One host's data plane.
@@ -41,19 +42,19 @@ const LONGEST: u64 = 60;
 pub(crate) struct Plane {
     kernel: Kernel,
     daemon: Daemon,
-    /// Whose it is, in which life and since which boot.
+    /// The node, process incarnation and boot that this state belongs to.
     node: Option<NodeId>,
     life: u64,
     boots: u64,
     since: Timestamp,
     audited: Timestamp,
-    /// What the daemon's last turn was made of.
+    /// The change counters of the inputs to the last pass.
     seen: Option<(u64, u64, u64)>,
-    /// What it could not have then.
+    /// The networks that were unavailable in the last pass.
     again: BTreeSet<NetworkId>,
-    /// Networks in which somebody changed something since the last audit.
+    /// The networks that were changed manually since the last audit.
     drifted: BTreeSet<NetworkId>,
-    /// Whether it has followed all that the host knows.
+    /// Whether the daemon has applied everything that the host knows.
     pub follows: bool,
 }
 
@@ -67,13 +68,13 @@ impl Planes {
     pub fn new(seed: u64, hosts: usize) -> Self {
         Self {
             hosts: (0..hosts).map(|_| Plane::default()).collect(),
-            // Far from what the world and the gossip draw with the same seed.
+            // Keep this random stream independent of those that the world and gossip derive from the same seed.
             random: IdSource::from_seed(seed ^ 0x0e1a_4000_0e1a_4000),
             digest: Digest::default(),
         }
     }
 
-    /// Lets every daemon follow. `faults`: it may fail in doing so; `at_rest`: all is audited.
+    /// Runs a pass on every daemon. `faults` enables fault injection, and `at_rest` forces a full audit.
     pub fn follow(
         &mut self,
         talk: &Talk,
@@ -93,13 +94,13 @@ impl Planes {
         Ok(())
     }
 
-    /// Of all steps that were made.
+    /// Returns a digest of the executed steps.
     pub fn digest(&self) -> u64 {
         self.digest.value()
     }
 }
 
-/// A host when its daemon has its turn.
+/// The state of a host at the time of a pass.
 struct Turn<'a> {
     number: usize,
     host: &'a Host,
@@ -108,16 +109,16 @@ struct Turn<'a> {
     at_rest: bool,
 }
 
-/// What befalls it.
+/// Decides which faults occur during a pass.
 struct Fate<'a> {
     random: &'a mut IdSource,
     faults: bool,
-    /// Steps that were made.
+    /// The number of steps executed.
     made: u64,
 }
 
 impl Fate<'_> {
-    /// Whether a fault that comes once in so many times comes now.
+    /// Returns `true` once in `times` calls on average, if faults are enabled.
     fn strikes(&mut self, times: u64) -> bool {
         self.faults && self.random.below(times) == 0
     }
@@ -160,7 +161,7 @@ impl Plane {
             self.daemon = Daemon::default();
         }
         let again = self.work(&knowledge, None, fate, |work| match work.turn(holds, audit) {
-            // what one network waited for may be free since
+            // A resource that one network was waiting for may have been released during the pass.
             Ok(again) if !again.is_empty() => work.turn(holds, audit),
             other => other,
         });
@@ -171,7 +172,7 @@ impl Plane {
                     continue;
                 }
                 if let Some(step) = self.work(&knowledge, None, fate, |work| work.due(*network)).first() {
-                    return Err(format!("network {network}: after all was done, there is still to do: {step:?}"));
+                    return Err(format!("network {network}: a step is still pending after a complete pass: {step:?}"));
                 }
             }
         }
@@ -179,7 +180,8 @@ impl Plane {
         if audit {
             self.audited = now;
         }
-        // to follow a network is to compare all of it; one that only waits for its last container to stop is not followed
+        // Reconciling a network repairs all of its drift. A network that is only waiting for its last container to stop
+        // is not reconciled.
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
     }
@@ -197,7 +199,8 @@ impl Plane {
         done
     }
 
-    /// What happens without the daemon: containers and power come and go, and so do daemons. The containers that run.
+    /// Applies the changes that happen outside the daemon: reboots, daemon restarts, and containers starting and
+    /// exiting. Returns the running containers.
     fn world_goes_on(&mut self, host: &Host, member: &HostGossip) -> Vec<Local> {
         if self.boots != host.boots {
             self.kernel = Kernel::default();
@@ -206,7 +209,7 @@ impl Plane {
             (self.daemon, self.seen, self.drifted) = (Daemon::default(), None, BTreeSet::new());
         }
         if self.node != Some(host.node) {
-            // who leaves a swarm takes its networks down
+            // A node tears down its networks when it leaves the swarm.
             self.kernel = Kernel::default();
         }
         (self.node, self.life, self.boots, self.since) = (Some(host.node), host.life, host.boots, member.since);
@@ -215,7 +218,7 @@ impl Plane {
         local
     }
 
-    /// Somebody changes something by hand.
+    /// Injects a random manual change into one network's namespace.
     fn drift(&mut self, random: &mut IdSource) {
         let count = self.kernel.overlays.len() as u64;
         let Some(index) = usize::try_from(random.below(count.max(1))).ok() else { return };

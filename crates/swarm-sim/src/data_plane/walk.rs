@@ -1,6 +1,8 @@
-//! What the modelled kernels are set up to do, found out from them alone: read back as a view of a network, which
-//! [`crate::world::views`] holds against what is there, and walked through as a packet would go: from a container to its bridge, by
-//! what that knows out of a port, through the VXLAN to the other host's end of it, and from its bridge to a container.
+//! Derives the behaviour of the model kernels from their state alone.
+//!
+//! The state is read back as a network view, which [`crate::world::views`] compares with the running containers.
+//! Packets are also traced through it: from a container to its bridge, out of the port in the forwarding database,
+//! through the VXLAN tunnel to the other host, and from that host's bridge to a container.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,24 +18,24 @@ use super::{Plane, Planes};
 use crate::gossip::{Talk, address};
 use crate::host::Host;
 
-/// Where a packet ends.
+/// Where a traced packet ends up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Arrival {
-    /// At an endpoint's container, or at a host's own address on the network (`None`).
+    /// Delivered to a container, or to the host's own address on the network if `container` is `None`.
     At { host: usize, network: NetworkId, container: Option<String> },
-    /// Nowhere, because.
+    /// Dropped, for the given reason.
     Lost(String),
 }
 
 impl Plane {
-    /// Whether the kernel should be as the host's knowledge of the network asks: the daemon had its turn, and nobody has
-    /// changed anything since.
+    /// Returns whether the kernel should match the host's view of the network: the daemon has reconciled it, and there
+    /// has been no drift since.
     pub fn is_steady(&self, network: NetworkId) -> bool {
         self.follows && !self.again.contains(&network) && !self.drifted.contains(&network)
     }
 
-    /// What the kernel does for a network, as a view. `view` is what the host knows, for what a kernel does not: ids and
-    /// names of services.
+    /// Reads the kernel's state for a network back as a view. `view` supplies what the kernel doesn't store, such as
+    /// service IDs and names.
     pub fn read_back(&self, network: NetworkId, view: &NetworkView) -> Result<NetworkView, String> {
         let overlay = self.kernel.overlays.get(&network).ok_or("there is no namespace")?;
         let namespace = &overlay.namespace;
@@ -45,7 +47,7 @@ impl Plane {
         }
         for known in namespace.neighbors(VXLAN) {
             let way = remote.get_mut(&known.mac).filter(|_| namespace.port_of(BRIDGE, known.mac) == Some(VXLAN));
-            way.ok_or_else(|| format!("{} is known, and no way to it", known.ip))?.0.push(known.ip);
+            way.ok_or_else(|| format!("{} has a neighbour entry but no forwarding entry", known.ip))?.0.push(known.ip);
         }
         let remote =
             remote.into_values().map(|(addresses, data_path)| RemoteEndpoint { addresses, data_path }).collect();
@@ -55,27 +57,29 @@ impl Plane {
             service.virtual_ips.iter().for_each(|vip| claims.entry(*vip).or_default().push(service));
         }
         if let Some(vip) = balanced.keys().find(|vip| !claims.contains_key(vip)) {
-            return Err(format!("connections to {vip} are taken, which no service has"));
+            return Err(format!("{vip} is load-balanced, but no service has that virtual IP"));
         }
         let mut services = Vec::new();
         for service in &view.services {
             let mut backends = BTreeSet::new();
             for vip in &service.virtual_ips {
                 if !namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == *vip) {
-                    return Err(format!("nobody answers for {vip} of {}", service.name));
+                    return Err(format!("the bridge lacks virtual IP {vip} of service {}", service.name));
                 }
-                let missing = || format!("nobody takes connections to {vip} of {}", service.name);
+                let missing =
+                    || format!("there is no load-balancing rule for virtual IP {vip} of service {}", service.name);
                 let found = balanced.get(vip).ok_or_else(missing)?;
                 let of_family = |one: &&IpAddr| one.is_ipv4() == vip.is_ipv4();
                 let of = |one: &ServiceView| one.backends.iter().filter(of_family).copied().collect::<Vec<_>>();
                 let claimants = claims.get(vip).map(Vec::as_slice).unwrap_or_default();
                 match claimants.iter().find(|one| of(one) == *found) {
-                    // The tasks of the one that had the address before still tell of it. One of both has it.
+                    // Tasks of the virtual IP's previous owner still advertise it. The kernel may use either service's
+                    // backends.
                     Some(_) if claimants.len() > 1 => backends.extend(of(service)),
                     _ => backends.extend(found),
                 }
             }
-            // A family without a virtual address is not balanced.
+            // An IP family without a virtual IP is not load-balanced.
             let of_another = |one: &&IpAddr| !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == one.is_ipv4());
             backends.extend(service.backends.iter().filter(of_another).copied());
             services.push(ServiceView { backends: backends.into_iter().collect(), ..service.clone() });
@@ -84,7 +88,7 @@ impl Plane {
     }
 }
 
-/// Who takes the connections to which virtual address, by the table alone.
+/// Returns the backends of each virtual IP according to the nftables table.
 fn balanced(table: &Table) -> BTreeMap<IpAddr, Vec<IpAddr>> {
     let mut found = BTreeMap::new();
     for set in &table.sets {
@@ -110,7 +114,7 @@ fn balanced(table: &Table) -> BTreeMap<IpAddr, Vec<IpAddr>> {
 }
 
 impl Planes {
-    /// How a packet to an address goes that some container of the host sends on the network.
+    /// Traces a packet that a container on host `from` sends to `to` on the network.
     fn walk(&self, from: usize, network: NetworkId, to: IpAddr) -> Arrival {
         let lost = |why: &str| Arrival::Lost(why.to_owned());
         let Some((host, overlay)) = self.overlay(from, network) else { return lost("there is no namespace") };
@@ -118,7 +122,8 @@ impl Planes {
         if !namespace.is_up(BRIDGE) {
             return lost("the bridge is down");
         }
-        // who has it here answers, and so do the bridge and, for its neighbours, the VXLAN's end
+        // ARP requests are answered by the bridge, by local containers, and by the VXLAN device for its neighbour
+        // entries.
         if namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to) {
             return Arrival::At { host: from, network, container: None };
         }
@@ -134,38 +139,40 @@ impl Planes {
         answers.extend(namespace.neighbor_of(VXLAN, to).filter(|_| is_plugged));
         let mac = match answers.pop_first() {
             Some(mac) if answers.is_empty() => mac,
-            Some(_) => return lost("two answer for it"),
-            None => return lost("nobody answers for it"),
+            Some(_) => return lost("the address resolves to several MAC addresses"),
+            None => return lost("the address does not resolve to a MAC address"),
         };
         match namespace.port_of(BRIDGE, mac) {
             Some(VXLAN) if is_plugged => {}
             Some(port) => return self.arrive(from, network, overlay, port, mac),
-            None => return lost("its bridge has no port for it"),
+            None => return lost("the bridge has no port for the MAC address"),
         }
         let vni = namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni);
-        let Some(remote) = namespace.remote_of(VXLAN, mac) else { return lost("its VXLAN has no other end for it") };
-        let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
-            return lost("there is no host at the other end");
+        let Some(remote) = namespace.remote_of(VXLAN, mac) else {
+            return lost("the VXLAN device has no remote for the MAC address");
         };
-        // the kernel there looks at the VXLAN id only
+        let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
+            return lost("no host has the remote's address");
+        };
+        // The receiving kernel selects the network by VNI alone.
         let mut overlays = self.hosts.get(there).into_iter().flat_map(|plane| &plane.kernel.overlays);
         let same = |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni) == vni;
         let Some((network, overlay)) = overlays.find(|(_, overlay)| same(overlay)) else {
-            return lost("the other host has no part in it");
+            return lost("the remote host has no network with this VNI");
         };
         let namespace = &overlay.namespace;
         let is_open = [BRIDGE, VXLAN].iter().all(|link| namespace.is_up(link));
         if !is_open || namespace.master_of(VXLAN) != Some(BRIDGE) {
-            return lost("the other host's end is shut");
+            return lost("the remote bridge or VXLAN device is down or detached");
         }
         if namespace.mac_of(BRIDGE) == Some(mac) {
             let is_its = namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to);
             let balancer = Arrival::At { host: there, network: *network, container: None };
-            return if is_its { balancer } else { lost("the other host's bridge has not that address") };
+            return if is_its { balancer } else { lost("the remote bridge does not have the address") };
         }
         match namespace.port_of(BRIDGE, mac) {
-            // not back to where it came from
-            Some(VXLAN) | None => lost("the other host's bridge has no port for it"),
+            // A bridge never forwards a frame out of the port that it arrived on.
+            Some(VXLAN) | None => lost("the remote bridge has no port for the MAC address"),
             Some(port) => self.arrive(there, *network, overlay, port, mac),
         }
     }
@@ -174,7 +181,7 @@ impl Planes {
         let behind = self.hosts.get(host).and_then(|plane| overlay.behind(&plane.kernel, port, mac));
         match behind.filter(|_| overlay.namespace.master_of(port) == Some(BRIDGE)) {
             Some((inside, _)) => Arrival::At { host, network, container: Some(inside.container.clone()) },
-            None => Arrival::Lost(format!("behind {port} nobody takes it")),
+            None => Arrival::Lost(format!("no container behind port {port} accepts the packet")),
         }
     }
 
@@ -183,8 +190,10 @@ impl Planes {
         Some((plane, plane.kernel.overlays.get(&network)?))
     }
 
-    /// Walks from every host to every endpoint that it should reach. `is_near`: who knows all of whom; `news`: what is newer
-    /// may not have come about.
+    /// Traces a packet from every host to every endpoint that it should reach.
+    ///
+    /// `in_sync` says whether one host must know all of another's endpoints. Endpoints younger than `grace` are skipped
+    /// because they may not have propagated yet.
     pub fn check_ways(
         &self,
         talk: &Talk,
@@ -217,13 +226,15 @@ impl Planes {
             let arrival = self.walk(from, record.network, *ip);
             if arrival != wanted {
                 let network = record.network;
-                return Err(format!("from host {from} on network {network} to {ip}: {arrival:?}, and not {wanted:?}"));
+                return Err(format!(
+                    "packet from host {from} to {ip} on network {network}: expected {wanted:?}, got {arrival:?}"
+                ));
             }
         }
         Ok(())
     }
 
-    /// Whatever a host takes for there, it leads to that network or to nothing.
+    /// Checks that packets to the host's known neighbours either stay in the network or are dropped.
     fn nothing_goes_astray(&self, from: usize, network: NetworkId) -> Result<(), String> {
         let Some((_, overlay)) = self.overlay(from, network) else { return Ok(()) };
         for known in overlay.namespace.neighbors(VXLAN) {
@@ -231,7 +242,7 @@ impl Planes {
                 Arrival::At { host, network: other, container } if other != network => {
                     let ip = known.ip;
                     return Err(format!(
-                        "from host {from} on network {network} to {ip}: into network {other} on host {host}, {container:?}"
+                        "packet from host {from} to {ip} on network {network} leaked into network {other} on host {host}, {container:?}"
                     ));
                 }
                 _ => {}
@@ -240,14 +251,14 @@ impl Planes {
         Ok(())
     }
 
-    /// Once all is settled: hosts have namespaces for their networks only, and no way leads from one network to another's
-    /// endpoints.
+    /// Checks the converged state: hosts have namespaces only for their own networks, and no network can reach
+    /// another's endpoints.
     pub fn at_rest(&self, talk: &Talk, hosts: &[Host]) -> Result<(), String> {
         for (number, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(number) else { continue };
             let left = plane.kernel.overlays.keys().find(|id| !host.facts.networks.contains_key(id));
             if let Some(left) = left {
-                return Err(format!("host {number} has a namespace of network {left}, in which it has no part"));
+                return Err(format!("host {number} has a namespace for network {left}, which it does not use"));
             }
             let everywhere = talk.members.iter().flat_map(|member| member.told.values());
             for (id, told) in plane.kernel.overlays.keys().flat_map(|id| everywhere.clone().map(move |told| (id, told)))
@@ -255,7 +266,9 @@ impl Planes {
                 for ip in told.record.addresses.iter().filter(|_| told.record.network != *id) {
                     if let at @ Arrival::At { .. } = self.walk(number, *id, *ip) {
                         let network = told.record.network;
-                        return Err(format!("from host {number} on network {id} to {ip} of network {network}: {at:?}"));
+                        return Err(format!(
+                            "packet from host {number} on network {id} reached {ip} on network {network}: {at:?}"
+                        ));
                     }
                 }
             }

@@ -1,4 +1,4 @@
-//! Carries out what a story says.
+//! Applies a scenario's operations to the world.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::story::Act;
 use crate::world::{Event, World};
 use crate::world::{certificates, disaster, locks, membership, users};
 
-/// The next act of the world's story happens.
+/// Applies one operation.
 pub(crate) fn happen(world: &mut World<'_>, act: Act) -> Result<(), String> {
     let count = world.hosts.len();
     match act {
@@ -19,7 +19,7 @@ pub(crate) fn happen(world: &mut World<'_>, act: Act) -> Result<(), String> {
         Act::Lock => return locks::operate(world, true),
         Act::EndLock => return locks::operate(world, false),
         Act::NewRoot => return certificates::rotate(world),
-        // a shortened story may have fewer hosts than it tells of
+        // A shrunk scenario may refer to hosts that it no longer has.
         Act::Kill { host, .. }
         | Act::PowerFailure { host, .. }
         | Act::DiskFailure { host, .. }
@@ -31,7 +31,7 @@ pub(crate) fn happen(world: &mut World<'_>, act: Act) -> Result<(), String> {
         Act::Kill { host, back_after } => kill(world, host, Duration::from_millis(back_after), false),
         Act::PowerFailure { host, back_after } => kill(world, host, Duration::from_millis(back_after), true),
         Act::DiskFailure { host, back_after } => {
-            // A manager that loses its disk must not come back as the same member: it forgot its votes.
+            // A manager that loses its disk has forgotten its votes, so it must not return as the same Raft member.
             if !world.hosts[host].is_manager() && !world.hosts[host].out {
                 kill(world, host, Duration::from_millis(back_after), true);
                 world.trace(&format!("host {host} loses its disk"));

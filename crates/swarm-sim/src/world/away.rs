@@ -1,5 +1,5 @@
-//! A host that goes off once everything is at rest, and stays off: the managers must say that it is down when Docker's
-//! timings say so, and what it ran must run elsewhere. Then it comes back.
+//! The last phase of a run: one host goes down after the swarm has converged. The managers must mark it as down within
+//! Docker's timeouts and reschedule its tasks. Then the host comes back.
 
 use std::time::Duration;
 
@@ -9,17 +9,17 @@ use swarm_types::*;
 use crate::world::World;
 use crate::world::invariants::settled_without;
 
-/// Three heartbeat periods of silence, and what a message and a write take.
+/// The time limit for marking a node as down: three missed heartbeat periods, plus one message and one write.
 const DUE: Duration = Duration::from_secs(16);
-/// Where the leader itself goes: an election (ten to twenty seconds; a second one where votes are split), then six
-/// heartbeat periods in which nodes may turn to the new leader.
+/// The time limit if the host was the leader: an election (10 to 20 s, twice after a split vote), then six heartbeat
+/// periods for nodes to reconnect to the new leader.
 const DUE_OF_LEADER: Duration = Duration::from_secs(16 + 2 * 20 + 30);
-/// In which tasks are made anew (after a restart delay), placed and started.
+/// The time limit for recreating tasks after their restart delay, scheduling them and starting them.
 const REPLACED: Duration = Duration::from_secs(60);
-/// In which a host that came back has taken up its duties and dropped its former tasks.
+/// The time limit for a returning host to resume its role and remove its old tasks.
 const BACK: Duration = Duration::from_secs(120);
 
-/// Takes one host away and brings it back; the others must keep a majority of managers.
+/// Takes one host down and brings it back. A manager is chosen only if the others keep a quorum.
 pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let members = world.hosts[leader].manager.as_ref().map_or(0, |manager| manager.members().len());
@@ -28,7 +28,7 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
     let index = usize::try_from(world.random.below(may_go.len() as u64)).unwrap_or(0);
     let Some(host) = may_go.get(index).copied() else { return Ok(()) };
     let (node, due) = (world.hosts[host].node, if host == leader { DUE_OF_LEADER } else { DUE });
-    world.trace(&format!("host {host} goes and stays away"));
+    world.trace(&format!("host {host} goes down and stays down"));
     if world.random.below(2) == 0 {
         world.hosts[host].kill();
     } else {
@@ -44,7 +44,7 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
         store.and_then(|store| store.nodes().get(node)).is_some_and(|node| node.status.state == NodeState::Down)
     };
     let deadline = world.now.plus(due);
-    world.until("a host that went to be down", deadline, is_down)?;
+    world.until("the stopped host to be marked as down", deadline, is_down)?;
     world.trace(&format!("host {host} is down"));
     rest(world, Some(node), REPLACED)?;
     world.away = None;
@@ -52,15 +52,15 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
     rest(world, None, BACK)
 }
 
-/// Waits until all is as it should be, without the node that is away.
+/// Waits for the swarm to converge, ignoring the node that is `away`.
 fn rest(world: &mut World<'_>, away: Option<NodeId>, patience: Duration) -> Result<(), String> {
     let deadline = world.now.plus(patience);
     loop {
         match settled_without(world, away) {
             Ok(()) => return Ok(()),
             Err(reason) if world.now > deadline => {
-                let how = if away.is_some() { "went" } else { "came back" };
-                return Err(format!("not settled in time after a host {how}: {reason}"));
+                let how = if away.is_some() { "went down" } else { "came back" };
+                return Err(format!("the swarm did not converge in time after a host {how}: {reason}"));
             }
             Err(_) => {}
         }

@@ -1,4 +1,4 @@
-//! What a swarm begins with.
+//! Creates the initial swarm.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub(crate) fn new_cluster() -> Cluster {
     }
 }
 
-/// A root certificate by name only: nothing is signed here.
+/// Returns a placeholder root CA. The simulation never signs anything.
 fn first_root() -> RootCa {
     let token = |digit: &str| format_token(&"0".repeat(DIGEST_DIGITS), &SecretString(digit.repeat(SECRET_DIGITS)));
     RootCa {
@@ -41,7 +41,7 @@ fn first_root() -> RootCa {
     }
 }
 
-/// A network that services can be attached to from the beginning.
+/// The name of the overlay network that exists from the start.
 pub(crate) const OVERLAY: &str = "overlay1";
 
 pub(crate) fn new_network(name: &str) -> StoreAction {
@@ -70,7 +70,7 @@ pub(crate) fn new_node(id: NodeId, role: NodeRole) -> Node {
 }
 
 impl World<'_> {
-    /// The first manager, then the others, then the workers join, all without faults.
+    /// Bootstraps the first manager, then joins the other managers and the workers. No faults are injected.
     pub fn form_swarm(&mut self) -> Result<(), String> {
         let config = self.manager_config(0, 1);
         let (cluster, node) = (new_cluster(), new_node(node_id(0), NodeRole::Manager));
@@ -94,22 +94,24 @@ impl World<'_> {
             let create = StoreAction::Create(Object::Node(new_node(node_id(number), role).into()));
             self.on_manager(0, |manager, now| manager.write(now, vec![create]).map(|_| ()))?;
             let node = node_id(number);
-            self.until("a new node in the store", deadline, |world| world.knows_node(0, node))?;
+            self.until("the new node to appear in the store", deadline, |world| world.knows_node(0, node))?;
             if manager {
                 let (peer, mut request) = (self.hosts[number].peer(), RequestId(0));
                 self.on_manager(0, |manager, now| {
                     request = manager.add_member(now, peer.node_id, peer.addr)?;
                     Ok(())
                 })?;
-                self.until("a new member", deadline, |world| world.members.contains_key(&(0, request)))?;
+                self.until("the new manager to join the Raft group", deadline, |world| {
+                    world.members.contains_key(&(0, request))
+                })?;
                 let raft_id = self.members.remove(&(0, request)).unwrap_or_default();
                 let config = self.manager_config(number, raft_id);
                 self.hosts[number].manager_disk = Some((config, ManagerDisk::default()));
             }
             self.start(number)?;
-            self.until("a new host up to date", deadline, |world| !manager || world.knows_node(number, node))?;
+            self.until("the new host to catch up", deadline, |world| !manager || world.knows_node(number, node))?;
         }
-        self.until("all nodes ready", deadline, |world| {
+        self.until("all nodes to be ready", deadline, |world| {
             let count = world.hosts.len();
             let ready = |m: &Manager| m.store().nodes().iter().filter(|n| n.status.state == NodeState::Ready).count();
             world.leader().and_then(|leader| world.hosts[leader].manager.as_ref()).is_some_and(|m| ready(m) == count)
@@ -121,7 +123,7 @@ impl World<'_> {
     }
 
     pub fn manager_config(&mut self, host: usize, raft_id: u64) -> ManagerConfig {
-        // Small, so that snapshots and slow followers are common.
+        // Use small limits, so that snapshots and lagging followers are common.
         let raft = RaftSpec { snapshot_interval: 50, log_entries_for_slow_followers: 10, ..RaftSpec::default() };
         ManagerConfig { raft_id, node_id: self.hosts[host].node, raft, seed: self.random.next_u64() }
     }

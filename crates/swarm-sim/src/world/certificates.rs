@@ -1,5 +1,5 @@
-//! An operator who puts another root in the place of the swarm's. Which root signs, and what goes beside a certificate, is as
-//! in a node (`swarm-node`'s `issuing` and `renewal`).
+//! Root CA rotation. The choice of issuer and intermediate certificate matches that of a real node (see `issuing` and
+//! `renewal` in `swarm-node`).
 
 use swarm_manager::ca::SECRET_DIGITS;
 use swarm_manager::control_api::{ControlRequest, FreshSecrets, Rotate};
@@ -8,7 +8,7 @@ use swarm_types::*;
 use crate::papers::public_key;
 use crate::world::World;
 
-/// The operator asks for another root.
+/// Asks the leader to rotate the root CA.
 pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
     let Some(leader) = world.leader() else { return Ok(()) };
     let cluster = world.hosts[leader].manager.as_ref().and_then(|manager| manager.store().cluster());
@@ -23,8 +23,10 @@ pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
         certificate,
         ..RootRotation::default()
     };
-    world
-        .trace(&format!("host {leader} is asked for {} in place of {}", root.certificate, cluster.root_ca.certificate));
+    world.trace(&format!(
+        "request to host {leader}: rotate the CA to {}, replacing {}",
+        root.certificate, cluster.root_ca.certificate
+    ));
     let request = ControlRequest::UpdateCluster {
         version: cluster.meta.version,
         spec: Box::new(ClusterSpec { ca_force_rotate: cluster.spec.ca_force_rotate + 1, ..cluster.spec }),
@@ -34,17 +36,17 @@ pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
     world.on_manager(leader, |manager, now| manager.control(now, &request).map(drop))
 }
 
-/// What a node draws for the root of this number.
+/// Returns the secrets that a node would generate for the root with this number.
 pub(crate) fn secrets_with(root: RootRotation, number: u64) -> FreshSecrets {
     let secret = |role: char| SecretString(format!("{role}{number:0width$}", width = SECRET_DIGITS - 1));
     FreshSecrets { worker_token: secret('w'), manager_token: secret('m'), root: Some(root), ..FreshSecrets::default() }
 }
 
-/// Whether the last rotation has come to its end, everywhere.
+/// Checks that the last rotation has completed on every host.
 pub(crate) fn settled(world: &World<'_>, cluster: &Cluster, away: Option<NodeId>) -> Result<(), String> {
     let root = &cluster.root_ca;
     if let Some(new) = root.rotation.as_ref().filter(|_| away.is_none()) {
-        return Err(format!("{} has not taken the place of {}", new.certificate, root.certificate));
+        return Err(format!("{} has not replaced {}", new.certificate, root.certificate));
     }
     let behind = |host: &&crate::host::Host| Some(host.node) != away && host.papers.trusts != root.certificate;
     match world.hosts.iter().find(behind) {

@@ -1,6 +1,7 @@
-//! Too many managers are lost for good: the operator has the last one go on alone (`docker swarm init --force-new-cluster`), or
-//! begins again with a copy of a manager's disk. Both may lose what was acknowledged to users last; nothing else may be lost, and
-//! all must come right again.
+//! Disaster recovery after the quorum is permanently lost.
+//!
+//! The operator either runs `docker swarm init --force-new-cluster` on the last manager or restores a backup. Both may
+//! lose the most recently acknowledged changes. Nothing else may be lost, and the swarm must converge again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,51 +18,55 @@ use crate::world::beginnings::new_cluster;
 use crate::world::membership;
 use crate::world::{Event, World};
 
-/// A manager is stopped for so long to copy its disk.
+/// How long a manager is stopped for a backup.
 const COPYING: Duration = Duration::from_secs(2);
-/// One of the lost managers turns up again so long after the others were given up.
+/// The time between forcing a new cluster and the return of one of the lost managers.
 const TURNS_UP: Duration = Duration::from_secs(10);
-/// Between two looks at which nodes there are.
+/// The interval at which the operator checks the node list.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// A node that has heard from the managers has stopped the tasks that they do not know within this time, and lost nodes are dropped.
+/// Within this time of reconnecting, a node has stopped the tasks that the managers don't know, and lost nodes have
+/// been dropped.
 const CATCHING_UP: Duration = Duration::from_secs(60);
 
-/// Managers that go on from an earlier state cannot know which addresses were given out since, and may give one out again.
-/// Nothing can prevent that while its holder is out of reach; it must end soon after every node has heard from them.
+/// Tracks the period after a restore in which duplicate addresses are tolerated.
+///
+/// Restored managers don't know which addresses were allocated after their state was saved, and may allocate one again.
+/// That is unavoidable while its owner is unreachable, but must end soon after every node has reconnected.
 #[derive(Default)]
 pub(crate) struct Recovery {
-    /// Hosts that have had no session since.
+    /// The hosts that have not had a session since the restore.
     unaware: BTreeSet<usize>,
     ends: Timestamp,
 }
 
 impl Recovery {
-    /// A host got the facts of a session.
+    /// Records that a host received a session message.
     pub fn heard(&mut self, host: usize, now: Timestamp) {
         if self.unaware.remove(&host) {
             self.ends = now.plus(CATCHING_UP);
         }
     }
 
-    /// Whether an address may still have two holders.
+    /// Returns whether an address may still have two owners.
     pub fn lasts(&self, now: Timestamp) -> bool {
         !self.unaware.is_empty() || now < self.ends
     }
 }
 
-/// The copy of a manager's disk.
+/// A backup of a manager's disk.
 pub(crate) struct Backup {
     host: usize,
     node: NodeId,
     config: ManagerConfig,
     state: PersistedState,
-    /// How far its store was.
+    /// The store version at the time of the backup.
     version: Version,
     papers: Papers,
 }
 
-/// All managers but one are lost. Of three or more, one turns up again with its disk when the others have been given up.
+/// Destroys all managers but `survivor`. If there were three or more, one of them returns with its disk after the new
+/// cluster was forced.
 pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, patience: Duration) {
     let is_fit = world.hosts[survivor].manager_disk.as_ref().is_some_and(|(_, disk)| disk.has_state());
     let others: Vec<usize> =
@@ -69,7 +74,7 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, patience: Du
     if !is_fit || others.is_empty() || world.membership.is_busy() {
         return;
     }
-    world.trace(&format!("managers {others:?} are lost, host {survivor} is left"));
+    world.trace(&format!("managers {others:?} are lost, only host {survivor} survives"));
     let (back, gone) = others.split_at(usize::from(others.len() > 1));
     for host in back {
         kill(world, *host, patience + TURNS_UP, true);
@@ -80,13 +85,13 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, patience: Du
     world.later(patience, Event::GoOnAlone { host: survivor });
 }
 
-/// The operator has a manager go on without the others.
+/// Forces a new cluster on a manager.
 pub(crate) fn go_on_alone(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let this = &mut world.hosts[host];
     let version = this.manager.as_ref().map(|manager| manager.store().version());
     let Some((config, disk)) = &mut this.manager_disk else { return Ok(()) };
     let (config, state) = (config.clone(), disk.read());
-    world.trace(&format!("host {host} goes on alone"));
+    world.trace(&format!("host {host} forces a new cluster"));
     alone(world, host, config, &state, version.unwrap_or_default())
 }
 
@@ -98,12 +103,12 @@ fn alone(
     version: Version,
 ) -> Result<(), String> {
     let (now, addr) = (world.clock(host), world.hosts[host].manager_addr());
-    // Another process, which draws other random numbers: else it would give newcomers the raft ids of those who are left behind.
+    // A new process needs a new seed. Otherwise it would give new members the Raft IDs of the old ones.
     let config = ManagerConfig { seed: world.random.next_u64(), ..config };
-    // as the command's flags have it
+    // This stands in for the spec that the command builds from its flags.
     let spec = new_cluster().spec;
     let state = Manager::state_of_one(now, &config, addr, &spec, state)
-        .map_err(|error| format!("host {host} cannot go on alone: {error}"))?;
+        .map_err(|error| format!("host {host} failed to force a new cluster: {error}"))?;
     membership::stop_managing(world, host);
     world.client.lost_after(version)?;
     world.thoughts = Default::default();
@@ -123,7 +128,7 @@ fn alone(
     world.agent_input(host, swarm_agent::Input::Managers(managers))
 }
 
-/// A manager's disk is copied, while its processes are stopped.
+/// Stops a manager briefly and backs up its disk.
 pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
     let this = &mut world.hosts[host];
     let Some(version) = this.manager.as_ref().map(|manager| manager.store().version()) else { return };
@@ -131,19 +136,19 @@ pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
     let Some((config, disk)) = this.manager_disk.as_mut().filter(|(_, disk)| disk.has_state()) else { return };
     let (config, state) = (config.clone(), disk.read());
     world.backup = Some(Backup { host, node, config, state, version, papers });
-    world.trace(&format!("host {host}'s disk is copied"));
+    world.trace(&format!("host {host}'s disk is backed up"));
     kill(world, host, COPYING, false);
 }
 
-/// All managers are lost for good, and the operator begins again with the copy. Where the root has changed since, the workers would
-/// not know it: then it is kept.
+/// Destroys all managers and restores the backup. Does nothing if the root CA has changed since, because the workers
+/// would not trust the old one.
 pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
     let fits = |backup: &Backup| world.hosts.iter().all(|host| host.papers == backup.papers);
     if world.membership.is_busy() || !world.backup.as_ref().is_some_and(fits) {
         return Ok(());
     }
     let Some(Backup { host, node, config, state, version, papers }) = world.backup.take() else { return Ok(()) };
-    world.trace(&format!("all managers are lost, and host {host} begins again with the copy"));
+    world.trace(&format!("all managers are lost, and host {host} restores the backup"));
     let is_lost = |one: &usize| *one != host && world.hosts[*one].role == NodeRole::Manager;
     let lost: Vec<usize> = (0..world.hosts.len()).filter(is_lost).collect();
     for lost in lost {
@@ -156,8 +161,8 @@ pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
     alone(world, host, config, &state, version)
 }
 
-/// The operator looks which nodes the managers know and which there are: those that are not known join anew, and those that are no
-/// more are removed.
+/// Compares the managers' node list with the actual hosts. Unknown hosts rejoin, and nodes that no longer exist are
+/// removed.
 pub(crate) fn tidy_up(world: &mut World<'_>) -> Result<(), String> {
     world.later(LOOK, Event::TidyUp);
     let Some(leader) = world.leader().filter(|_| !world.membership.is_busy()) else { return Ok(()) };
@@ -165,12 +170,12 @@ pub(crate) fn tidy_up(world: &mut World<'_>) -> Result<(), String> {
     let known: Vec<NodeId> = manager.store().nodes().iter().map(|node| node.id).collect();
     let stranger = world.hosts.iter().position(|host| !host.out && !known.contains(&host.node));
     if let Some(host) = stranger {
-        world.trace(&format!("host {host} is not known any more, and joins anew"));
+        world.trace(&format!("host {host} is unknown to the managers and rejoins"));
         membership::come_back_as_another(world, host, world.hosts[host].role);
         return Ok(());
     }
     let Some(gone) = known.into_iter().find(|node| world.host_of(*node).is_none()) else { return Ok(()) };
-    world.trace(&format!("node {gone} is no more"));
+    world.trace(&format!("node {gone} no longer exists and is removed"));
     let remove = ControlRequest::RemoveNode { node: gone.to_string(), force: true };
     world.on_manager(leader, |manager, now| manager.control(now, &remove).map(drop))
 }

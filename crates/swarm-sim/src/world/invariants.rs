@@ -1,4 +1,4 @@
-//! What must hold: at every step, and once the faults have stopped.
+//! The invariants that are checked at every step, and those that are checked once the faults have stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,12 +15,12 @@ use crate::world::World;
 use crate::world::certificates;
 use crate::world::views;
 
-/// Watches every change on every manager.
+/// Checks every store change on every manager.
 #[derive(Debug, Default)]
 pub(crate) struct Checker {
-    /// What was applied at each index, by whoever applied it first.
+    /// A digest of the changes applied at each Raft index, to compare across managers.
     digests: BTreeMap<u64, u64>,
-    /// How far each task is known to have come, by what its agent put on disk.
+    /// The last state of each task that its agent wrote to disk.
     observed: BTreeMap<(usize, TaskId), TaskState>,
 }
 
@@ -36,7 +36,7 @@ impl Checker {
                         && task.desired_state < DesiredState::Shutdown
                         && task.service_id.is_some_and(|service| store.services().get(service).is_some()) =>
                 {
-                    return Err(format!("task {} was forgotten while it should run", task.id));
+                    return Err(format!("task {} was deleted while it should be running", task.id));
                 }
                 _ => {}
             }
@@ -53,19 +53,20 @@ impl Checker {
         }
         match self.digests.insert(index, digest.value()) {
             Some(known) if known != digest.value() => {
-                Err(format!("host {host} applied something else at index {index}"))
+                Err(format!("host {host} applied different changes than another manager at index {index}"))
             }
             _ => Ok(()),
         }
     }
 
-    /// The managers go on from an earlier state.
+    /// Discards the recorded digests. Called when the cluster is restored to an earlier state.
     pub fn forget(&mut self) {
         self.digests.clear();
     }
 
-    /// An agent put a task on its disk. (After a power failure it may know less than before: that is looked at when
-    /// the managers apply what it reports.)
+    /// Records that an agent wrote a task to disk.
+    ///
+    /// The state may regress after a power failure. That case is checked when the managers apply the agent's report.
     pub fn observed(&mut self, host: usize, task: &Task) -> Result<(), String> {
         self.observed.insert((host, task.id), task.status.state);
         match task.node_id {
@@ -74,7 +75,7 @@ impl Checker {
         }
     }
 
-    /// Stores at the same index are the same.
+    /// Checks that stores at the same version are identical.
     pub fn agree(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         let mut by_version: BTreeMap<Version, (usize, &Store)> = BTreeMap::new();
         for (host, manager) in managers {
@@ -82,7 +83,7 @@ impl Checker {
             match by_version.get(&store.version()) {
                 None => drop(by_version.insert(store.version(), (*host, store))),
                 Some((other, same)) if same.snapshot() != store.snapshot() => {
-                    return Err(format!("hosts {other} and {host} differ at {:?}", store.version()));
+                    return Err(format!("the stores of hosts {other} and {host} differ at {:?}", store.version()));
                 }
                 Some(_) => {}
             }
@@ -90,7 +91,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Of all that was applied.
+    /// Returns a digest of all applied changes.
     pub fn digest(&self) -> u64 {
         let mut digest = Digest::default();
         for (index, of_index) in &self.digests {
@@ -117,12 +118,12 @@ fn advances(old: &Task, new: &Task) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the swarm has come to what its users asked for; if not, what is missing.
+/// Checks that the swarm has converged to the desired state. The error describes what is missing.
 pub(crate) fn settled(world: &World<'_>) -> Result<(), String> {
     settled_without(world, None)
 }
 
-/// The same where a node is away for good: it is down, and nothing is asked of it.
+/// Like [`converged`], but the node that is `away` must be marked as down and is otherwise ignored.
 pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let store = world.hosts[leader].manager.as_ref().map(Manager::store).ok_or("there is no leader")?;
@@ -136,13 +137,13 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
     roles_taken(world, leader)?;
     certificates::settled(world, store.cluster().ok_or("there is no swarm")?, away)?;
     for (number, host) in world.hosts.iter().enumerate().filter(|(_, host)| Some(host.node) != away) {
-        let node = store.nodes().get(host.node).ok_or_else(|| format!("host {number} is in no swarm"))?;
+        let node = store.nodes().get(host.node).ok_or_else(|| format!("host {number} is not in the swarm"))?;
         let newest = store.cluster().and_then(|c| c.network_keys.iter().map(|key| key.lamport_time).max());
         if Some(host.newest_key) != newest {
-            return Err(format!("host {number} lacks the newest keys"));
+            return Err(format!("host {number} lacks the newest network keys"));
         }
         if host.attachments != node.attachments {
-            return Err(format!("host {number} knows other addresses of its own than the managers"));
+            return Err(format!("host {number} and the managers disagree on the node's addresses"));
         }
         if !node.attachments.keys().all(|network| host.networks.contains(network)) {
             return Err(format!("host {number} lacks a network that it is attached to"));
@@ -152,7 +153,7 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
         }
     }
     for service in store.services().iter().filter(|service| service.spec.mode.is_job()) {
-        // Which nodes a job has still to run on is no question while one is away.
+        // A job's completions can't be checked while a node is down.
         if away.is_none() {
             done(store, service)?;
         }
@@ -166,7 +167,7 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
             ServiceMode::Replicated { replicas } => usize::try_from(replicas).unwrap_or(usize::MAX),
             _ => store.nodes().len() - usize::from(away.is_some()),
         };
-        // Its ports on the nodes may leave too few of them.
+        // With host-mode ports, the remaining nodes may be too few for all tasks.
         if away.is_some() && wants_host_ports(service) {
             continue;
         }
@@ -180,14 +181,17 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
             }
             let host = task.node_id.and_then(|node| world.host_of(node)).ok_or("a task has an unknown node")?;
             if !world.hosts[host].runtime.running().any(|id| id == task.id) {
-                return Err(format!("task {} is reported to run on host {host}, but does not", task.name()));
+                return Err(format!(
+                    "task {} is reported as running on host {host}, but has no running container",
+                    task.name()
+                ));
             }
         }
     }
     Ok(())
 }
 
-/// Whether a job has completed as often as it should have.
+/// Checks that a job has the expected number of completions.
 fn done(store: &Store, service: &Service) -> Result<(), String> {
     let iteration = service.job_status.unwrap_or_default().iteration;
     let completed = store
@@ -209,7 +213,7 @@ fn done(store: &Store, service: &Service) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether a container is made with just the secrets and configs that its task names, and the right ones.
+/// Checks that a container is prepared with exactly the secrets and configs that its task references.
 pub(crate) fn given_what_it_names(command: &RuntimeCommand) -> Result<(), String> {
     let RuntimeCommand::Prepare { task, secrets, configs, .. } = command else { return Ok(()) };
     let container = &task.spec.container;
@@ -222,23 +226,27 @@ pub(crate) fn given_what_it_names(command: &RuntimeCommand) -> Result<(), String
     let given_configs: Vec<_> = configs.iter().map(|config| (config.id, &config.spec.annotations.name)).collect();
     if named != given || named_configs != given_configs || !values {
         return Err(format!(
-            "task {} names {named:?} and {named_configs:?}, but gets {given:?} and {given_configs:?}",
+            "task {} references {named:?} and {named_configs:?}, but received {given:?} and {given_configs:?}",
             task.id
         ));
     }
     Ok(())
 }
 
-/// Whether every node is what the operator wants, in the store, on the host and in the raft group.
+/// Checks that every node has its desired role in the store, on the host and in the Raft group.
 fn roles_taken(world: &World<'_>, leader: usize) -> Result<(), String> {
     let Some(manager) = &world.hosts[leader].manager else { return Err("there is no leader".to_owned()) };
     for (number, host) in world.hosts.iter().enumerate() {
-        let node = manager.store().nodes().get(host.node).ok_or_else(|| format!("host {number} is in no swarm"))?;
+        let node =
+            manager.store().nodes().get(host.node).ok_or_else(|| format!("host {number} is not in the swarm"))?;
         let member = manager.members().values().any(|member| member.node_id == host.node);
         let wanted = node.spec.desired_role == NodeRole::Manager;
         let is = [node.role == NodeRole::Manager, host.role == NodeRole::Manager, host.is_manager(), member];
         if is != [wanted; 4] {
-            return Err(format!("host {number} should be a {:?}: {is:?}", node.spec.desired_role));
+            return Err(format!(
+                "host {number} should be a {:?}, but its manager flags (store, certificate, disk, Raft) are {is:?}",
+                node.spec.desired_role
+            ));
         }
     }
     Ok(())
@@ -254,16 +262,18 @@ fn well_behaved(task: &Task) -> bool {
     image == STEADY || image == SLOW
 }
 
-/// What must hold once everything is settled.
+/// Checks the invariants of a converged swarm.
 pub(crate) fn at_rest(world: &World<'_>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let store = world.hosts[leader].manager.as_ref().map(Manager::store).ok_or("there is no leader")?;
     for (number, host) in world.hosts.iter().enumerate() {
         for id in host.runtime.running() {
-            let task =
-                store.tasks().get(id).ok_or_else(|| format!("host {number} runs task {id}, which nobody knows"))?;
+            let task = store
+                .tasks()
+                .get(id)
+                .ok_or_else(|| format!("host {number} runs task {id}, which is not in the store"))?;
             if task.node_id != Some(host.node) {
-                return Err(format!("host {number} runs task {id} of another node"));
+                return Err(format!("host {number} runs task {id}, which is assigned to another node"));
             }
         }
     }

@@ -1,8 +1,8 @@
-//! An operator who locks the managers, changes their key and ends the lock again. A manager that stopped while it was locked
-//! stays away until somebody comes with the key that its disk is sealed with.
+//! Autolock: the operator enables it, rotates the unlock key and disables it. A locked manager that stops stays down
+//! until the operator enters the key for its disk.
 //!
-//! That key is the newest that the manager had heard of, and so perhaps not the swarm's present one. How disks are sealed is
-//! `swarm-node`'s and not modelled.
+//! That key is the newest one that the manager had seen, which may not be the swarm's current key. Disk encryption is
+//! implemented in `swarm-node` and not modelled here.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::world::World;
 #[derive(Debug)]
 pub(crate) struct Locks {
     random: IdSource,
-    /// Keys that the operator had the managers take; not all were taken.
+    /// Every key that the operator has submitted, including those that were never applied.
     keys: BTreeSet<Vec<u8>>,
 }
 
@@ -26,25 +26,26 @@ impl Locks {
         Self { random: IdSource::from_seed(seed), keys: BTreeSet::new() }
     }
 
-    /// How long a locked manager waits for somebody with its key.
+    /// Draws how long a locked manager waits to be unlocked.
     pub fn absence(&mut self) -> Duration {
         Duration::from_millis(500 + self.random.below(10_000))
     }
 
-    /// Looks at a manager's store after it changed: it has a key exactly if the managers are to be locked, and one that the
-    /// operator knows.
+    /// Checks that the store has an unlock key if and only if autolock is enabled, and that the operator knows the key.
     pub fn check(&self, store: &Store) -> Result<(), String> {
         let Some(cluster) = store.cluster() else { return Ok(()) };
         match &cluster.unlock_key {
-            Some(_) if !cluster.spec.auto_lock_managers => Err("there is an unlock key, but no lock".into()),
-            None if cluster.spec.auto_lock_managers => Err("the managers are locked without a key".into()),
-            Some(lock) if !self.keys.contains(&lock.key.0) => Err("nobody knows the unlock key".into()),
+            Some(_) if !cluster.spec.auto_lock_managers => {
+                Err("there is an unlock key, but autolock is disabled".into())
+            }
+            None if cluster.spec.auto_lock_managers => Err("autolock is enabled, but there is no unlock key".into()),
+            Some(lock) if !self.keys.contains(&lock.key.0) => Err("the operator does not know the unlock key".into()),
             _ => Ok(()),
         }
     }
 }
 
-/// The operator locks the managers, with another key where they are locked already, or ends the lock.
+/// Enables or disables autolock. If it is already enabled, enabling it rotates the unlock key.
 pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), String> {
     let Some(leader) = world.leader() else { return Ok(()) };
     let cluster = world.hosts[leader].manager.as_ref().and_then(|manager| manager.store().cluster());
@@ -55,13 +56,13 @@ pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), String> {
     let key: Vec<u8> = (0..4).flat_map(|_| world.locks.random.next_u64().to_be_bytes()).collect();
     world.locks.keys.insert(key.clone());
     let what = if unlock_key {
-        "another unlock key"
+        "rotate the unlock key"
     } else if spec.auto_lock_managers {
-        "a lock"
+        "enable autolock"
     } else {
-        "no lock"
+        "disable autolock"
     };
-    world.trace(&format!("the operator asks host {leader} for {what}"));
+    world.trace(&format!("request to host {leader}: {what}"));
     let request = ControlRequest::UpdateCluster {
         version: cluster.meta.version,
         spec,
@@ -71,7 +72,7 @@ pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), String> {
     world.on_manager(leader, |manager, now| manager.control(now, &request).map(drop))
 }
 
-/// A manager's store changed: its disk is sealed with the key that it has now.
+/// Checks a manager's store after a change and records the key that now encrypts its disk.
 pub(crate) fn applied(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let Some(store) = world.hosts[host].manager.as_ref().map(Manager::store) else { return Ok(()) };
     world.locks.check(store).map_err(|reason| format!("on host {host}: {reason}"))?;

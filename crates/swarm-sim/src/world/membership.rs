@@ -1,9 +1,8 @@
-//! Who is a manager, and who is in the swarm at all: what nodes do about the roles that they are told, and what an
-//! operator does about nodes that leave or are lost.
+//! Cluster membership: how nodes react to role changes, and how the operator replaces nodes that leave or are lost.
 //!
-//! As in a node: a role is told by the managers, taken with a new certificate (which only the real leader can store),
-//! and a new manager then asks for its raft id. A manager that lost its disk comes back as another
-//! node with another raft id: as the same member it would have forgotten its votes.
+//! As on a real node, the managers announce a role, and the node adopts it by renewing its certificate, which only the
+//! current leader can store. A new manager then requests a Raft ID. A manager that lost its disk has forgotten its
+//! votes, so it rejoins as a new node with a new Raft ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,29 +20,29 @@ use crate::papers::Papers;
 use crate::world::beginnings::new_node;
 use crate::world::{Event, World};
 
-/// What was asked for is asked for again after so long.
+/// The interval between retries of a request.
 const RETRY: Duration = Duration::from_secs(2);
-/// A manager that the others seem to have no raft id for asks after so long: usually they have just given it one.
+/// How long a manager that seems to have no Raft ID waits before requesting one. Usually one has just been assigned.
 const RECHECK: Duration = Duration::from_secs(5);
-/// Between two looks of the operator.
+/// The interval between the operator's steps.
 const LOOK: Duration = Duration::from_secs(1);
-/// A node that leaves has so long to stop its tasks.
+/// How long a leaving node has to stop its tasks.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
-    /// Requests for a raft id: whose, in which of its lives.
+    /// Pending requests for a Raft ID, with the requesting host and its incarnation.
     joins: BTreeMap<(usize, RequestId), (usize, u64)>,
-    /// Requests for a certificate, and of which role.
+    /// Pending certificate renewals, with the host, its incarnation, the role and the new credentials.
     renewals: BTreeMap<(usize, RequestId), (usize, u64, NodeRole, Papers)>,
-    /// By the host that it is about.
+    /// The replacements in progress, by host.
     errands: BTreeMap<usize, Errand>,
-    /// Hosts that lost all managers that they knew although these expected them.
+    /// Hosts that lost all of their known managers while they were not marked as down. The operator doesn't help these.
     abandoned: BTreeSet<usize>,
     replaced: u128,
 }
 
-/// One node goes and comes back as another.
+/// The replacement of a node by a new node on the same host.
 #[derive(Debug, Clone, Copy)]
 struct Errand {
     old: NodeId,
@@ -53,22 +52,22 @@ struct Errand {
 
 #[derive(Debug, Clone, Copy)]
 enum Step {
-    /// It was told to leave.
+    /// The node was told to leave.
     Leaving { until: Timestamp },
-    /// The swarm is to forget it.
+    /// The old node must be removed from the swarm.
     Remove,
-    /// It is to be let in again.
+    /// The host must be admitted as a new node.
     Admit { new: NodeId },
 }
 
 impl Membership {
-    /// Whether a node is on its way out or in.
+    /// Returns whether a node is being replaced.
     pub fn is_busy(&self) -> bool {
         !self.errands.is_empty()
     }
 }
 
-/// The host's processes were started.
+/// Handles the start of a host's processes.
 pub(crate) fn started(world: &mut World<'_>, host: usize) {
     let (life, role) = (world.hosts[host].life, world.hosts[host].role);
     if role == NodeRole::Manager && !world.hosts[host].is_manager() {
@@ -77,7 +76,7 @@ pub(crate) fn started(world: &mut World<'_>, host: usize) {
     world.hosts[host].role_told = role;
 }
 
-/// The managers told the node its role, and its raft id.
+/// Handles a session message that carries the node's role and Raft ID.
 pub(crate) fn told(world: &mut World<'_>, host: usize, node: &Node) {
     let this = &mut world.hosts[host];
     (this.role_told, this.raft_id_told) = (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
@@ -89,7 +88,7 @@ pub(crate) fn told(world: &mut World<'_>, host: usize, node: &Node) {
     }
 }
 
-/// The leader as this host would reach it.
+/// Returns the leader if `host` can connect to it.
 fn reached_leader(world: &World<'_>, host: usize) -> Option<usize> {
     world.leader().filter(|leader| world.talks(host, *leader))
 }
@@ -111,12 +110,12 @@ pub(crate) fn renew(world: &mut World<'_>, host: usize, life: u64) -> Result<(),
     let role = node.role;
     renewed.certificate = NodeCertificate { role, not_after: now, ..NodeCertificate::default() };
     let update = StoreAction::Update(Object::Node(Arc::new(renewed)));
-    let request = manager.write(now, vec![update]).map_err(|error| format!("renewal: {error}"))?;
+    let request = manager.write(now, vec![update]).map_err(|error| format!("certificate renewal failed: {error}"))?;
     world.membership.renewals.insert((leader, request), (host, life, role, papers));
     world.drain(leader)
 }
 
-/// A write was applied: perhaps that of a certificate.
+/// Completes a certificate renewal if `request` was the write for one.
 pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), String> {
     let Some((host, life, role, papers)) = world.membership.renewals.remove(&(leader, request)) else { return Ok(()) };
     if world.hosts[host].life != life {
@@ -127,7 +126,7 @@ pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) 
         let in_session = this.connection.is_some();
         this.papers.renew(papers, in_session);
         let (signer, description) = (this.papers.signer(), Box::new(this.description()));
-        world.trace(&format!("host {host} has a certificate by {signer}"));
+        world.trace(&format!("host {host} has a certificate issued by {signer}"));
         world.agent_input(host, Input::Description(description))?;
     }
     if std::mem::replace(&mut world.hosts[host].role, role) == role {
@@ -155,12 +154,14 @@ pub(crate) fn join_group(world: &mut World<'_>, host: usize, life: u64) -> Resul
     if manager.store().nodes().get(peer.node_id).filter(to_be).is_none() {
         return Ok(());
     }
-    let request = manager.add_member(now, peer.node_id, peer.addr).map_err(|error| format!("joining: {error}"))?;
+    let request = manager
+        .add_member(now, peer.node_id, peer.addr)
+        .map_err(|error| format!("failed to join the Raft group: {error}"))?;
     world.membership.joins.insert((leader, request), (host, life));
     world.drain(leader)
 }
 
-/// A raft id was given: whether it was asked for here.
+/// Handles the assignment of a Raft ID. Returns whether [`join_group`] made the request.
 pub(crate) fn joined_group(
     world: &mut World<'_>,
     leader: usize,
@@ -174,7 +175,7 @@ pub(crate) fn joined_group(
         if has.is_some() {
             stop_managing(world, host);
         }
-        world.trace(&format!("host {host} joins the raft group"));
+        world.trace(&format!("host {host} joins the Raft group"));
         let config = world.manager_config(host, raft_id);
         world.hosts[host].manager_disk = Some((config, ManagerDisk::default()));
         world.hosts[host].group = world.group;
@@ -185,18 +186,18 @@ pub(crate) fn joined_group(
     Ok(true)
 }
 
-/// The host's manager was taken out of the raft group.
+/// Handles the removal of the host's manager from the Raft group.
 pub(crate) fn no_longer_member(world: &mut World<'_>, host: usize) {
-    world.trace(&format!("host {host} is out of the raft group"));
+    world.trace(&format!("host {host} was removed from the Raft group"));
     stop_managing(world, host);
-    // Perhaps it was promoted again before it had a worker's certificate: then nothing else reminds it.
+    // If the node was promoted again before it got a worker certificate, nothing else would make it rejoin.
     let life = world.hosts[host].life;
     world.later(RECHECK, Event::JoinGroup { host, life });
 }
 
-/// Another manager goes on without this one's group, and says so: it needs a new raft id.
+/// Handles a manager learning that another one forced a new cluster without it. It needs a new Raft ID.
 pub(crate) fn left_behind(world: &mut World<'_>, host: usize) {
-    world.trace(&format!("host {host} hears that it was left behind"));
+    world.trace(&format!("host {host} learns that a new cluster was forced without it"));
     stop_managing(world, host);
     let life = world.hosts[host].life;
     world.later(Duration::from_millis(10), Event::JoinGroup { host, life });
@@ -209,7 +210,7 @@ pub(crate) fn stop_managing(world: &mut World<'_>, host: usize) {
     world.break_connections_to(host);
 }
 
-/// Whether nobody's role is about to change, and all managers agree on who they are.
+/// Returns whether no role change is pending and all managers agree on the Raft membership.
 fn is_calm(world: &World<'_>) -> bool {
     let disks: BTreeSet<u64> =
         world.hosts.iter().filter_map(|host| host.manager_disk.as_ref().map(|(config, _)| config.raft_id)).collect();
@@ -224,24 +225,23 @@ fn is_calm(world: &World<'_>) -> bool {
         && managers.all(|manager| agree(manager) && settled(manager))
 }
 
-/// A manager loses its whole disk, and the operator puts another node in its place. Only where the others are a
-/// majority without it.
+/// Erases a manager's disk and replaces it with a new node. Does nothing unless the other managers form a quorum.
 pub(crate) fn lose_manager(world: &mut World<'_>, host: usize) {
     let managers = world.hosts.iter().filter(|host| host.is_manager()).count();
     if managers < 3 || !world.hosts[host].is_manager() || !is_calm(world) {
         return;
     }
-    world.trace(&format!("host {host}, a manager, loses its disk for good"));
+    world.trace(&format!("manager host {host} permanently loses its disk"));
     come_back_as_another(world, host, NodeRole::Manager);
 }
 
-/// The host is out of the swarm: the operator has this forget its node, and lets it in again.
+/// Takes the host out of the swarm. The operator then removes its node and admits it as a new one.
 pub(crate) fn come_back_as_another(world: &mut World<'_>, host: usize, role: NodeRole) {
     out_of_the_swarm(world, host);
     begin(world, host, role, Step::Remove);
 }
 
-/// A worker leaves, to come back as another node.
+/// Makes a worker leave the swarm and rejoin as a new node.
 pub(crate) fn leave(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let this = &world.hosts[host];
     if !this.is_up() || this.is_manager() || this.role == NodeRole::Manager || !is_calm(world) {
@@ -267,8 +267,8 @@ pub(crate) fn out_of_the_swarm(world: &mut World<'_>, host: usize) {
     world.client.manager_lost(host);
 }
 
-/// A node that was away while all managers that it knows were replaced never finds the others by itself, with Docker
-/// either: the operator tells it of one.
+/// Gives the current manager addresses to nodes that were down while all of their known managers were replaced. As in
+/// Docker, such a node can't find the new managers by itself.
 pub(crate) fn help_the_lost(world: &mut World<'_>) -> Result<(), String> {
     for host in lost(world) {
         help(world, host)?;
@@ -276,8 +276,10 @@ pub(crate) fn help_the_lost(world: &mut World<'_>) -> Result<(), String> {
     Ok(())
 }
 
-/// The same once the faults have stopped, when managers may still be on their way out. Only a node that was down by then
-/// may be left behind: while the managers expect that a node turns up, one that it knows must stay.
+/// Like [`redirect_all_stranded`], for the time after the faults, when demotions may still be in progress.
+///
+/// Only nodes that were marked as down get help. For any other node, the swarm must keep at least one manager that the
+/// node knows.
 pub(crate) fn help_those_left_behind(world: &mut World<'_>) -> Result<(), String> {
     let lost = lost(world);
     let leader = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
@@ -296,7 +298,7 @@ pub(crate) fn help_those_left_behind(world: &mut World<'_>) -> Result<(), String
     Ok(())
 }
 
-/// Hosts that are up and know none of the managers that there are.
+/// Returns the hosts that are up but know none of the current managers.
 fn lost(world: &World<'_>) -> Vec<usize> {
     let managers: BTreeSet<String> = world.hosts.iter().filter(|h| h.is_manager()).map(Host::manager_addr).collect();
     let knows_none = |host: &Host| !host.managers.iter().any(|peer| managers.contains(&peer.addr));
@@ -306,12 +308,12 @@ fn lost(world: &World<'_>) -> Vec<usize> {
 
 fn help(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let managers: Vec<ManagerPeer> = world.hosts.iter().filter(|h| h.is_manager()).map(Host::peer).collect();
-    world.trace(&format!("host {host} knows no manager any more, and is told"));
+    world.trace(&format!("host {host} knows no current manager and is given their addresses"));
     world.hosts[host].managers.clone_from(&managers);
     world.agent_input(host, Input::Managers(managers))
 }
 
-/// The agent has left: all its tasks are gone.
+/// Handles an agent that has stopped all of its tasks and left the swarm.
 pub(crate) fn left(world: &mut World<'_>, host: usize) {
     if let Some(errand) = world.membership.errands.get_mut(&host) {
         errand.step = Step::Remove;
@@ -320,7 +322,7 @@ pub(crate) fn left(world: &mut World<'_>, host: usize) {
     }
 }
 
-/// The operator's next step with a host.
+/// Performs the operator's next step in replacing a host's node.
 pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let Some(errand) = world.membership.errands.get(&host).copied() else { return Ok(()) };
     world.later(LOOK, Event::Operator { host });
@@ -339,7 +341,7 @@ pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> 
     let Some(leader) = world.leader() else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
-    let fail = |error| format!("the operator's request: {error}");
+    let fail = |error| format!("the operator's request failed: {error}");
     match step {
         Step::Leaving { .. } => {}
         Step::Remove => match manager.store().nodes().get(old).cloned() {
@@ -348,7 +350,7 @@ pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> 
                 let new = Id::from_bits(old.bits() ^ (world.membership.replaced << 20));
                 next(world, Step::Admit { new });
             }
-            // One that was promoted and never came into the group cannot be demoted, and need not be.
+            // A promoted node that never joined the Raft group can't be demoted, and can be removed directly.
             Some(node)
                 if node.spec.desired_role == NodeRole::Manager
                     && manager.members().values().any(|member| member.node_id == old) =>
@@ -364,7 +366,7 @@ pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> 
         },
         Step::Admit { new } if manager.store().nodes().get(new).is_some() => {
             let papers = manager.store().cluster().map(|cluster| Papers::of(cluster)).unwrap_or_default();
-            world.trace(&format!("host {host} is back, as node {new}"));
+            world.trace(&format!("host {host} rejoins as node {new}"));
             let peer = world.hosts[leader].peer();
             let this = &mut world.hosts[host];
             this.papers = papers;

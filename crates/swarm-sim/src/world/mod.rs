@@ -1,4 +1,4 @@
-//! The simulated world: one queue of events in virtual time, and the hosts that they reach.
+//! The simulated world: the hosts and a single queue of events in virtual time.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -38,34 +38,34 @@ use locks::Locks;
 use membership::Membership;
 use users::Thoughts;
 
-/// What a run came to.
+/// The summary of a successful run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Report {
-    /// Managers and workers.
+    /// The initial number of managers.
     pub managers: usize,
-    /// The rest of the hosts.
+    /// The initial number of workers.
     pub workers: usize,
-    /// Events in the whole run.
+    /// The number of events processed.
     pub steps: u64,
-    /// Virtual time in the whole run.
+    /// The virtual time that the run took.
     pub time: Duration,
-    /// Client requests that were acknowledged.
+    /// The number of acknowledged client requests.
     pub acknowledged: u64,
-    /// A digest of everything that was applied: equal for equal seeds.
+    /// A digest of all applied store changes. The same seed gives the same digest.
     pub digest: u64,
-    /// A digest of all that hosts heard of each other by gossip, likewise.
+    /// A digest of all gossip events. The same seed gives the same digest.
     pub gossip: u64,
-    /// A digest of what was done to their data planes, likewise.
+    /// A digest of the data plane steps. The same seed gives the same digest.
     pub data_planes: u64,
 }
 
-/// Runs a story to its end. `trace` is told what happens, line by line.
+/// Runs a scenario to completion, calling `trace` with each line of the event log.
 pub fn run(story: &Story, trace: &mut dyn FnMut(&str)) -> Result<Report, Violation> {
     let mut world = World::of(IdSource::from_seed(story.seed), story.managers, story.workers, trace);
     run_in(&mut world, story)
 }
 
-/// The same in a world that was made for it.
+/// Like [`run`], but uses a world that the caller created for the scenario.
 pub(crate) fn run_in(world: &mut World<'_>, story: &Story) -> Result<Report, Violation> {
     if let Err(reason) = world.live_through(story) {
         return Err(Violation { at: world.elapsed(), reason, told: std::mem::take(&mut world.told) });
@@ -82,13 +82,13 @@ pub(crate) fn run_in(world: &mut World<'_>, story: &Story) -> Result<Report, Vio
     })
 }
 
-/// Before the last service is created, the managers must know who is there: nodes that the faults took away are given
-/// up or have come back by then.
+/// The delay before the last service is created. By then, every node hit by a fault has either returned or been marked
+/// as down.
 const CALM: Duration = Duration::from_secs(32);
-/// So often all is looked at while things happen.
+/// The interval between full checks while operations are being applied.
 const LOOKS: Duration = Duration::from_secs(5);
-/// How long the swarm may take to recover from the last fault: a leader has to be elected (20 s at worst), nodes have to be
-/// given up (30 s) and images to crash until their tasks are spread anew.
+/// The time limit for recovering from the last fault. It covers a leader election (at most 20 s), marking nodes as down
+/// (30 s), and crashing tasks being rescheduled.
 pub(crate) const RECOVERY_TIME: Duration = Duration::from_secs(300);
 
 pub(crate) enum Event {
@@ -134,31 +134,31 @@ pub(crate) enum Event {
     Start {
         host: usize,
     },
-    /// Somebody types the key of a locked manager that is to start.
+    /// The operator enters the unlock key of a locked manager.
     Unlock {
         host: usize,
     },
-    /// The node asks for a certificate of the role that it was told.
+    /// The node requests a certificate for its assigned role.
     Renew {
         host: usize,
         life: u64,
     },
-    /// A manager that is in no raft group asks for its raft id.
+    /// A manager that is not in a Raft group requests a Raft ID.
     JoinGroup {
         host: usize,
         life: u64,
     },
-    /// The operator has a manager go on without the others.
+    /// The operator forces a new cluster on a manager.
     GoOnAlone {
         host: usize,
     },
-    /// The operator looks whether the managers know who there is.
+    /// The operator compares the managers' node list with the actual hosts.
     TidyUp,
-    /// The operator goes on with what takes several steps with a host.
+    /// The operator performs the next step in replacing a host's node.
     Operator {
         host: usize,
     },
-    /// The next part of the story, by its position there.
+    /// An operation from the scenario, with its index.
     Act(usize, Act),
     Heal,
 }
@@ -193,7 +193,7 @@ pub(crate) struct World<'a> {
     pub managers: usize,
     pub network: Network,
     pub client: Client,
-    /// Whether things still go wrong.
+    /// Whether faults are still being injected.
     pub faults: bool,
     pub thoughts: Thoughts,
     pub checker: Checker,
@@ -203,38 +203,39 @@ pub(crate) struct World<'a> {
     serial: u64,
     pub connections: u64,
     steps: u64,
-    /// When each host's disk is done with what it was given.
+    /// When each host's disk will have completed its queued writes.
     pub disk_ready: BTreeMap<usize, Timestamp>,
-    /// Places in the raft group that were given, by who gave them.
+    /// The assigned Raft IDs, keyed by the assigning host and the request.
     pub members: BTreeMap<(usize, RequestId), u64>,
     pub membership: Membership,
     pub locks: Locks,
-    /// The copy of a manager's disk, if there is one.
+    /// The latest backup of a manager's disk.
     pub backup: Option<Backup>,
     pub recovery: Recovery,
-    /// The raft group that there is; managers of earlier ones find out when they meet it.
+    /// The number of the current Raft group. Managers of earlier groups find out when they contact it.
     pub group: u64,
-    /// Root certificates that were made.
+    /// The number of root certificates generated.
     pub roots: u64,
-    /// A host that went and is not to come back yet.
+    /// A host that is down and must not be restarted yet.
     pub away: Option<usize>,
     next_check: Timestamp,
-    /// The stores that were last found to agree: host, generation of its manager, version.
+    /// The stores last found to be consistent, as (host, manager generation, version).
     compared: Vec<(usize, u64, Version)>,
     last_act: Timestamp,
     trace: &'a mut dyn FnMut(&str),
-    /// What is happening of the story, and what there was to tell of its parts.
+    /// The index of the operation being applied, used to attribute trace lines to it.
     happening: Option<usize>,
-    /// A fault that is planted to see it found: while things go wrong, no disk keeps what it says that it has.
+    /// Plants a bug for the simulator to find: while faults are on, disks acknowledge syncs without persisting
+    /// anything.
     #[cfg(test)]
     pub disks_lie: bool,
     told: BTreeMap<usize, String>,
 }
 
 impl<'a> World<'a> {
-    /// A world of so many hosts, not a swarm yet.
+    /// Creates a world whose hosts have not formed a swarm yet.
     pub fn of(mut random: IdSource, managers: usize, workers: usize, trace: &'a mut dyn FnMut(&str)) -> Self {
-        // Of its own, so that the world is the same with and without it.
+        // Draw from a clone, so that the subsystems seeded here don't affect the world's random stream.
         let apart = random.clone().next_u64();
         let talk = Talk::new(apart, managers + workers, START);
         let planes = Planes::new(apart, managers + workers);
@@ -275,7 +276,7 @@ impl<'a> World<'a> {
         }
     }
 
-    /// The time that a host takes it for.
+    /// Returns the current time on a host's clock.
     pub fn clock(&self, host: usize) -> Timestamp {
         self.hosts[host].time(self.now)
     }
@@ -343,13 +344,15 @@ impl<'a> World<'a> {
                 self.client_turn(None)?;
                 if self.now > deadline {
                     let missing = invariants::settled(self).err().unwrap_or_default();
-                    return Err(format!("the clients' last requests were not served in time: {missing}"));
+                    return Err(format!("the clients' final requests did not complete in time: {missing}"));
                 }
                 continue;
             }
             match invariants::settled(self).and_then(|()| self.talk.all_have_met(&self.network)) {
                 Ok(()) => break,
-                Err(reason) if self.now > deadline => return Err(format!("not settled in time: {reason}")),
+                Err(reason) if self.now > deadline => {
+                    return Err(format!("the swarm did not converge in time: {reason}"));
+                }
                 Err(_) => {}
             }
         }
@@ -358,14 +361,14 @@ impl<'a> World<'a> {
         invariants::at_rest(self)?;
         self.talk.come_to_rest(&self.network)?;
         self.check_views(Duration::ZERO)?;
-        // the word that was let arrive took its time, and the managers live in the same
+        // Gossip ran ahead while converging, so advance the managers to the same time.
         while self.now < self.talk.now() {
             self.step()?;
         }
         away::one_stays_away(self)
     }
 
-    /// The host whose manager leads; of two that think so the one that has applied more.
+    /// Returns the leader's host. If two managers claim to be the leader, picks the one with the newer store.
     pub fn leader(&self) -> Option<usize> {
         let leads = |host: &usize| self.hosts[*host].manager.as_ref().is_some_and(Manager::is_leader);
         let version = |host: &usize| self.hosts[*host].manager.as_ref().map(|m| m.store().version());
@@ -375,19 +378,19 @@ impl<'a> World<'a> {
     pub fn until(&mut self, what: &str, deadline: Timestamp, done: impl Fn(&Self) -> bool) -> Result<(), String> {
         while !done(self) {
             if self.now > deadline {
-                return Err(format!("waited in vain for {what}"));
+                return Err(format!("timed out waiting for {what}"));
             }
             self.step()?;
         }
         Ok(())
     }
 
-    /// One event, or one timeout, whichever comes first.
+    /// Processes the next event or timeout, whichever comes first.
     pub fn step(&mut self) -> Result<(), String> {
         self.steps += 1;
         let due = self.queue.peek().map(|Reverse(queued)| queued.at);
         let timeout = self.next_timeout();
-        // Gossip up to then happens first; it is not counted, so that the faults do not depend on it.
+        // Run gossip up to that time first. Its events don't count as steps, so that faults don't depend on it.
         if let Some(next) = due.into_iter().chain(timeout.map(|(at, ..)| at)).min() {
             self.talk.run_until(next, &self.network)?;
         }
@@ -410,7 +413,7 @@ impl<'a> World<'a> {
             }
         }
         if self.now >= self.next_check {
-            // the longer nothing happened, the less there is to see
+            // Check less often the longer the swarm has been idle.
             let quiet = self.now.since(self.last_act) / 4;
             self.next_check = self.now.plus(quiet.clamp(LOOKS, LOOKS * 12));
             self.check_stores()?;
@@ -438,7 +441,7 @@ impl<'a> World<'a> {
                     }
                     return self.on_manager(to, |manager, now| match manager.handle_raft(now, &bytes) {
                         Err(error @ ConsensusError::Forgotten { .. }) => Err(error),
-                        // A message for a former member is refused, and that is all.
+                        // Other errors only mean that a message for a former member was rejected.
                         _ => Ok(()),
                     });
                 }
@@ -521,7 +524,7 @@ impl<'a> World<'a> {
         self.network.heal();
     }
 
-    /// What hosts know of each other's endpoints.
+    /// Reconciles the data planes and checks what hosts know about each other's endpoints.
     pub fn check_views(&mut self, news: Duration) -> Result<(), String> {
         self.talk.introduce(&self.network, self.now);
         let (now, at_rest) = (self.now.max(self.talk.now), news.is_zero());
@@ -530,14 +533,14 @@ impl<'a> World<'a> {
             && self.recovery.lasts(now)
             && let Some(dispute) = views::disputed_address(&self.talk)
         {
-            self.trace(&format!("{dispute}, until the nodes have caught up"));
+            self.trace(&format!("{dispute} (tolerated until the nodes have caught up)"));
             return Ok(());
         }
         views::check(&self.talk, &self.hosts, &self.network, now, news, &self.planes)?;
         if at_rest { self.planes.at_rest(&self.talk, &self.hosts) } else { Ok(()) }
     }
 
-    /// Whether two hosts reach each other and accept each other's certificates.
+    /// Returns whether two hosts can reach each other and accept each other's certificates.
     pub fn talks(&self, one: usize, other: usize) -> bool {
         self.network.reaches(one, other) && self.hosts[one].papers.accept(&self.hosts[other].papers)
     }
@@ -563,7 +566,7 @@ impl<'a> World<'a> {
         self.drain(host)
     }
 
-    /// Whoever is connected to this host's manager notices that it is gone.
+    /// Breaks every agent connection to this host's manager.
     pub fn break_connections_to(&mut self, target: usize) {
         for host in 0..self.hosts.len() {
             if let Some((connection, _)) = self.hosts[host].connection.filter(|(_, to)| *to == target) {
@@ -588,7 +591,7 @@ impl<'a> World<'a> {
     ) -> Result<(), String> {
         let now = self.clock(host);
         if let Some(manager) = &mut self.hosts[host].manager {
-            call(manager, now).map_err(|error| format!("manager of host {host} gave up: {error}"))?;
+            call(manager, now).map_err(|error| format!("the manager on host {host} failed: {error}"))?;
         }
         self.drain(host)
     }
@@ -605,12 +608,12 @@ impl<'a> World<'a> {
         self.ask(leader, ask)
     }
 
-    /// A user asks a host's manager for something.
+    /// Sends a client request to a host's manager.
     pub fn ask(&mut self, host: usize, ask: Ask) -> Result<(), String> {
-        self.trace(&format!("host {host} is asked: {}", ask.what));
+        self.trace(&format!("request to host {host}: {}", ask.what));
         let now = self.clock(host);
         let Some(manager) = &mut self.hosts[host].manager else { return Ok(()) };
-        let request = manager.control(now, &ask.request).map_err(|error| format!("control: {error}"))?;
+        let request = manager.control(now, &ask.request).map_err(|error| format!("control request failed: {error}"))?;
         self.client.asked(host, request, ask, self.now);
         self.drain(host)
     }

@@ -1,4 +1,4 @@
-//! Carries out what a host's processes want: disk writes, messages, connections, containers.
+//! Executes the outputs of a host's processes: disk writes, messages, connections and container commands.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::world::{Event, World};
 use crate::world::{locks, membership};
 
 impl World<'_> {
-    /// Carries out what the host's processes want.
+    /// Executes all pending outputs of the host's processes.
     pub fn drain(&mut self, host: usize) -> Result<(), String> {
         loop {
             if let Some(output) = self.hosts[host].manager.as_mut().and_then(Manager::poll_output) {
@@ -35,7 +35,7 @@ impl World<'_> {
                     disk.write(persist);
                 }
                 let ready = self.now.plus(Duration::from_micros(50 + self.random.below(most)));
-                // Writes are answered in their order.
+                // Writes complete in order.
                 let ready = self.disk_ready.get(&host).copied().map_or(ready, |last| ready.max(last));
                 self.disk_ready.insert(host, ready);
                 self.later(ready.since(self.now), Event::DiskDone { host, generation, number });
@@ -52,7 +52,7 @@ impl World<'_> {
             }
             ManagerOutput::RotateNetworkKeys => {
                 let mut random = IdSource::from_seed(self.random.next_u64());
-                self.trace(&format!("host {host} rotates the networks' keys"));
+                self.trace(&format!("host {host} rotates the network keys"));
                 let draw = || Some(random.id::<ClusterKind>().bits().to_le_bytes());
                 return self.on_manager(host, |manager, now| manager.rotate_network_keys(now, draw));
             }
@@ -91,7 +91,7 @@ impl World<'_> {
             }
             ManagerOutput::Leader { this, .. } => {
                 if this {
-                    self.trace(&format!("host {host} leads"));
+                    self.trace(&format!("host {host} becomes the leader"));
                 }
             }
             ManagerOutput::Replaced => {}
@@ -106,12 +106,12 @@ impl World<'_> {
             AgentOutput::Connect(peer) => {
                 self.connections += 1;
                 let connection = self.connections;
-                // As a node does it: to the leader if its own manager knows that.
+                // Like a real node, connect to the leader if the local manager knows it.
                 let leader = self.hosts[host].manager.as_ref().and_then(|manager| manager.leader().cloned());
                 let peer = leader.unwrap_or(peer);
-                // By its address: who is there now may have another id.
+                // Look up the host by address, because its node ID may have changed.
                 let to = self.hosts.iter().position(|target| target.manager_addr() == peer.addr);
-                let Some(to) = to else { return Err(format!("host {host} turns to an unknown manager")) };
+                let Some(to) = to else { return Err(format!("host {host} tried to connect to an unknown manager")) };
                 self.hosts[host].connection = Some((connection, to));
                 self.hosts[host].arrival.clear();
                 let wait = self.network.draw_delay() * 2;
@@ -165,7 +165,7 @@ impl World<'_> {
         Ok(())
     }
 
-    /// When the next message of a connection arrives: never before the one in front of it.
+    /// Returns the delay of the next message on a connection. It never arrives before the previous one.
     fn in_order(&mut self, host: usize, connection: u64, to_agent: bool) -> Duration {
         let at = self.now.plus(self.network.draw_delay());
         let last = self.hosts[host].arrival.entry((connection, to_agent)).or_default();

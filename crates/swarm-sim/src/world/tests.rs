@@ -1,4 +1,4 @@
-//! Sequences in virtual time with a known outcome, where random runs would only show that something holds in the end.
+//! Scripted scenarios with exact expectations. Random runs only show that the swarm converges eventually.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::world::World;
 use crate::world::beginnings::OVERLAY;
 use crate::world::views::NEWS;
 
-/// What the leader says of a node, from the moment on that `world` is given.
+/// Runs the world for `span` and returns each change of the node's state on the leader, with the elapsed time.
 fn states(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
     let (start, mut seen) = (world.now, Vec::new());
     let end = start.plus(span);
@@ -37,8 +37,8 @@ fn swarm<'a>(seed: u64, trace: &'a mut dyn FnMut(&str)) -> World<'a> {
     world
 }
 
-/// With Docker's timings: three heartbeat periods of silence for a session (15 s, counted from the last heartbeat), ten
-/// to twenty seconds for an election, and six periods (30 s) for nodes that a new leader has not heard of.
+/// Uses Docker's timings: a session expires three heartbeat periods (15 s) after the last heartbeat, an election takes
+/// 10 to 20 s, and a new leader waits six periods (30 s) for nodes to reconnect.
 #[test]
 fn the_leaders_death_shows_within_a_minute() {
     for seed in 0..5 {
@@ -50,7 +50,7 @@ fn the_leaders_death_shows_within_a_minute() {
         world.break_connections_to(leader);
         let seen = states(&mut world, dead, Duration::from_secs(120));
         let kinds: Vec<NodeState> = seen.iter().map(|(_, state)| *state).collect();
-        // Until the new leader has written that it knows nothing, the old leader's word stands.
+        // The state written by the old leader remains until the new leader marks the node as unknown.
         let last_two = &kinds[kinds.len().saturating_sub(2)..];
         assert_eq!(last_two, [NodeState::Unknown, NodeState::Down], "seed {seed}: {seen:?}");
         let down = seen.last().unwrap().0;
@@ -62,7 +62,7 @@ fn the_leaders_death_shows_within_a_minute() {
     }
 }
 
-/// A worker dies, and before it is missed the leader does too: the new leader has never heard of it.
+/// The leader dies before a dead worker's session expires, so the new leader never hears from that worker.
 #[test]
 fn a_node_that_died_before_the_leader_did_goes_down_as_well() {
     for seed in 0..5 {
@@ -81,9 +81,9 @@ fn a_node_that_died_before_the_leader_did_goes_down_as_well() {
     }
 }
 
-/// The leader dies, and before its heir has given up waiting the heir dies too: the next leader waits anew, which is how
-/// a dead node can be seen to be unknown for longer than six periods. It goes down all the same, and what it ran is
-/// made anew elsewhere.
+/// The leader dies, and its successor dies before the grace period ends. The third leader restarts the grace period, so
+/// a dead node can stay unknown for more than six periods. It is still marked as down eventually, and its tasks are
+/// rescheduled.
 #[test]
 fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
     for seed in 0..3 {
@@ -127,18 +127,21 @@ fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
         lose(&mut world, 6);
         lose(&mut world, leader);
         let deadline = world.now.plus(Duration::from_secs(60));
-        world.until("an heir", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
+        world.until("a new leader", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
         states(&mut world, node, Duration::from_secs(20));
         let heir = world.leader().unwrap();
         lose(&mut world, heir);
         let seen = states(&mut world, node, Duration::from_secs(90));
         let down = seen.last().unwrap();
         assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
-        assert!(down.0 > Duration::from_secs(8 + 30), "seed {seed}: an election and six periods: {seen:?}");
+        assert!(
+            down.0 > Duration::from_secs(8 + 30),
+            "seed {seed}: expected at least an election and six periods: {seen:?}"
+        );
         let due = died.plus(Duration::from_secs(40 + 20 + 40 + 30 + 30));
         let gone = [6, leader, heir].map(|host| world.hosts[host].node);
         world
-            .until("seven tasks on the living", due, |world| {
+            .until("seven tasks on the surviving nodes", due, |world| {
                 let nodes = running(world);
                 nodes.len() == 7 && nodes.iter().all(|node| !gone.contains(node))
             })
@@ -146,7 +149,7 @@ fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
     }
 }
 
-/// `docker swarm ca --rotate`, while a worker is away and the leader dies.
+/// Runs `docker swarm ca --rotate` while a worker is down, and then kills the leader.
 #[test]
 fn a_new_root_waits_for_the_last_node_whoever_leads() {
     let cluster = |world: &World<'_>| {
@@ -176,15 +179,15 @@ fn a_new_root_waits_for_the_last_node_whoever_leads() {
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
         let deadline = world.now.plus(Duration::from_secs(30));
         let renewed = |world: &World<'_>| (0..4).all(|host| world.hosts[host].papers.issuer == b"second root");
-        world.until("new certificates for all that are there", deadline, renewed).unwrap();
+        world.until("new certificates for all running nodes", deadline, renewed).unwrap();
 
         world.hosts[leader].kill();
         world.break_connections_to(leader);
         let deadline = world.now.plus(Duration::from_secs(60));
-        world.until("an heir", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
+        world.until("a new leader", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
         let missing = world.hosts[away].node;
         states(&mut world, missing, Duration::from_secs(30));
-        assert_eq!(cluster(&world).unwrap().root_ca.certificate, "first root", "seed {seed}: one is missing");
+        assert_eq!(cluster(&world).unwrap().root_ca.certificate, "first root", "seed {seed}: a node is still down");
 
         world.start(leader).unwrap();
         world.start(away).unwrap();
@@ -192,7 +195,7 @@ fn a_new_root_waits_for_the_last_node_whoever_leads() {
         let over = |world: &World<'_>| {
             cluster(world).is_some_and(|c| c.root_ca.certificate == "second root" && c.root_ca.rotation.is_none())
         };
-        world.until("the second root alone", deadline, over).unwrap();
+        world.until("the rotation to complete", deadline, over).unwrap();
         assert_ne!(cluster(&world).unwrap().root_ca.join_tokens, before.root_ca.join_tokens);
     }
 }
@@ -210,7 +213,8 @@ fn without_a_change_of_leader_a_dead_node_is_down_after_three_periods() {
     assert!(down > Duration::from_secs(9) && down < Duration::from_secs(16), "{down:?}");
 }
 
-/// The only manager begins anew just when it has got a successor and is demoted: the workers know nobody else.
+/// The original manager restarts and is demoted right after a second one joins, while the workers know only the
+/// original.
 #[test]
 fn no_manager_goes_before_the_nodes_know_its_successor() {
     for seed in 0..8 {
@@ -233,7 +237,7 @@ fn no_manager_goes_before_the_nodes_know_its_successor() {
         world.break_connections_to(0);
         world.start(0).unwrap();
         world.until("a leader", due, |world| world.leader().is_some()).unwrap();
-        // Refused until the leader has heard of the other one.
+        // The demotion is rejected until the leader has heard from the other manager.
         let first = world.hosts[0].node;
         let demoted = |world: &World<'_>| {
             let manager = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
@@ -252,7 +256,7 @@ fn no_manager_goes_before_the_nodes_know_its_successor() {
     }
 }
 
-/// Keys reach all agents when they are rotated, half a day after the leader began.
+/// Network keys are rotated 12 hours after the leader is elected, and the new keys reach all agents.
 #[test]
 fn the_networks_keys_are_rotated_and_told() {
     let mut silent = |_: &str| {};
@@ -263,8 +267,8 @@ fn the_networks_keys_are_rotated_and_told() {
     while world.now < settled {
         world.step().unwrap();
     }
-    assert_eq!(newest(&world), [6; 2], "three keys of two subsystems, from the beginning");
-    // Half a day of chatter would be most of what this costs.
+    assert_eq!(newest(&world), [6; 2], "a new swarm has three keys for each of two subsystems");
+    // Stop gossip, because 12 hours of it would dominate the test's run time.
     for host in 0..2 {
         world.talk.stop(host, world.now);
     }
@@ -275,7 +279,7 @@ fn the_networks_keys_are_rotated_and_told() {
     assert_eq!(newest(&world), [8; 2]);
 }
 
-/// A service with a task on every host, on a network; told of everywhere.
+/// Deploys a global service on an overlay network and waits for gossip to spread its endpoints.
 fn deploy(world: &mut World<'_>) -> NetworkId {
     let leader = world.leader().unwrap();
     let network = world.hosts[leader].manager.as_ref().unwrap().store().networks().by_name(OVERLAY).unwrap().id;
@@ -295,7 +299,7 @@ fn run(world: &mut World<'_>, span: Duration) {
     }
 }
 
-/// On which hosts a host sees endpoints of the network, and how many backends there are behind its service.
+/// Returns the remote hosts in a host's view of the network, and the number of backends of its service.
 fn seen(world: &World<'_>, host: usize, network: NetworkId) -> (Vec<usize>, usize) {
     let gossip = world.talk.members[host].gossip.as_ref().unwrap();
     let peers: std::collections::BTreeMap<_, _> = gossip.peers().map(|peer| (peer.id, peer.clone())).collect();
@@ -305,7 +309,7 @@ fn seen(world: &World<'_>, host: usize, network: NetworkId) -> (Vec<usize>, usiz
     (hosts, view.services.first().map_or(0, |service| service.backends.len()))
 }
 
-/// Two of three managers' processes end: nothing can be decided any more, and every connection still finds its task.
+/// Two of three managers exit. The cluster can't commit changes, but connections must still reach every task.
 #[test]
 fn without_a_quorum_no_view_loses_a_running_endpoint() {
     let mut silent = |_: &str| {};
@@ -327,7 +331,7 @@ fn without_a_quorum_no_view_loses_a_running_endpoint() {
     world.check_views(NEWS).unwrap();
 }
 
-/// The only manager is cut off, and after that everybody is together again.
+/// The only manager is partitioned from the workers, and then the partition heals.
 #[test]
 fn hosts_that_are_cut_off_from_the_managers_keep_each_other() {
     let mut silent = |_: &str| {};
@@ -342,17 +346,17 @@ fn hosts_that_are_cut_off_from_the_managers_keep_each_other() {
         for host in 1..4 {
             let (on, backends) = seen(&world, host, network);
             assert!((1..4).all(|other| other == host || on.contains(&other)), "host {host} sees {on:?}");
-            assert!(backends >= 3, "host {host} has {backends}");
+            assert!(backends >= 3, "host {host} has {backends} backends");
         }
     }
-    assert_eq!(seen(&world, 1, network), (vec![2, 3], 3), "what cannot be reached is out of the rotation");
+    assert_eq!(seen(&world, 1, network), (vec![2, 3], 3), "unreachable tasks must not be backends");
     world.heal();
     run(&mut world, Duration::from_secs(45));
     assert_eq!(seen(&world, 1, network), (vec![0, 2, 3], 4));
     world.check_views(NEWS).unwrap();
 }
 
-/// A task that stops takes no connections from the moment on that it is told to.
+/// A task stops receiving connections as soon as it is told to stop.
 #[test]
 fn a_service_that_goes_is_gone_from_all_views() {
     let mut silent = |_: &str| {};
@@ -363,7 +367,7 @@ fn a_service_that_goes_is_gone_from_all_views() {
     let remove = ControlRequest::RemoveService("web".to_owned());
     world.on_manager(leader, |manager, now| manager.control(now, &remove).map(|_| ())).unwrap();
     run(&mut world, Duration::from_millis(300));
-    assert_eq!(seen(&world, 4, network).1, 0, "they are told to stop, and some still do");
+    assert_eq!(seen(&world, 4, network).1, 0, "tasks that are stopping must not be backends");
     run(&mut world, Duration::from_secs(10));
     world.check_views(NEWS).unwrap();
     assert!(
@@ -371,7 +375,8 @@ fn a_service_that_goes_is_gone_from_all_views() {
     );
 }
 
-/// The leader's tasks of a service that run and are meant to, and those of its latest spec that are still on their way.
+/// Returns, from the leader's store, the number of running tasks, the number of starting tasks with the latest spec,
+/// and the update state.
 fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<UpdateState>)> {
     let store = world.hosts[world.leader()?].manager.as_ref()?.store();
     let service = store.services().by_name(name)?;
@@ -383,8 +388,8 @@ fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<Updat
     Some((runs.count(), coming.count(), service.update_status.as_ref().map(|status| status.state)))
 }
 
-/// Ten replicas, two at a time, and in the middle of it the leader's process ends: its heir goes on at the same pace.
-/// Stop-first never leaves fewer than eight, start-first never fewer than ten.
+/// Updates ten replicas two at a time and kills the leader midway. The new leader must continue at the same rate.
+/// Stop-first never has fewer than eight running tasks, and start-first never fewer than ten.
 #[test]
 fn an_update_keeps_to_its_pace_and_its_order_when_the_leader_dies() {
     for (seed, order, least) in
@@ -414,19 +419,22 @@ fn an_update_keeps_to_its_pace_and_its_order_when_the_leader_dies() {
                 let at = world.now.since(began);
                 assert!(
                     runs >= least && coming <= 2,
-                    "seed {seed}, {order:?}, {at:?}: {runs} run, {coming} are coming"
+                    "seed {seed}, {order:?}, {at:?}: {runs} running, {coming} starting"
                 );
                 if state == Some(UpdateState::Completed) {
                     break;
                 }
             }
-            assert!(world.now.since(began) < Duration::from_secs(180), "seed {seed}, {order:?}: no end");
+            assert!(
+                world.now.since(began) < Duration::from_secs(180),
+                "seed {seed}, {order:?}: the update did not complete"
+            );
             if !heir && world.now.since(began) > Duration::from_secs(1 + seed) {
                 heir = true;
                 world.hosts[leader].manager = None;
                 world.break_connections_to(leader);
             }
         }
-        assert!(heir, "seed {seed}, {order:?}: it was over before the leader died");
+        assert!(heir, "seed {seed}, {order:?}: the update completed before the leader died");
     }
 }

@@ -1,5 +1,5 @@
-//! Users that read a service, think about it, and write what they have read with a change of theirs, to whichever manager they
-//! take for the leader. Meanwhile others may have done the same: then the store must refuse it.
+//! Slow users. Each reads a service, pauses, and then sends an update to a manager that claims to be the leader. If
+//! another user updated the service in the meantime, the store must reject the stale write.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use swarm_types::Service;
 use crate::story::SLOW_USERS;
 use crate::world::World;
 
-/// What each of them has in mind.
+/// The service that each slow user has read and not yet updated.
 pub(crate) type Thoughts = [Option<Arc<Service>>; SLOW_USERS];
 
-/// One of those that believe to lead.
+/// Picks one of the managers that claim to be the leader.
 fn some_leader(world: &World<'_>, choice: u64) -> Option<usize> {
     let leads = |host: &usize| world.hosts[*host].manager.as_ref().is_some_and(Manager::is_leader);
     pick((0..world.hosts.len()).filter(leads).collect(), choice)
@@ -28,7 +28,7 @@ pub(crate) fn read(world: &mut World<'_>, user: usize, choice: u64) {
     let Some((host, manager)) = leader else { return };
     let Some(service) = pick(manager.store().services().iter().cloned().collect(), choice) else { return };
     let name = &service.spec.annotations.name;
-    world.trace(&format!("user {user} sees {name} r{} on host {host}", crate::client::revision_of(&service.spec)));
+    world.trace(&format!("user {user} reads {name} r{} on host {host}", crate::client::revision_of(&service.spec)));
     world.client.history.read(service.id, crate::client::revision_of(&service.spec), world.now);
     if let Some(thought) = world.thoughts.get_mut(user) {
         *thought = Some(service);

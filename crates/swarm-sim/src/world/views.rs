@@ -1,9 +1,13 @@
-//! What every host makes of the gossip must be what the others' containers are.
+//! Checks that each host's gossip view matches the containers running on the other hosts.
 //!
-//! Checked all the time, for hosts that have reached each other well for a while, whatever becomes of the managers
-//! meanwhile: they know each other and each other's endpoints, and the views of their networks name exactly these, each
-//! with its addresses and its node's data path, and behind each service's virtual address exactly its serving tasks. And
-//! nowhere do two endpoints that are there share an address. At rest all that is compared with the managers' store.
+//! The checks run continuously, whatever the state of the managers, for hosts that have had a healthy link for a while:
+//!
+//! - The hosts know each other and each other's endpoints.
+//! - Their network views list exactly those endpoints, with the right addresses and data path addresses.
+//! - The backends of each virtual IP are exactly the service's serving tasks.
+//!
+//! No two live endpoints may ever share an address. Once the swarm has converged, the published endpoints are also
+//! compared with the managers' store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -20,12 +24,12 @@ use crate::host::Host;
 use crate::network::Network;
 use crate::world::World;
 
-/// Hosts that reach each other again have found together after so long.
+/// The time within which hosts resync after their link recovers.
 const REUNION: Duration = Duration::from_secs(15);
-/// Among hosts that are together no word takes longer than this.
+/// The maximum time that a change takes to spread among connected hosts.
 pub(crate) const NEWS: Duration = Duration::from_secs(2);
 
-/// Checks what all hosts know now. What changed less than `news` ago may be known or not.
+/// Checks every host's view. Changes younger than `grace` may or may not have propagated.
 pub(crate) fn check(
     talk: &Talk,
     hosts: &[Host],
@@ -35,7 +39,7 @@ pub(crate) fn check(
     planes: &Planes,
 ) -> Result<(), String> {
     nobody_shares_an_address(talk)?;
-    // Who was here or gone a short while ago may be known or not, and so may whom it was taken for before.
+    // A host that recently started or stopped may still be missing from views, or appear under its previous node ID.
     let settled = REUNION.max(talk.longest_detection());
     let steady = talk.members.iter().all(|member| now.since(member.since) >= settled);
     let up = talk.members.iter().filter(|member| member.gossip.is_some()).count();
@@ -43,7 +47,7 @@ pub(crate) fn check(
         let Some(gossip) = talk.members.get(number).and_then(|member| member.gossip.as_ref()) else { continue };
         let stats = gossip.stats();
         if stats != swarm_gossip::Stats::default() {
-            return Err(format!("host {number} refused gossip: {stats:?}"));
+            return Err(format!("host {number} rejected gossip messages: {stats:?}"));
         }
         let is_near = |other: usize| near(talk, network, now, number, other);
         let near: BTreeMap<usize, &HostGossip> =
@@ -59,7 +63,8 @@ pub(crate) fn check(
                 .and_then(|()| seen.spreads_connections(*id, &view))
                 .map_err(|reason| format!("host {number} on network {id}: {reason}"))?;
             let Some(plane) = planes.hosts.get(number).filter(|plane| plane.is_steady(*id)) else { continue };
-            // A host that was cut off before it was given its own address there refuses connections to services until then.
+            // A host that was partitioned before it got its own address on the network refuses connections to services
+            // until it gets one.
             let balances = host.facts.attachments.contains_key(id);
             let spread = |made: &NetworkView| if balances { seen.spreads_connections(*id, made) } else { Ok(()) };
             plane
@@ -71,7 +76,7 @@ pub(crate) fn check(
     planes.check_ways(talk, hosts, now, news, &|one, other| near(talk, network, now, one, other))
 }
 
-/// Whether one host must know all of another.
+/// Returns whether host `one` must know all endpoints of host `other`.
 fn near(talk: &Talk, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
     one == other || talk.in_touch(one, other, network).is_some_and(|since| now.since(since) >= REUNION)
 }
@@ -92,8 +97,11 @@ fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
     Ok(())
 }
 
-/// An address that two endpoints have, or an endpoint and a service, in words; counting what is gone and still known to some host.
-/// One task on two nodes is two endpoints: a restored manager places a task anew that was still pending in its copy.
+/// Describes an address that belongs to two endpoints, or to an endpoint and a service, if there is one. Withdrawn
+/// endpoints count as long as some host still knows them.
+///
+/// One task on two nodes counts as two endpoints. This happens when a restored manager reschedules a task that was
+/// pending in the backup.
 pub(crate) fn disputed_address(talk: &Talk) -> Option<String> {
     let told = talk.members.iter().flat_map(|member| member.told.values().map(|told| (member.node, &told.record)));
     let known = talk.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
@@ -107,10 +115,10 @@ pub(crate) fn disputed_address(talk: &Talk) -> Option<String> {
     })
 }
 
-/// What one host knows, and what it should.
+/// What one host knows, together with what it is expected to know.
 struct Seen<'a> {
     number: usize,
-    /// The hosts that it must know all of, and itself.
+    /// The hosts whose endpoints this host must know, including itself.
     near: BTreeMap<usize, &'a HostGossip>,
     news: Duration,
     now: Timestamp,
@@ -119,7 +127,7 @@ struct Seen<'a> {
 }
 
 impl<'a> Seen<'a> {
-    /// What a host says, each with whether all who are near must have heard it.
+    /// Returns a host's current and recent records, each with whether it must have propagated by now.
     fn said(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
         let (now, news) = (self.now, self.news);
         let told = member.told.values().map(move |told| (&told.record, now.since(told.since) >= news));
@@ -127,7 +135,8 @@ impl<'a> Seen<'a> {
         told.chain(past.map(|(_, record)| (record, false)))
     }
 
-    /// `all`: nobody else is there, and nobody came or went lately.
+    /// Checks the host's peers and their records. If `all` is set, it must have no other peers, because no other host
+    /// is up or has changed recently.
     fn knows_the_near(&self, all: bool) -> Result<(), String> {
         let number = self.number;
         for (other, member) in &self.near {
@@ -138,10 +147,10 @@ impl<'a> Seen<'a> {
             let held: Vec<&EndpointRecord> =
                 self.records.iter().filter(|(of, _)| *of == owner).map(|(_, record)| *record).collect();
             if let Some((record, _)) = self.said(member).find(|(record, sure)| *sure && !held.contains(record)) {
-                return Err(format!("host {number} does not know what host {other} says: {record:?}"));
+                return Err(format!("host {number} is missing a record of host {other}: {record:?}"));
             }
             if let Some(old) = held.iter().find(|record| !self.said(member).any(|(said, _)| said == **record)) {
-                return Err(format!("host {number} knows what host {other} does not say any more: {old:?}"));
+                return Err(format!("host {number} has a stale record of host {other}: {old:?}"));
             }
         }
         let known: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
@@ -151,7 +160,7 @@ impl<'a> Seen<'a> {
         }
     }
 
-    /// The other hosts' endpoints.
+    /// Checks that the view lists exactly the other hosts' endpoints.
     fn names_what_is_there(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
         for (other, member) in self.near.iter().filter(|(other, _)| **other != self.number) {
             let data_path = address(*other).ip();
@@ -162,17 +171,17 @@ impl<'a> Seen<'a> {
             }
             let there: BTreeSet<RemoteEndpoint> = on_it().map(|(record, _)| remote(record)).collect();
             if let Some(ghost) = view.remote.iter().find(|one| one.data_path == data_path && !there.contains(one)) {
-                return Err(format!("{ghost:?} is in the view and not on host {other}"));
+                return Err(format!("{ghost:?} is in the view but does not exist on host {other}"));
             }
         }
         Ok(())
     }
 
-    /// The services' virtual addresses, and who stands behind them.
+    /// Checks each service's virtual IPs and backends.
     fn spreads_connections(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
         let mut wanted: BTreeMap<ServiceId, Wanted<'_>> = BTreeMap::new();
         let said = self.near.values().flat_map(|member| self.said(member));
-        // Of the hosts that may be out of reach anything may be known.
+        // Records from hosts that may be unreachable are allowed but not required.
         let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
         let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
         for (record, sure) in said.chain(others).filter(|(record, _)| record.network == id) {
@@ -187,15 +196,15 @@ impl<'a> Seen<'a> {
         }
         for service in &view.services {
             let Some(wanted) = wanted.get(&service.id) else {
-                return Err(format!("service {} is in the view, and no task of it is there", service.name));
+                return Err(format!("service {} is in the view but has no tasks", service.name));
             };
             let backends: BTreeSet<IpAddr> = service.backends.iter().copied().collect();
             if !wanted.virtual_ips.contains(&service.virtual_ips) {
-                return Err(format!("service {} has {:?}", service.name, service.virtual_ips));
+                return Err(format!("service {} has unexpected virtual IPs {:?}", service.name, service.virtual_ips));
             }
             if !wanted.must.is_subset(&backends) || !backends.is_subset(&wanted.may) {
                 let (name, must) = (&service.name, &wanted.must);
-                return Err(format!("behind service {name} are {backends:?}, and its serving tasks are {must:?}"));
+                return Err(format!("service {name} has backends {backends:?}, but its serving tasks are {must:?}"));
             }
         }
         let lost = |(id, wanted): &(&ServiceId, &Wanted<'_>)| {
@@ -208,7 +217,7 @@ impl<'a> Seen<'a> {
     }
 }
 
-/// What is to be known of a service on a network.
+/// The expected view of a service on a network.
 #[derive(Default)]
 struct Wanted<'a> {
     there: bool,
@@ -217,12 +226,12 @@ struct Wanted<'a> {
     may: BTreeSet<IpAddr>,
 }
 
-/// Once everything is settled: what is told of is what the managers decided, no more and no less. That all hosts know it
-/// is checked besides.
+/// Checks that, after convergence, the published endpoints match the managers' store exactly. [`check`] verifies that
+/// all hosts know them.
 pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
     for task in store.tasks().iter().filter(|task| is_running(task)) {
         let host = task.node_id.and_then(|node| world.host_of(node)).ok_or("a task has an unknown node")?;
-        let told = &world.talk.members.get(host).ok_or("a host without gossip")?.told;
+        let told = &world.talk.members.get(host).ok_or("a host has no gossip state")?.told;
         let service = task.service_id.and_then(|id| store.services().get(id));
         for attachment in &task.networks {
             let Some(network) = store.networks().get(attachment.network_id).filter(|n| n.driver_name() == "overlay")
@@ -234,17 +243,17 @@ pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
             });
             let addresses = endpoints::addresses(&attachment.addresses);
             let Some(record) = of_it.next().filter(|record| record.addresses == addresses) else {
-                return Err(format!("host {host} does not tell of task {} at {addresses:?}", task.name()));
+                return Err(format!("host {host} does not publish task {} at {addresses:?}", task.name()));
             };
             if !record.serving {
-                return Err(format!("task {} runs and takes no connections", task.name()));
+                return Err(format!("task {} is running but not serving", task.name()));
             }
             let Some(service) = service.filter(|service| service.spec_version == task.spec_version) else { continue };
             let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
             let vips = vips.filter(|vip| vip.network_id == network.id).map(|vip| vip.address.address);
             let vips: Vec<IpAddr> = vips.collect();
             if record.service.as_ref().is_none_or(|binding| binding.virtual_ips != vips) {
-                return Err(format!("task {} is told of behind other addresses than {vips:?}", task.name()));
+                return Err(format!("task {} is published with virtual IPs other than {vips:?}", task.name()));
             }
         }
     }
@@ -253,7 +262,7 @@ pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
     let told = world.talk.members.iter().flat_map(|member| member.told.values());
     let mut told = told.map(|told| &told.record).filter(|record| record.kind != EndpointKind::LoadBalancer);
     match told.find(|record| !names.contains(&record.name)) {
-        Some(record) => Err(format!("{} is told of, and no manager knows it", record.name)),
+        Some(record) => Err(format!("endpoint {} is published but has no live task in the store", record.name)),
         None => Ok(()),
     }
 }
