@@ -5,45 +5,29 @@
 //! fork and enter namespaces and must be single-threaded. What the modes do is elsewhere.
 
 #[macro_use]
-mod fold;
+mod say;
 
-mod attendant;
-mod background;
-mod carried;
 mod commands;
-mod content;
-mod doctor;
-mod engine;
-mod executor;
-mod export;
-mod forward;
-mod grader;
-mod interrupt;
-mod journal;
-mod lab_line;
-mod learn;
-mod lesson;
-mod listening;
-mod netview;
-mod own_client;
-mod preprocessor;
-mod probe;
-mod report;
-mod room;
-mod sandbox;
-mod serve;
-mod session;
-mod support;
-mod tunnel;
-mod versioned;
-mod watcher;
+
+/// The book and the labs, as `build.rs` packs them.
+mod book {
+    include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
+}
 
 use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
+#[cfg(feature = "docker")]
+use lab_cluster::engine;
+use lab_cluster::{forward, netview, probe};
+use lab_learner::{daemon, journal};
+use lab_runner::{executor, preprocessor};
+use lab_sandbox::embedded::{self, Archive};
+
 /// What the binary does.
 pub fn main() -> ExitCode {
+    embedded::register(Archive { index: book::FILES, bytes: &book::BYTES, magic: &book::MARK });
     let args: Vec<OsString> = std::env::args_os().collect();
     let called_as = args.first().and_then(|arg0| Path::new(arg0).file_name()).and_then(|name| name.to_str());
     let mode = args.get(1).and_then(|arg| arg.to_str());
@@ -57,9 +41,9 @@ pub fn main() -> ExitCode {
         }
         (Some("netview"), _) => netview::main(args),
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
-        (_, Some("attendant")) => attendant::main(rest),
+        (_, Some("attendant")) => daemon::main(rest),
         (_, Some("forwarder")) => forward::main(rest),
-        (_, Some("sandbox-init")) => sandbox::guard::main(rest),
+        (_, Some("sandbox-init")) => lab_sandbox::guard::main(rest),
         #[cfg(feature = "docker")]
         (_, Some(engine::docker::MODE)) => engine::docker::containers::main(rest),
         (_, Some("node-daemon")) => node_daemon::main(strings(rest)),

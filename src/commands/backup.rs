@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use super::fault::Target;
-use crate::lab_line::BackupAction;
+use lab_cluster::host_command::BackupAction;
 
 /// Arguments of `swarmlab backup`.
 #[derive(Debug, clap::Args)]

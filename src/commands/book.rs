@@ -8,10 +8,11 @@ use std::process::ExitCode;
 use mdbook_driver::MDBook;
 use mdbook_driver::config::Config;
 
-use crate::content::Content;
-use crate::preprocessor::Swarmlab;
-use crate::serve::online;
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::preprocessor::Swarmlab;
+use lab_web::online;
 
 /// Arguments of `swarmlab book`.
 #[derive(Debug, clap::Args)]

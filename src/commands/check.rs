@@ -5,14 +5,15 @@ use std::process::ExitCode;
 use lab::{Evidence, ProgressEvent, Status, Step, StepKind, StepState, WaitPolicy};
 
 use super::step;
-use crate::engine::Cluster;
-use crate::executor::LEARNER_WAIT;
-use crate::lab_line::down_words;
-use crate::lesson::credit::Credit;
-use crate::lesson::homework::Homework;
-use crate::lesson::{Lesson, heading};
-use crate::report::{self, Format, Live, Paint};
-use crate::support::{Failure, StepArgs};
+use crate::commands::args::StepArgs;
+use lab_cluster::engine::Cluster;
+use lab_cluster::host_command::down_words;
+use lab_learner::active_lab::credit::Credit;
+use lab_learner::active_lab::homework::Homework;
+use lab_learner::active_lab::{Lesson, heading};
+use lab_runner::error::Failure;
+use lab_runner::executor::LEARNER_WAIT;
+use lab_runner::report::{self, Format, Live, Paint};
 
 /// Arguments of `swarmlab check`.
 #[derive(Debug, clap::Args)]

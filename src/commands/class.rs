@@ -10,12 +10,17 @@ use clap::ValueEnum;
 use classroom::assignment::{New, create};
 use classroom::{Student, archive};
 
-use crate::content::Content;
-use crate::grader::{self, Class, ci, crew::Jobs, folder, proof};
-use crate::report::{self, count};
-use crate::session::Session;
-use crate::support::{Failure, LabsDir};
-use crate::{engine, interrupt, room};
+use crate::commands::args::LabsDir;
+use lab_cluster::{engine, interrupt};
+use lab_learner::class;
+use lab_learner::session::Session;
+use lab_runner::assignment::Class;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::folder;
+use lab_runner::report::{self, count};
+use lab_runner::worker_pool::Jobs;
+use lab_teach::grader::{self, ci, proof};
 
 mod open;
 
@@ -158,7 +163,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 fn leave() -> Result<ExitCode, Failure> {
     let student = Session::edit(Session::leave_class)?.ok_or_else(|| Failure::usage("you are in no class"))?;
     let title = &student.title;
-    match room::forget(&student, PATIENCE) {
+    match class::forget(&student, PATIENCE) {
         Ok(()) => say!("You have left the class `{title}`, and it has forgotten you."),
         Err(why) => {
             say!("You have left the class `{title}`: nothing more is sent. It could not be told to forget you: {why}")
@@ -188,7 +193,7 @@ fn new(
     for chapter in chapters {
         wanted.push(content.lab(chapter.trim())?.1.id);
     }
-    let book = grader::book(content)?;
+    let book = lab_runner::assignment::book(content)?;
     let sources: Vec<_> = wanted.iter().filter_map(|id| book.iter().find(|source| source.id == *id)).collect();
     let mut random = [0u8; 32];
     File::open("/dev/urandom")
@@ -249,7 +254,7 @@ fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result
             }
         }
         for answer in &one.answers {
-            say!("{}", crate::grader::examples::lines(answer));
+            say!("{}", lab_teach::grader::examples::lines(answer));
             wrong += usize::from(answer.objection.is_some());
         }
     }
@@ -292,7 +297,8 @@ fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) ->
         let name = one.map_or_else(|| assignment.id.clone(), Student::file_name);
         grader::put(&files, &out.join(&name))?;
         let zip = out.join(format!("{name}.zip"));
-        grader::replace(&zip, &archive::pack(&assignment.id, &files)).map_err(Failure::io("write the handout"))?;
+        versioned_file::replace(&zip, &archive::pack(&assignment.id, &files))
+            .map_err(Failure::io("write the handout"))?;
     }
     match students.as_slice() {
         [_] => say!("{}: a folder, and the same as a .zip", out.display()),

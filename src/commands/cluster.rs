@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use crate::engine::{self, ClusterSpec, EngineError, Lifetime, Progress};
-use crate::support::{Failure, Listen, forward_json, forwards};
+use crate::commands::args::Listen;
+use crate::commands::ports::{forward_json, forwards};
+use lab_cluster::engine::{self, ClusterSpec, EngineError, Lifetime, Progress};
+use lab_runner::error::Failure;
 
 /// Name of a cluster when none is given.
 const DEFAULT: &str = "default";
@@ -184,7 +186,7 @@ fn election(text: &str) -> Result<Duration, String> {
 
 fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {
     let mut report = |progress: Progress| match progress {
-        Progress::Sandbox { nodes } => eprintln!("Booting {}", crate::report::count(nodes, "node")),
+        Progress::Sandbox { nodes } => eprintln!("Booting {}", lab_runner::report::count(nodes, "node")),
         Progress::NodeReady { node } => eprintln!("  {node} answers"),
         Progress::Joined { node } => eprintln!("  {node} is in the swarm"),
         Progress::Done { elapsed } => {

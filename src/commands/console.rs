@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use docker_endpoint::{USUAL, Wanted};
 use lab_programs::{Console, Docker};
 
-use crate::engine::{self, Cluster, Role};
-use crate::lesson::Lesson;
-use crate::support::Failure;
-use crate::{listening, tunnel};
+use lab_cluster::engine::{self, Cluster, Role};
+use lab_cluster::tunnel;
+use lab_learner::active_lab::Lesson;
+use lab_runner::error::Failure;
+use lab_runner::listener;
 
 /// Where it listens unless another port is asked for: behind those of `swarmlab serve`.
 const PORT: u16 = 7800;
@@ -40,7 +41,7 @@ fn execute(args: Args) -> Result<(), Failure> {
     let (name, managers) = swarm(&args)?;
     let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
     let refused = |error| Failure::usage(format!("cannot listen on this machine: {wanted}{error}"));
-    let listener = listening::here(args.port, PORT).map_err(refused)?;
+    let listener = listener::here(args.port, PORT).map_err(refused)?;
     let port = listener.local_addr().map_err(refused)?.port();
     let key = super::serve::key()?;
     say!("The console shows {name}:\n\n  http://127.0.0.1:{port}/{key}/\n");

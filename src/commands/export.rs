@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use docker_cli::compose::{Surroundings, Wrong, read};
 
-use crate::export::kubernetes;
-use crate::support::Failure;
+use kubernetes_export;
+use lab_runner::error::Failure;
 
 /// Bytes of one file that is read.
 const MOST: u64 = 4 << 20;
@@ -55,7 +55,7 @@ fn export(files: &[PathBuf]) -> Result<String, String> {
         Wrong::Said(text) | Wrong::Forbidden(text) => text,
     })?;
     file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
-    kubernetes::manifests(&file, &|path| bytes(Path::new(path)))
+    kubernetes_export::manifests(&file, &|path| bytes(Path::new(path)))
 }
 
 fn bytes(path: &Path) -> Result<Vec<u8>, String> {

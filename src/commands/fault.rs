@@ -3,12 +3,13 @@
 
 use std::process::ExitCode;
 
-use crate::engine::{Cluster, EngineError};
-use crate::journal;
-use crate::lab_line::{self, FaultAction};
-use crate::lesson::homework::{Recorder, record_or_warn};
-use crate::lesson::{Lesson, open_cluster};
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
+use lab_cluster::engine::{Cluster, EngineError};
+use lab_cluster::host_command::{self, FaultAction};
+use lab_learner::active_lab::homework::{Recorder, record_or_warn};
+use lab_learner::active_lab::{Lesson, open_cluster};
+use lab_learner::journal;
+use lab_runner::error::Failure;
 
 /// Arguments of `swarmlab fault`.
 #[derive(Debug, clap::Args)]
@@ -24,7 +25,7 @@ pub fn run(args: Args) -> ExitCode {
     let lesson = || Lesson::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
     args.target.act("fault", |cluster| match args.action {
         FaultAction::Ls { format } => {
-            Ok(lab_line::list(&cluster.broken()?, format, lesson().is_some_and(|lesson| lesson.hides_down_node())))
+            Ok(host_command::list(&cluster.broken()?, format, lesson().is_some_and(|lesson| lesson.hides_down_node())))
         }
         _ => args.action.run(cluster),
     })
@@ -44,7 +45,7 @@ impl Target {
     /// Does what this subcommand of `swarmlab` was asked to and prints what that says; the open lab's progress hears of it.
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
         let act = || -> Result<(), Failure> {
-            let cluster = open_cluster(self.cluster.as_deref(), &self.labs)?;
+            let cluster = open_cluster(self.cluster.as_deref(), self.labs.path())?;
             if self.cluster.is_some() {
                 say!("{}", action(&*cluster)?.trim_end());
                 return Ok(());

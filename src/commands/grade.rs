@@ -9,12 +9,16 @@ use classroom::report::systems::{self, Repository};
 use classroom::report::{ClassGrades, Look, student, table};
 use lab::Status;
 
-use crate::content::Content;
-use crate::grader::{self, Class, Graded, Order, crew::Jobs, folder, reports};
-use crate::report::{Paint, count};
-use crate::support::{Failure, LabsDir};
-use crate::{engine, interrupt};
+use crate::commands::args::LabsDir;
 use lab::suggestion;
+use lab_cluster::{engine, interrupt};
+use lab_runner::assignment::Class;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::folder;
+use lab_runner::report::{Paint, count};
+use lab_runner::worker_pool::Jobs;
+use lab_teach::grader::{self, Graded, Order, reports};
 
 /// Arguments of `swarmlab grade`.
 #[derive(Debug, clap::Args)]
@@ -117,7 +121,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let engine = engine::by_name(&args.engine)?;
     interrupt::watch();
     interrupt::farewell("the same command goes on where it was");
-    if !args.trusted && !crate::sandbox::state::privileged() {
+    if !args.trusted && !lab_sandbox::state::privileged() {
         return Err(Failure::usage(
             "only root can bound the memory and the disk that an answer takes, and a bad one could use up this machine: run \
              this with sudo, or add --trusted if you know who wrote the answers",

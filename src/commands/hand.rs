@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use classroom::room::message::Word;
 
-use crate::lesson::Lesson;
-use crate::room::client::{Client, Trouble};
-use crate::room::tell;
-use crate::session::Session;
-use crate::session::student::{Student, now};
-use crate::support::Failure;
+use lab_learner::active_lab::Lesson;
+use lab_learner::class::client::{Client, Trouble};
+use lab_learner::class::tell;
+use lab_learner::session::Session;
+use lab_learner::session::student::{Student, now};
+use lab_runner::error::Failure;
 
 /// How long to wait for the class's answer. The lab's attendant goes on trying.
 const PATIENCE: Duration = Duration::from_secs(3);

@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use crate::fold::fold;
-use crate::lab_line::down_words;
-use crate::lesson::{Lesson, heading};
-use crate::support::Failure;
+use lab_cluster::host_command::down_words;
+use lab_learner::active_lab::{Lesson, heading};
+use lab_runner::error::Failure;
+use lab_runner::text::fold;
 
-pub use crate::support::StepArgs as Args;
+pub use crate::commands::args::StepArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {

@@ -8,12 +8,12 @@ use classroom::room::message::{Welcome, Word, notice};
 use classroom::room::{clean, limits};
 use lab::Lab;
 
-use crate::fold::fold;
-use crate::room::client::{Client, Trouble};
-use crate::session::Session;
-use crate::session::student::Student;
-use crate::session::student::now;
-use crate::support::Failure;
+use lab_learner::class::client::{Client, Trouble};
+use lab_learner::session::Session;
+use lab_learner::session::student::Student;
+use lab_learner::session::student::now;
+use lab_runner::error::Failure;
+use lab_runner::text::fold;
 
 /// How long the class may take to answer.
 const PATIENCE: Duration = Duration::from_secs(8);

@@ -5,8 +5,9 @@ use std::process::ExitCode;
 
 use super::join::Join;
 use super::start;
-use crate::learn::{self, plain, workbook};
-use crate::support::{Failure, LabsDir, Listen};
+use crate::commands::args::{LabsDir, Listen};
+use lab_runner::error::Failure;
+use lab_tui::{self, plain, workbook};
 
 /// Arguments of `swarmlab learn`.
 #[derive(Debug, clap::Args)]
@@ -33,7 +34,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: Args) -> Result<(), Failure> {
-    if std::env::var_os(learn::INSIDE).is_some() {
+    if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
         return Err(Failure::usage("this shell is already in the workbook"));
     }
     let (lesson, _) = start::open(&start::Args::of(args.chapter, args.fresh, args.join, args.listen, args.labs))?;

@@ -2,9 +2,10 @@
 
 use std::process::ExitCode;
 
-use crate::content::Content;
-use crate::session::{Session, StepState};
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
+use lab_learner::session::{Session, StepState};
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
 
 /// Arguments of `swarmlab list`.
 #[derive(Debug, clap::Args)]

@@ -8,15 +8,16 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-use crate::attendant;
-use crate::doctor;
+use lab_learner::daemon;
 
+mod args;
 pub mod backup;
 pub mod book;
 pub mod check;
 pub mod class;
 pub mod cluster;
 pub mod console;
+mod doctor;
 pub mod export;
 pub mod fault;
 pub mod grade;
@@ -27,6 +28,7 @@ pub mod learn;
 pub mod list;
 pub mod net;
 pub mod node;
+mod ports;
 pub mod record;
 #[cfg(test)]
 mod released;
@@ -111,8 +113,8 @@ enum Command {
 
 /// Parses the command line and runs the command.
 pub fn main(args: Vec<OsString>) -> ExitCode {
-    if attendant::in_node::is_node()
-        && let Some(code) = attendant::in_node::main(&args)
+    if daemon::in_node::is_node()
+        && let Some(code) = daemon::in_node::main(&args)
     {
         return code;
     }

@@ -2,11 +2,12 @@
 
 use std::process::ExitCode;
 
-use crate::engine::EngineError;
-use crate::lab_line::Format;
-use crate::lesson::open_cluster;
-use crate::netview::What;
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
+use lab_cluster::engine::EngineError;
+use lab_cluster::host_command::Format;
+use lab_cluster::netview::What;
+use lab_learner::active_lab::open_cluster;
+use lab_runner::error::Failure;
 
 /// Arguments of `swarmlab net`.
 #[derive(Debug, clap::Args)]
@@ -28,7 +29,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
-    let cluster = open_cluster(args.cluster.as_deref(), &args.labs)?;
+    let cluster = open_cluster(args.cluster.as_deref(), args.labs.path())?;
     let known: Vec<String> = cluster.nodes().iter().map(|node| node.name.clone()).collect();
     let nodes = match &args.node {
         Some(node) if known.contains(node) => vec![node.clone()],

@@ -13,12 +13,12 @@ use std::time::{Duration, Instant};
 
 use nix::unistd::{Gid, Group};
 
-use crate::engine::api::{self, ApiError};
-use crate::engine::{EngineError, log_end};
-use crate::room::addresses;
-use crate::sandbox::own_machine::{self, Groups};
-use crate::sandbox::state;
-use crate::support::Failure;
+use lab_cluster::engine::api::{self, ApiError};
+use lab_cluster::engine::{EngineError, log_end};
+use lab_runner::error::Failure;
+use lab_sandbox::own_machine::{self, Groups};
+use lab_sandbox::state;
+use lab_teach::live_class::addresses;
 
 /// Where genuine Docker answers.
 const DOCKER: &str = "/var/run/docker.sock";

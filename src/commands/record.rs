@@ -5,13 +5,13 @@ use std::process::ExitCode;
 
 use lab::{NewOutput, Status};
 
-use crate::content::{Content, ContentError};
-use crate::engine;
-use crate::executor::{Options, run_chapter};
-use crate::report::{self, Format, Live};
-use crate::support::Failure;
+use lab_cluster::engine;
+use lab_runner::content::{Content, ContentError};
+use lab_runner::error::Failure;
+use lab_runner::executor::{Options, run_chapter};
+use lab_runner::report::{self, Format, Live};
 
-pub use crate::support::ChapterArgs as Args;
+pub use crate::commands::args::ChapterArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
@@ -27,7 +27,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     };
     let (source, lab) = content.lab(&args.chapter)?;
     let engine = engine::by_name(&args.engine)?;
-    crate::interrupt::watch();
+    lab_cluster::interrupt::watch();
     let options = Options { fixtures: content.fixtures(&lab.id, folder)?, ..Options::default() };
     let mut live = Live::new(Format::Pretty);
     let report = run_chapter(&lab, &*engine, &options, &mut |event| live.event(&event));

@@ -28,6 +28,6 @@ fn every_released_engine_is_known() {
     let engines: Vec<&str> = lines().filter_map(|line| line.split_once("--engine ")?.1.split(' ').next()).collect();
     assert!(engines.contains(&"remote"));
     for engine in engines {
-        assert!(crate::engine::by_name(engine).is_ok(), "{engine}");
+        assert!(lab_cluster::engine::by_name(engine).is_ok(), "{engine}");
     }
 }

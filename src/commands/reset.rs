@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use lab::ProgressEvent;
 
 use super::step;
-use crate::lesson::homework::{Recorder, record_or_warn};
-use crate::lesson::{Lesson, heading, restore};
-use crate::support::Failure;
+use lab_learner::active_lab::homework::{Recorder, record_or_warn};
+use lab_learner::active_lab::{Lesson, heading, restore};
+use lab_runner::error::Failure;
 
-pub use crate::support::RedoArgs as Args;
+pub use crate::commands::args::RedoArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {

@@ -6,12 +6,14 @@ use std::process::ExitCode;
 use lab::report::Reports;
 use lab::{Lab, Source, Status};
 
-use crate::content::Content;
-use crate::engine;
-use crate::executor::{Options, run_chapter};
-use crate::report::{self, Format, Live};
-use crate::session::{Open, Session, cluster_name};
-use crate::support::{Failure, LabsDir, Listen, find_step};
+use crate::commands::args::{LabsDir, Listen};
+use lab_cluster::engine;
+use lab_learner::session::{Open, Session, cluster_name};
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::executor::{Options, run_chapter};
+use lab_runner::report::{self, Format, Live};
+use lab_runner::steps::find_step;
 
 /// Arguments of `swarmlab run`.
 #[derive(Debug, clap::Args)]
@@ -56,7 +58,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     let engine = engine::by_name(&args.engine)?;
     let listen = args.listen.address()?;
-    crate::interrupt::watch();
+    lab_cluster::interrupt::watch();
     let mut chapters = Vec::new();
     for (source, lab) in &labs {
         let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
@@ -91,7 +93,7 @@ fn fixtures(
 fn kept(content: &Content, lab: &Lab, engine: &str) -> Result<(), Failure> {
     Session::edit(|session| session.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(lab);
-    crate::lesson::restore::start_attendant(&name)?;
+    lab_learner::active_lab::restore::start_attendant(&name)?;
     eprintln!("The cluster `{name}` stays: `swarmlab shell` enters it, `swarmlab stop` ends it.");
     Ok(())
 }

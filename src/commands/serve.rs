@@ -8,12 +8,13 @@ use std::process::ExitCode;
 
 use classroom::room::code::digits;
 
-use crate::content::Content;
-use crate::listening::End;
-use crate::serve::{self, Files, Source};
-use crate::session::Session;
-use crate::session::student::random;
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
+use lab_learner::session::Session;
+use lab_learner::session::student::random;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::listener::End;
+use lab_web::{self, Files, Source};
 
 /// Letters and digits of the key: 125 bits.
 const KEY: usize = 25;
@@ -47,7 +48,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(Failure::io("begin to listen"))?;
     if let Some(line) = &args.line {
-        let served = runtime.block_on(serve::serve_line(line, Source { content, named: None }));
+        let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
         return served.map_err(Failure::io("the line to the page"));
     }
     let page = match &args.chapter {
@@ -64,14 +65,14 @@ fn execute(args: &Args) -> Result<(), Failure> {
     runtime.block_on(async {
         let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
         let refused = |error| Failure::usage(format!("cannot listen on this machine: {wanted}{error}"));
-        let listener = serve::listen(args.port).map_err(refused)?;
+        let listener = lab_web::listen(args.port).map_err(refused)?;
         let port = listener.local_addr().map_err(refused)?.port();
         say!("The book is open, with its labs in the page:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
         say!("Whoever has this address can use your labs: keep it to yourself. Ctrl-C closes the book.");
         let _ = std::io::stdout().flush();
         let mut end = End::new().map_err(Failure::io("wait for the end"))?;
         tokio::select! {
-            () = serve::serve((listener, port), files, Source { content, named }, key) => {}
+            () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
             () = end.comes() => {}
         }
         Ok::<_, Failure>(())

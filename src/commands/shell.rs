@@ -3,12 +3,13 @@
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-use crate::content::Content;
-use crate::journal;
-use crate::lesson::homework::{Recorder, record_or_warn};
-use crate::lesson::{Lesson, typed};
-use crate::support::{Failure, LabsDir};
+use crate::commands::args::LabsDir;
 use lab::suggestion;
+use lab_learner::active_lab::homework::{Recorder, record_or_warn};
+use lab_learner::active_lab::{Lesson, typed};
+use lab_learner::journal;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
 
 /// The exit code of a shell that ended with its node: 128 and the signal's number.
 const KILLED: i32 = 128 + 9;

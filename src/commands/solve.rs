@@ -7,12 +7,12 @@ use lab::report::{CheckReport, StepReport};
 use lab::{ProgressEvent, Status, Step, WaitPolicy};
 
 use super::step;
-use crate::executor::{Event, Executor};
-use crate::lesson::{Lesson, heading, restore};
-use crate::report::{self, Format, Live};
-use crate::support::Failure;
+use lab_learner::active_lab::{Lesson, heading, restore};
+use lab_runner::error::Failure;
+use lab_runner::executor::{Event, Executor};
+use lab_runner::report::{self, Format, Live};
 
-pub use crate::support::RedoArgs as Args;
+pub use crate::commands::args::RedoArgs as Args;
 
 /// The longest wait for a busy swarm to reach an exercise's starting situation by itself.
 const SETTLING: Duration = Duration::from_secs(30);

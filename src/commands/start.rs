@@ -5,14 +5,18 @@ use std::process::ExitCode;
 use lab::{ProgressEvent, Step};
 
 use super::join::{Found, Join};
-use crate::content::Content;
-use crate::engine::{self, EngineError};
-use crate::lesson::homework::{Homework, Notes, Recorder, record_or_warn};
-use crate::lesson::{Lesson, belongings, restore};
-use crate::report::count;
-use crate::session::student::now;
-use crate::session::{Open, Session, StepState, cluster_name};
-use crate::support::{Consent, Failure, LabsDir, Listen, find_step, tell_forwards};
+use crate::commands::args::{LabsDir, Listen};
+use crate::commands::ports::tell_forwards;
+use lab_cluster::engine::{self, EngineError};
+use lab_learner::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
+use lab_learner::active_lab::{Lesson, restore, user_objects};
+use lab_learner::consent::Consent;
+use lab_learner::session::student::now;
+use lab_learner::session::{Open, Session, StepState, cluster_name};
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::report::count;
+use lab_runner::steps::find_step;
 
 /// Arguments of `swarmlab start`.
 #[derive(Debug, clap::Args)]
@@ -122,7 +126,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let engine_name = keeps.map_or_else(|| args.engine.clone(), |cluster| cluster.engine().to_owned());
     engine::by_name(&engine_name)?;
     if at.is_some() && !args.fresh && !unfinished {
-        args.consent.to_lose(&belongings::of_lab(&lab, &before))?;
+        args.consent.to_lose(&user_objects::of_lab(&lab, &before))?;
     }
     if leaves_other_lab {
         super::stop::close(false)?;

@@ -5,13 +5,15 @@ use std::process::ExitCode;
 use lab::{Step, StepKind};
 use serde_json::{Value, json};
 
-use crate::engine::{Broken, Forwards};
-use crate::lab_line::{Format, HIDDEN_NODE, down_words};
-use crate::lesson::Lesson;
-use crate::report::{Paint, count};
-use crate::session::StepState;
-use crate::session::student::now;
-use crate::support::{Failure, LabsDir, forward_json, forwards};
+use crate::commands::args::LabsDir;
+use crate::commands::ports::{forward_json, forwards};
+use lab_cluster::engine::{Broken, Forwards};
+use lab_cluster::host_command::{Format, HIDDEN_NODE, down_words};
+use lab_learner::active_lab::Lesson;
+use lab_learner::session::StepState;
+use lab_learner::session::student::now;
+use lab_runner::error::Failure;
+use lab_runner::report::{Paint, count};
 
 /// Arguments of `swarmlab status`.
 #[derive(Debug, clap::Args)]

@@ -2,10 +2,10 @@
 
 use lab::{Lab, Step, StepKind};
 
-use crate::fold::{columns, wrap};
-use crate::lesson::{Lesson, heading};
-use crate::report::Paint;
-use crate::session::StepState;
+use lab_learner::active_lab::{Lesson, heading};
+use lab_learner::session::StepState;
+use lab_runner::report::Paint;
+use lab_runner::text::{columns, wrap};
 
 /// Tells what to do in a step.
 pub fn tell(lesson: &Lesson, step: &Step) {

@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use crate::engine;
-use crate::engine::EngineError;
-use crate::lesson::homework::{Recorder, record_or_warn};
-use crate::lesson::{Lesson, belongings, restore};
-use crate::session::Session;
-use crate::support::Failure;
+use lab_cluster::engine;
+use lab_cluster::engine::EngineError;
+use lab_learner::active_lab::homework::{Recorder, record_or_warn};
+use lab_learner::active_lab::{Lesson, restore, user_objects};
+use lab_learner::session::Session;
+use lab_runner::error::Failure;
 
 /// Arguments of `swarmlab stop`.
 #[derive(Debug, clap::Args)]
@@ -26,7 +26,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let _alone = restore::alone()?;
     let (session, message) = close(args.discard)?;
     say!("{message}");
-    crate::room::goodbye(&session);
+    lab_learner::class::goodbye(&session);
     Ok(())
 }
 
@@ -46,7 +46,7 @@ pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
         Ok(cluster) => {
             // whoever wants fresh machines next is asked about it, and the lab cannot say then
             if let Ok(lesson) = Lesson::open(None) {
-                let own = belongings::of_lab(&lesson.lab, &lesson.session);
+                let own = user_objects::of_lab(&lesson.lab, &lesson.session);
                 Session::edit(|session| session.leave_behind(&chapter, own))?;
             }
             cluster.halt()?;

@@ -6,14 +6,16 @@ use std::sync::Arc;
 use classroom::assignment::{Exercise, Weighed};
 use lab::{Lab, Source, Step, StepKind};
 
-use crate::content::Content;
-use crate::engine::{self, Engine};
-use crate::executor::{Event, Options, verify_chapter};
-use crate::grader::Site;
-use crate::grader::crew::Jobs;
-use crate::grader::examples::{self, Trial};
-use crate::report;
-use crate::support::{ChapterArgs, Failure, find_step};
+use crate::commands::args::ChapterArgs;
+use lab_cluster::engine::{self, Engine};
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::executor::{Event, Options, verify_chapter};
+use lab_runner::replay::Site;
+use lab_runner::report;
+use lab_runner::steps::find_step;
+use lab_runner::worker_pool::Jobs;
+use lab_teach::grader::examples::{self, Trial};
 
 /// Arguments of `swarmlab verify`.
 #[derive(Debug, clap::Args)]
@@ -52,7 +54,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let content = Content::find(args.of.labs.path())?;
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
     let engine = engine::by_name(&args.of.engine)?;
-    crate::interrupt::watch();
+    lab_cluster::interrupt::watch();
     let only_answers = args.answers || !args.step.is_empty() || args.only.is_some();
     let mut wrong = 0;
     for (source, lab) in labs {

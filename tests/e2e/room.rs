@@ -10,18 +10,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use classroom::room::message::{Is, Mark, State, Word};
+use lab_learner::class::client;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
 use crate::support::{Done, Learner, eventually};
-
-// what students' machines run: the runner is a program, not a library
-#[allow(dead_code)]
-#[path = "../../src/room/client.rs"]
-mod client;
-#[allow(dead_code)]
-#[path = "../../src/room/trust.rs"]
-mod trust;
 
 const CHAPTER: &str = "# A lab
 

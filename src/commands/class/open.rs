@@ -13,15 +13,16 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
-use crate::content::Content;
-use crate::grader::{Class, folder};
-use crate::lab_line::Format;
-use crate::listening::End;
-use crate::room::addresses;
-use crate::room::kept::{Keeper, Kept};
-use crate::room::teacher::{self, serve};
-use crate::session::student::now;
-use crate::support::Failure;
+use lab_cluster::host_command::Format;
+use lab_learner::session::student::now;
+use lab_runner::assignment::Class;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::folder;
+use lab_runner::listener::End;
+use lab_teach::live_class::addresses;
+use lab_teach::live_class::server::{self, serve};
+use lab_teach::live_class::store::{Keeper, Kept};
 
 /// How often a class that has changed is kept.
 const KEEP: Duration = Duration::from_secs(5);
@@ -112,7 +113,7 @@ async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) ->
     let class = Invitation { address: first.to_string(), code };
     let join = format!("swarmlab start --class {class}");
     let tls = TlsAcceptor::from(kept.identity.server().map_err(Failure::io("use the class's certificate"))?);
-    let open = Arc::new(teacher::Class::new(kept.room.clone(), code, kept.page.clone(), join.clone()));
+    let open = Arc::new(server::Class::new(kept.room.clone(), code, kept.page.clone(), join.clone()));
     for listener in [Some(listener), own].into_iter().flatten() {
         tokio::spawn(serve(listener, tls.clone(), open.clone()));
     }

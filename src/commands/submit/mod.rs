@@ -11,15 +11,16 @@ use std::process::ExitCode;
 use classroom::sheet::{self, Sheet, Typed};
 use classroom::{Student, archive, limits};
 
-use crate::content::Content;
-use crate::grader::{folder, replace};
-use crate::interrupt;
-use crate::lesson::homework::candidates::{Origin, Work};
-use crate::lesson::homework::preview::{self, Choice};
-use crate::lesson::homework::{Homework, Notes, record_or_warn};
-use crate::report::count;
-use crate::session::{Session, StepState};
-use crate::support::Failure;
+use lab_cluster::interrupt;
+use lab_learner::active_lab::homework::candidates::{Origin, Work};
+use lab_learner::active_lab::homework::preview::{self, Choice};
+use lab_learner::active_lab::homework::{Homework, Notes, record_or_warn};
+use lab_learner::session::{Session, StepState};
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::folder;
+use lab_runner::report::count;
+use versioned_file::replace;
 
 /// A copy of the sheet from before `submit` last changed it. Files whose names start with a dot aren't packed.
 const BACKUP: &str = ".sheet.previous.md";

@@ -1,0 +1,94 @@
+//! Files, and what Kubernetes is told.
+#![allow(clippy::unwrap_used)]
+
+use docker_cli::compose::{Surroundings, read};
+
+use crate::*;
+
+/// The notes, and the objects by kind and name.
+fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
+    let around = Surroundings { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
+    let file = read(&[compose.to_owned()], &around, &|_| Err("no file".into())).unwrap();
+    let text = manifests(&file, &|path| Ok(format!("content of {path}").into_bytes())).unwrap();
+    let (notes, objects) = text.split_once("---\n").unwrap_or((&text, ""));
+    let objects = objects.split("---\n").filter(|one| !one.is_empty()).map(|yaml| {
+        let object: Value = serde_saphyr::from_str(yaml).unwrap();
+        let name = object["metadata"]["name"].as_str().unwrap();
+        (format!("{}/{name}", object["kind"].as_str().unwrap()), object)
+    });
+    (notes.lines().map(|line| line.trim_start_matches("# ").to_owned()).collect(), objects.collect())
+}
+
+#[test]
+fn a_service_is_a_deployment_and_a_name() {
+    let (notes, all) = export(
+        "services:\n  web:\n    image: shop:2\n    ports: ['8080:80']\n    environment: {A: '1'}\n    deploy:\n      replicas: 3\n\
+         \x20     update_config: {parallelism: 2, order: start-first}\n  back_end:\n    image: b\n",
+    );
+    assert_eq!(notes, Vec::<String>::new());
+    let spec = &all["Deployment/web"]["spec"];
+    assert_eq!(spec["replicas"], 3);
+    assert_eq!(spec["strategy"]["rollingUpdate"], json!({ "maxSurge": 2, "maxUnavailable": 0 }));
+    let container = &spec["template"]["spec"]["containers"][0];
+    assert_eq!(container["env"], json!([{ "name": "A", "value": "1" }]));
+    assert_eq!(spec["selector"]["matchLabels"], spec["template"]["metadata"]["labels"]);
+    assert_eq!(all["Service/web"]["spec"]["ports"][0]["targetPort"], 80);
+    assert_eq!(all["Service/back-end"]["spec"]["clusterIP"], "None");
+}
+
+#[test]
+fn modes_have_their_own_kinds() {
+    let (_, all) = export(
+        "services:\n  a:\n    image: x\n    deploy: {mode: global}\n  b:\n    image: x\n    deploy: {mode: replicated-job, replicas: 4}\n",
+    );
+    assert!(all["DaemonSet/a"]["spec"]["replicas"].is_null());
+    assert_eq!(all["DaemonSet/a"]["spec"]["updateStrategy"]["type"], "RollingUpdate");
+    assert_eq!(all["Job/b"]["spec"]["completions"], 4);
+    assert_eq!(all["Job/b"]["spec"]["template"]["spec"]["restartPolicy"], "OnFailure");
+}
+
+#[test]
+fn secrets_are_named_and_never_shown() {
+    let (notes, all) = export(
+        "services:\n  a:\n    image: x\n    secrets: [db_key]\n    configs: [{source: menu, target: /menu.txt}]\n\
+         secrets: {db_key: {file: ./key}}\nconfigs: {menu: {file: ./menu}}\n",
+    );
+    assert_eq!(notes, ["secret db_key: kubectl create secret generic db-key --from-file=db-key=/lab/key"]);
+    assert_eq!(all["ConfigMap/menu"]["data"]["menu"], "content of /lab/menu");
+    assert!(!all.contains_key("Secret/db-key"));
+    let pod = &all["Deployment/a"]["spec"]["template"]["spec"];
+    let places: Vec<&Value> = list(&pod["containers"][0], "volumeMounts").map(|mount| &mount["mountPath"]).collect();
+    assert_eq!(places, ["/menu.txt", "/run/secrets/db_key"]);
+}
+
+#[test]
+fn what_has_no_counterpart_is_told() {
+    let (notes, all) = export(
+        "services:\n  a:\n    image: x\n    user: tea\n    deploy:\n      update_config: {failure_action: rollback}\n\
+         \x20     placement: {constraints: [node.role == manager, node.labels.disk != hdd, node.id == x], max_replicas_per_node: 2}\n",
+    );
+    for part in ["rolls back", "a number here", "node.id == x", "limit of replicas"] {
+        assert!(notes.iter().any(|note| note.contains(part)), "{part} in {notes:?}");
+    }
+    let affinity = &all["Deployment/a"]["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];
+    let terms = &affinity["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"][0]["matchExpressions"];
+    assert_eq!(terms[0]["operator"], "Exists");
+    assert_eq!(terms[1], json!({ "key": "disk", "operator": "NotIn", "values": ["hdd"] }));
+}
+
+#[test]
+fn health_resources_and_times_are_carried_over() {
+    let (_, all) = export(
+        "services:\n  a:\n    image: x\n    stop_grace_period: 1m30s\n    healthcheck: {test: [CMD, ok], interval: 500ms, retries: 2}\n\
+         \x20   deploy: {resources: {limits: {cpus: '0.5', memory: 64M}, reservations: {memory: 1000b}}}\n",
+    );
+    let pod = &all["Deployment/a"]["spec"]["template"]["spec"];
+    assert_eq!(pod["terminationGracePeriodSeconds"], 90);
+    let container = &pod["containers"][0];
+    let probe = json!({ "exec": { "command": ["ok"] }, "periodSeconds": 1, "failureThreshold": 2 });
+    assert_eq!(container["readinessProbe"], probe);
+    assert_eq!(
+        container["resources"],
+        json!({ "requests": { "memory": "1000" }, "limits": { "cpu": "0.5", "memory": "64Mi" } })
+    );
+}

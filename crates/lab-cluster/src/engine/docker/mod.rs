@@ -1,0 +1,129 @@
+//! The engine `docker`: every node is a container of the Docker that the learner has, and in it runs our own node daemon. For
+//! machines where Docker may make what their users may not: namespaces.
+//!
+//! A container is a node's whole machine. In it `swarmlab sandbox-init machine` makes a [sandbox](lab_sandbox) for that one node,
+//! so that people there are no more on the learner's machine than elsewhere, and a [switch](lab_sandbox::switch) joins them all.
+//! Docker must run on this machine: its containers are shown the programs that are here.
+//!
+//! [`containers`] makes them, by `testcontainers`. That brings some eighty crates, which a first build need not wait for: they are
+//! in the feature `docker`.
+
+#[cfg(feature = "docker")]
+pub mod containers;
+
+use std::io::ErrorKind;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use super::embedded::{self, NodeDaemon};
+use super::{Cluster, ClusterSpec, Engine, EngineError, Progress, api, cluster};
+use crate::machine::{self, Finding, Severity};
+use lab_sandbox::{Keeper, state};
+
+/// The hidden mode of this program that makes the containers, as a sandbox's keeper.
+pub const MODE: &str = "docker-containers";
+
+/// Longest wait for Docker's word on itself.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The learner's own Docker.
+pub struct Docker;
+
+impl Engine for Docker {
+    fn name(&self) -> &'static str {
+        "docker"
+    }
+
+    fn lacks(&self, feature: &str) -> Option<String> {
+        // the kernel is the same, and so is what runs in the nodes
+        machine::kernel_lacks(feature)
+    }
+
+    fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
+        let usable = if cfg!(feature = "docker") { usable() } else { Err(not_built()) };
+        let host = usable.map_err(|finding| EngineError::Machine(vec![finding]))?;
+        if spec.strict {
+            return Err(EngineError::Spec(
+                "strangers' commands run in nodes of this machine's only: use --engine embedded".into(),
+            ));
+        }
+        let keeper = Keeper { mode: &[MODE], env: vec![("DOCKER_HOST", host)] };
+        cluster::boot(Box::new(NodeDaemon::InContainers), embedded::layout(keeper), spec, progress)
+    }
+}
+
+/// For a machine whose users may not make namespaces: that its Docker may, where it has one that can be used.
+pub fn instead() -> Option<Finding> {
+    usable().ok()?;
+    let remedy = if cfg!(feature = "docker") { "" } else { "cargo build --release --features docker, then " };
+    Some(Finding {
+        id: "docker",
+        severity: Severity::Missing,
+        what: "another way: Docker runs here, and its containers can be the nodes".into(),
+        remedy: format!("{remedy}the same with --engine docker"),
+    })
+}
+
+fn missing(what: String, remedy: &str) -> Finding {
+    Finding { id: "docker", severity: Severity::Missing, what, remedy: format!("{remedy}; or use --engine embedded") }
+}
+
+fn not_built() -> Finding {
+    missing("this swarmlab was built without the engine docker".into(), "cargo build --release --features docker")
+}
+
+/// Where the learner's Docker is, if nodes can be its containers.
+fn usable() -> Result<String, Finding> {
+    let found = docker_endpoint::find(&Default::default(), &|name| std::env::var(name).ok());
+    let host = found.map_err(|why| missing(why, "docker context use default"))?.to_string();
+    check(&host).map(|()| host)
+}
+
+/// Whether nodes can be containers of the Docker at this address.
+fn check(host: &str) -> Result<(), Finding> {
+    let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
+        let what = format!("Docker is at {host}, and its containers must see the programs of this machine");
+        return Err(missing(what, "unset DOCKER_HOST, or docker context use default"));
+    };
+    if state::base_dir().is_ok_and(|base| socket.starts_with(base)) {
+        let what = format!("{host} is a node of a lab, not your Docker");
+        return Err(missing(what, "unset DOCKER_HOST"));
+    }
+    if let Err(error) = UnixStream::connect(socket) {
+        return Err(match error.kind() {
+            ErrorKind::PermissionDenied => {
+                missing(format!("you may not use Docker at {host}"), "sudo usermod -aG docker $USER, then log in again")
+            }
+            ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
+                missing(format!("no Docker runs at {host}"), "sudo systemctl start docker")
+            }
+            _ => missing(format!("Docker at {host} does not answer: {error}"), "docker info tells more"),
+        });
+    }
+    let info = api::call(socket, "GET", "/info", None, TIMEOUT)
+        .map_err(|error| missing(format!("Docker at {host} does not answer: {error}"), "docker info tells more"))?;
+    if info["OperatingSystem"].as_str().is_some_and(|system| system.contains("Docker Desktop")) {
+        let what =
+            "Docker Desktop has its containers in a virtual machine, where they do not see the programs of this one";
+        return Err(missing(what.into(), "docker context use default, where Docker runs on this machine as well"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_docker_that_cannot_be_used_is_told_with_a_remedy() {
+        let elsewhere = check("tcp://10.0.0.1:2375").unwrap_err();
+        assert!(elsewhere.remedy.starts_with("unset DOCKER_HOST"), "{elsewhere:?}");
+        let dir = tempfile::tempdir().unwrap();
+        let host = format!("unix://{}", dir.path().join("docker.sock").display());
+        let off = check(&host).unwrap_err();
+        assert_eq!(off.what, format!("no Docker runs at {host}"));
+        assert_eq!(off.remedy, "sudo systemctl start docker; or use --engine embedded");
+    }
+}

@@ -1,0 +1,177 @@
+//! The engine `dockerd`: genuine Docker, one daemon per node of the same sandbox. The oracle that keeps our own engine
+//! and the labs honest.
+//!
+//! Needs root, and dockerd and docker on the machine. The built-in lab images, which no registry has, are packed from
+//! the machine's own programs once per machine and loaded into every node.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use hyper::body::Bytes;
+use serde::Serialize;
+
+use super::cluster::{self, Layout};
+use super::daemon::{Daemon, Start};
+use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan, Progress, api};
+use crate::machine::{self, Finding, Severity};
+use lab_sandbox::{Keeper, NODE_STATE, SandboxError, state};
+
+pub mod images;
+mod userland;
+
+/// Where dockerd keeps its state inside a node.
+const STATE: &str = "/var/lib/docker";
+/// Longest time to load the lab images into one node.
+const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
+/// Set by the benchmark, which loads the images itself: their time is not that of the daemons.
+const WITHOUT_IMAGES: &str = "SWARMLAB_BENCH_WITHOUT_IMAGES";
+/// Where distributions and Docker's own packages put programs.
+const FOLDERS: [&str; 5] = ["/usr/local/bin", "/usr/bin", "/usr/local/sbin", "/usr/sbin", "/bin"];
+
+/// Genuine Docker.
+pub struct Dockerd;
+
+impl Engine for Dockerd {
+    fn name(&self) -> &'static str {
+        "dockerd"
+    }
+
+    fn lacks(&self, feature: &str) -> Option<String> {
+        match feature {
+            "vip" => (!has_module("ip_vs") && !Path::new("/proc/net/ip_vs").exists()).then(|| {
+                "genuine Docker needs IPVS in the kernel for virtual addresses and published ports, and this kernel has \
+                 none"
+                    .to_owned()
+            }),
+            "encryption" => (!has_module("esp4"))
+                .then(|| "genuine Docker has the kernel encrypt (ESP), and this kernel cannot".to_owned()),
+            // what the kernel does for the lab's own network is the same for both
+            other => machine::kernel_lacks(other),
+        }
+    }
+
+    fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
+        let found = [program("dockerd"), program("containerd"), program("runc"), program("docker")];
+        let [Some(_), Some(_), Some(_), Some(docker)] = found else {
+            return Err(EngineError::Machine(vec![missing(
+                "dockerd, containerd, runc and the docker command are not all installed",
+                "sudo apt-get install docker.io (its service may stay switched off), or use --engine embedded",
+            )]));
+        };
+        if !state::privileged() {
+            return Err(EngineError::Machine(vec![missing(
+                "genuine dockerd runs as root only",
+                "run with sudo, or use --engine embedded",
+            )]));
+        }
+        let layout = Layout {
+            data_at: PathBuf::from(STATE),
+            tools: cluster::tools(&docker),
+            trusted: true,
+            keeper: Keeper::GUARD,
+        };
+        cluster::boot(Box::new(Daemons::default()), layout, spec, progress)
+    }
+}
+
+/// Whether the kernel has this module, or can load it: dockerd asks for it when it first needs it.
+fn has_module(name: &str) -> bool {
+    let release = nix::sys::utsname::uname().map(|uname| uname.release().to_string_lossy().into_owned());
+    let modules = PathBuf::from("/lib/modules").join(release.unwrap_or_default());
+    let file = format!("/{name}.ko");
+    let listed = ["modules.dep", "modules.builtin"]
+        .iter()
+        .filter_map(|list| fs::read_to_string(modules.join(list)).ok())
+        .any(|text| text.lines().any(|line| line.split(':').next().is_some_and(|path| path.contains(&file))));
+    listed || Path::new("/sys/module").join(name).exists()
+}
+
+fn missing(what: &str, remedy: &str) -> Finding {
+    Finding { id: "dockerd", severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
+}
+
+/// A program of the machine; ours does not count, should it be installed under the name `docker`.
+fn program(name: &str) -> Option<PathBuf> {
+    let ours = fs::canonicalize("/proc/self/exe").ok();
+    FOLDERS
+        .iter()
+        .map(|folder| Path::new(folder).join(name))
+        .find(|path| path.is_file() && fs::canonicalize(path).ok() != ours)
+}
+
+/// What the daemon reads as its `daemon.json`. Genuine Docker cannot be told how long managers wait for their leader.
+#[derive(Serialize)]
+struct Config<'a> {
+    #[serde(flatten)]
+    settings: &'a DaemonSettings,
+    /// Versions before 23 know `metrics-addr` only with this.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    experimental: bool,
+}
+
+/// Starts dockerd and gives it the lab images.
+#[derive(Default)]
+pub struct Daemons {
+    /// Read once for all nodes.
+    archive: Mutex<Option<Bytes>>,
+}
+
+impl Daemons {
+    fn archive(&self) -> Result<Bytes, SandboxError> {
+        let mut archive = self.archive.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(bytes) = &*archive {
+            return Ok(bytes.clone());
+        }
+        let bytes = Bytes::from(images::archive()?);
+        *archive = Some(bytes.clone());
+        Ok(bytes)
+    }
+}
+
+impl Daemon for Daemons {
+    fn engine(&self) -> &'static str {
+        "dockerd"
+    }
+
+    fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {
+        // the machine's own /etc/docker/daemon.json is made for another daemon
+        let config = Config { settings: &node.settings, experimental: node.settings.metrics_addr.is_some() };
+        let config = serde_json::to_string_pretty(&config)
+            .map_err(|error| SandboxError::Remote(format!("write the configuration of {}: {error}", node.name)))?;
+        let socket = format!("unix://{NODE_STATE}/docker.sock");
+        // as systemd hands a socket over (sd_listen_fds(3)): only to the process that it is meant for
+        let argv = [
+            "sh",
+            "-c",
+            "LISTEN_FDS=1 LISTEN_PID=$$ exec dockerd \"$@\"",
+            "sh",
+            "--config-file",
+            "/dev/stdin",
+            "--data-root",
+            STATE,
+            "--exec-root",
+            "/run/docker",
+            "--pidfile",
+            "/run/docker.pid",
+            "-H",
+            "fd://",
+            "-H",
+            &socket,
+        ];
+        Ok(Some(Start { argv: argv.map(str::to_owned).into(), config }))
+    }
+
+    fn equip(&self, node: &NodePlan, socket: &Path) -> Result<(), EngineError> {
+        if std::env::var_os(WITHOUT_IMAGES).is_some() {
+            return Ok(());
+        }
+        let archive = self.archive()?;
+        api::upload(socket, "/images/load?quiet=1", archive, LOAD_TIMEOUT).map(drop).map_err(|error| EngineError::Api {
+            node: node.name.clone(),
+            what: "load the lab images".into(),
+            why: error.to_string(),
+        })
+    }
+}

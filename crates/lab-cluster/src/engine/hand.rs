@@ -1,0 +1,134 @@
+//! A program in a node with this process's own input and outputs, by pipes: files would be the node's as well, which could open
+//! them again and erase what is in them. Input that is no file goes to the program itself, which takes no more of it than it
+//! needs: what follows is for whoever reads next.
+
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, OFlag, fcntl};
+use nix::libc;
+use nix::sys::stat::fstat;
+
+use super::EngineError;
+use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, pipe};
+
+/// Bytes that are moved at a time.
+const PIECE: usize = 16 * 1024;
+
+/// Runs it until it ends; its exit code.
+pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
+    let (their_input, input) = pipe()?;
+    let (output, their_output) = pipe()?;
+    let (errors, their_errors) = pipe()?;
+    let (stdin, stdout, stderr) = (std::io::stdin(), std::io::stdout(), std::io::stderr());
+    let is_file = fstat(&stdin).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFREG);
+    let reads = if is_file { their_input.as_fd() } else { stdin.as_fd() };
+    let files = vec![reads, their_output.as_fd(), their_errors.as_fd()];
+    let running = sandbox.spawn(node, &SpawnSpec { files, ..spec })?;
+    drop((their_input, their_output, their_errors));
+    for file in [&input, &output, &errors] {
+        fcntl(file, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).map_err(failed)?;
+    }
+    let mut hand = Hand {
+        input: is_file.then_some(input),
+        pending: Vec::new(),
+        outputs: [(Some(output), stdout.as_fd()), (Some(errors), stderr.as_fd())],
+    };
+    hand.on(&running, stdin.as_fd())?;
+    Ok(running.finish()?)
+}
+
+fn failed(errno: Errno) -> EngineError {
+    SandboxError::Io { what: "hand a command's input and output on".into(), source: errno.into() }.into()
+}
+
+struct Hand<'a> {
+    /// Where the program reads, until the input has ended or nobody reads any more.
+    input: Option<OwnedFd>,
+    /// What was read for it, and waits.
+    pending: Vec<u8>,
+    /// What the program writes, and where that goes.
+    outputs: [(Option<OwnedFd>, BorrowedFd<'a>); 2],
+}
+
+impl Hand<'_> {
+    /// Until the program has ended, and all that it wrote before is handed on. What children of it still write is lost, as
+    /// nobody waits for them.
+    fn on(&mut self, running: &Running, stdin: BorrowedFd<'_>) -> Result<(), EngineError> {
+        loop {
+            let reads = self.input.is_some() && self.pending.is_empty();
+            let writes = if self.pending.is_empty() { None } else { self.input.as_ref() };
+            let raw = |fd: Option<&OwnedFd>| fd.map_or(-1, AsRawFd::as_raw_fd);
+            let mut fds = [
+                (running.ended().as_raw_fd(), libc::POLLIN),
+                (raw(self.outputs[0].0.as_ref()), libc::POLLIN),
+                (raw(self.outputs[1].0.as_ref()), libc::POLLIN),
+                (if reads { stdin.as_raw_fd() } else { -1 }, libc::POLLIN),
+                (raw(writes), libc::POLLOUT),
+            ]
+            .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
+            // SAFETY: the array lives through the call; the kernel skips negative descriptors.
+            let ready = unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, -1) };
+            match Errno::result(ready) {
+                Ok(_) => {}
+                Err(Errno::EINTR) => continue,
+                Err(errno) => return Err(failed(errno)),
+            }
+            for (output, fd) in self.outputs.iter_mut().zip(&fds[1..3]) {
+                if fd.revents != 0 {
+                    hand_out(output);
+                }
+            }
+            if fds[3].revents != 0 {
+                self.take_in(stdin);
+            }
+            if fds[4].revents != 0 {
+                self.hand_in();
+            }
+            if fds[0].revents != 0 {
+                self.outputs.iter_mut().for_each(|output| while hand_out(output) {});
+                return Ok(());
+            }
+        }
+    }
+
+    fn take_in(&mut self, stdin: BorrowedFd<'_>) {
+        let mut bytes = [0u8; PIECE];
+        match nix::unistd::read(stdin, &mut bytes) {
+            Ok(count) if count > 0 => self.pending.extend_from_slice(&bytes[..count]),
+            Err(Errno::EINTR | Errno::EAGAIN) => {}
+            _ => self.input = None,
+        }
+    }
+
+    fn hand_in(&mut self) {
+        let Some(input) = &self.input else { return };
+        match nix::unistd::write(input, &self.pending) {
+            Ok(count) => drop(self.pending.drain(..count)),
+            Err(Errno::EINTR | Errno::EAGAIN) => {}
+            Err(_) => {
+                // nobody reads any more
+                self.pending.clear();
+                self.input = None;
+            }
+        }
+    }
+}
+
+/// Hands on what is there; whether there may be more.
+fn hand_out((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
+    let Some(file) = from else { return false };
+    let mut bytes = [0u8; PIECE];
+    match nix::unistd::read(&*file, &mut bytes) {
+        Ok(count) if count > 0 => {
+            super::node_shell::write_all(*to, &bytes[..count]);
+            true
+        }
+        Err(Errno::EINTR) => true,
+        Err(Errno::EAGAIN) => false,
+        _ => {
+            *from = None;
+            false
+        }
+    }
+}

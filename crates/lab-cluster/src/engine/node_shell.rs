@@ -1,0 +1,182 @@
+//! An interactive shell in a node: on this process's own terminal, or with its terminal handed to whoever shows it.
+
+use std::io::{IsTerminal, PipeReader};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
+use std::path::PathBuf;
+
+use nix::errno::Errno;
+use nix::libc;
+use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
+
+use super::EngineError;
+use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
+
+/// How often a changed window size is noticed. Its signal would need a handler in a process that may have threads.
+const LOOK_AT_SIZE_MS: u8 = 200;
+
+/// A shell in a node whose terminal somebody else shows. Dropping it ends what runs in it.
+#[derive(Debug)]
+pub struct NodeShell {
+    /// The side of the terminal on which one reads what it shows and writes what is typed.
+    pub terminal: OwnedFd,
+    running: Running,
+}
+
+impl NodeShell {
+    /// Waits for its end; its exit code.
+    pub fn finish(&self) -> Result<i32, EngineError> {
+        Ok(self.running.finish()?)
+    }
+}
+
+/// Opens a shell on a new terminal of (rows, columns), with these variables besides its own.
+pub fn open(
+    sandbox: &Sandbox,
+    node: &str,
+    size: (u16, u16),
+    env: &[(String, String)],
+) -> Result<NodeShell, EngineError> {
+    start(sandbox, node, size, shell_in(node, env))
+}
+
+fn start(sandbox: &Sandbox, node: &str, size: (u16, u16), spec: SpawnSpec<'_>) -> Result<NodeShell, EngineError> {
+    let mut running = sandbox.spawn(node, &SpawnSpec { tty: Some(size), ..spec })?;
+    let terminal =
+        running.take_terminal().ok_or_else(|| SandboxError::Remote("the node gave no terminal for it".into()))?;
+    Ok(NodeShell { terminal, running })
+}
+
+/// Tells a terminal its size, and with it the programs on it.
+pub fn resize(terminal: BorrowedFd<'_>, (rows, columns): (u16, u16)) {
+    let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: the structure lives through the call.
+    unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
+}
+
+/// `bash`, or `sh` where a node has none.
+fn shell_in<'a>(node: &str, env: &[(String, String)]) -> SpawnSpec<'a> {
+    let program = "if command -v bash >/dev/null; then exec bash; else exec sh; fi";
+    let prompt = ("PS1".into(), format!("{node}$ "));
+    SpawnSpec {
+        argv: vec!["sh".into(), "-c".into(), program.into()],
+        env: env.iter().cloned().chain([prompt]).collect(),
+        cwd: PathBuf::from("/root"),
+        who: Who::Guest,
+        tty: None,
+        keep: false,
+        files: Vec::new(),
+    }
+}
+
+/// Runs a shell in the node until it ends; its exit code. Without a terminal it reads commands from the input.
+pub fn shell(sandbox: &Sandbox, node: &str) -> Result<i32, EngineError> {
+    attached(sandbox, node, shell_in(node, &[]))
+}
+
+/// Runs a program with this process's input and outputs, whatever they are; its exit code.
+pub fn run(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<i32, EngineError> {
+    attached(sandbox, node, SpawnSpec { argv: argv.to_vec(), env: Vec::new(), ..shell_in(node, &[]) })
+}
+
+/// Starts a program without input; both its outputs go to the pipe.
+pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
+    let ((nothing, _), (output, theirs)) = (pipe()?, pipe()?);
+    let files = vec![nothing.as_fd(), theirs.as_fd(), theirs.as_fd()];
+    let spec = SpawnSpec { argv: argv.to_vec(), env: Vec::new(), files, ..shell_in(node, &[]) };
+    Ok((sandbox.spawn(node, &spec)?, output.into()))
+}
+
+/// On a terminal of its own where this process is on one.
+fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
+    let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
+    if !stdin.is_terminal() || !stdout.is_terminal() {
+        return super::hand::run(sandbox, node, spec);
+    }
+    spec.env.push(("TERM".to_owned(), std::env::var("TERM").unwrap_or_else(|_| "xterm".into())));
+    let size = window_size(stdout.as_fd());
+    let program = start(sandbox, node, (size.ws_row, size.ws_col), spec)?;
+    let _raw = RawMode::enter(stdin.as_fd());
+    relay(&program.terminal, stdin.as_fd(), stdout.as_fd(), size);
+    program.finish()
+}
+
+/// Moves bytes both ways until the shell closes its side.
+fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size: libc::winsize) {
+    let mut size = size;
+    let mut input_open = true;
+    let mut bytes = [0u8; 16 * 1024];
+    loop {
+        let mut fds = vec![PollFd::new(terminal.as_fd(), PollFlags::POLLIN)];
+        if input_open {
+            fds.push(PollFd::new(stdin, PollFlags::POLLIN));
+        }
+        match nix::poll::poll(&mut fds, PollTimeout::from(LOOK_AT_SIZE_MS)) {
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(_) => return,
+        }
+        let now = window_size(stdout);
+        if (now.ws_row, now.ws_col) != (size.ws_row, size.ws_col) {
+            size = now;
+            resize(terminal.as_fd(), (size.ws_row, size.ws_col));
+        }
+        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+        if ready[0] {
+            match nix::unistd::read(terminal, &mut bytes) {
+                Ok(count) if count > 0 => write_all(stdout, &bytes[..count]),
+                Err(Errno::EINTR) => {}
+                _ => return,
+            }
+        }
+        if ready.get(1) == Some(&true) {
+            match nix::unistd::read(stdin, &mut bytes) {
+                Ok(count) if count > 0 => write_all(terminal.as_fd(), &bytes[..count]),
+                Err(Errno::EINTR) => {}
+                _ => input_open = false,
+            }
+        }
+    }
+}
+
+pub(super) fn write_all(fd: BorrowedFd<'_>, mut bytes: &[u8]) {
+    while !bytes.is_empty() {
+        match nix::unistd::write(fd, bytes) {
+            Ok(count) => bytes = &bytes[count..],
+            Err(Errno::EINTR) => {}
+            Err(_) => return,
+        }
+    }
+}
+
+fn window_size(fd: BorrowedFd<'_>) -> libc::winsize {
+    let mut size = libc::winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
+    // SAFETY: the structure lives through the call; on failure it keeps its defaults.
+    unsafe { libc::ioctl(fd.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
+    size
+}
+
+/// The terminal hands every key on, until this is dropped.
+struct RawMode<'a> {
+    fd: BorrowedFd<'a>,
+    before: Option<Termios>,
+}
+
+impl<'a> RawMode<'a> {
+    fn enter(fd: BorrowedFd<'a>) -> Self {
+        let before = tcgetattr(fd).ok();
+        if let Some(before) = &before {
+            let mut raw = before.clone();
+            cfmakeraw(&mut raw);
+            let _ = tcsetattr(fd, SetArg::TCSANOW, &raw);
+        }
+        Self { fd, before }
+    }
+}
+
+impl Drop for RawMode<'_> {
+    fn drop(&mut self) {
+        if let Some(before) = &self.before {
+            let _ = tcsetattr(self.fd, SetArg::TCSADRAIN, before);
+        }
+    }
+}

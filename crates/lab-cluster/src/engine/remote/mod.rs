@@ -1,0 +1,199 @@
+//! The engine `remote`: a swarm that was there before us, found as the `docker` command finds it. A class outgrows one machine by it.
+//!
+//! The lab's commands run on this machine, in a sandbox with one node, `manager1`, and no way out but a [gate](gate) to the
+//! swarm's API. So there are no shells on the swarm's machines and no faults, and steps that need them are skipped.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use hyper::Method;
+use hyper::body::Bytes;
+use serde_json::Value;
+
+use super::dockerd::images;
+use super::{
+    Bare, Cluster, ClusterSpec, Command, Elsewhere, Engine, EngineError, ExecOptions, ExecResult, Lifetime, NodePlan,
+    Progress,
+};
+use lab_sandbox::state;
+
+mod gate;
+mod rules;
+mod upstream;
+
+use gate::Gate;
+use rules::{LABEL, MADE};
+use upstream::Upstream;
+
+/// One of the lab's images: where it is, the others are.
+const AN_IMAGE: &str = "/images/swarmlab/web:1.0/json";
+
+/// A swarm elsewhere.
+pub struct Remote;
+
+impl Engine for Remote {
+    fn name(&self) -> &'static str {
+        "remote"
+    }
+
+    fn lacks(&self, feature: &str) -> Option<String> {
+        Some(format!("on a swarm that is not the lab's own, `{feature}` cannot be looked at from here"))
+    }
+
+    fn refuses(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
+        let swarm = find()?;
+        wait(async {
+            for kind in MADE {
+                for object in gate::list(&swarm, kind).await? {
+                    let name = kind.name(&object);
+                    // a stack puts its name before those of its services
+                    let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
+                    if kind.is_everybodys(&object) || !(words.contains(name) || words.contains(stack)) {
+                        continue;
+                    }
+                    let word = kind.word();
+                    let whose = match kind.run(&object) {
+                        Some(run) => format!("It is of a run that was killed, or still runs ({LABEL}={run})"),
+                        None => "It is not the lab's, so it is left alone".to_owned(),
+                    };
+                    return Err(format!(
+                        "the swarm has a {word} `{name}` already, and the chapter uses that name. {whose}: remove it \
+                         (`docker {word} rm {name}`), or take another swarm"
+                    ));
+                }
+            }
+            Ok(())
+        })
+    }
+
+    fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
+        if spec.lifetime == Lifetime::Detached {
+            return Err(EngineError::Spec(
+                "a lab on a swarm elsewhere ends with its command: use `swarmlab run` without --keep".into(),
+            ));
+        }
+        if !spec.form_swarm {
+            return Err(EngineError::Spec(
+                "this chapter makes its swarm itself, and so cannot use one that exists".into(),
+            ));
+        }
+        let swarm = find()?;
+        let (elsewhere, lent) = wait(look(&swarm, spec))?;
+        let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
+        let sandbox = Bare.boot(&only, progress)?;
+        let outside = sandbox.socket("manager1")?;
+        let inside = outside.with_file_name(state::INSIDE).join("docker.sock");
+        let run = format!("{}-{:08x}", spec.name, tag());
+        let gate = Gate::open(swarm, run, lent, &[&outside, &inside])
+            .map_err(|error| EngineError::Spec(format!("open a socket for the lab's commands: {error}")))?;
+        Ok(Box::new(Borrowed { gate, sandbox, elsewhere }))
+    }
+}
+
+/// Tells runs apart that have the same process number on two machines.
+fn tag() -> u32 {
+    use std::hash::{BuildHasher, Hasher};
+    let seed = std::collections::hash_map::RandomState::new().build_hasher().finish();
+    u32::try_from(seed >> 32).unwrap_or_default()
+}
+
+fn find() -> Result<Upstream, EngineError> {
+    let found = docker_endpoint::find(&Default::default(), &|name| std::env::var(name).ok());
+    found.map(Upstream).map_err(EngineError::Spec)
+}
+
+/// Runs it to its end; what fails is about the swarm.
+fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| EngineError::Spec(format!("start an event loop: {error}")))?;
+    runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` speaks to: {why}")))
+}
+
+/// What the swarm has in common with the lab's own; gives it the lab's images where it has one machine and lacks them, and says whether
+/// it did.
+async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), String> {
+    let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
+    let Value::Array(nodes) = nodes else {
+        let why = nodes["message"].as_str().unwrap_or("it does not tell its nodes");
+        return Err(format!("{why} (HTTP {status})"));
+    };
+    let (status, _) = swarm.ask(&Method::GET, AN_IMAGE, Bytes::new()).await?;
+    let lent = !status.is_success();
+    if lent {
+        let archive = images::archive().map_err(|error| error.to_string())?;
+        if nodes.len() > 1 {
+            let path = images::archive_path().map_err(|error| error.to_string())?;
+            return Err(format!(
+                "its machines do not have the lab's images. Bring this file to each of them, and type `docker load -i` with it: {}",
+                path.display()
+            ));
+        }
+        swarm.load(Bytes::from(archive)).await.map_err(|why| format!("load the lab's images: {why}"))?;
+    }
+    let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
+    let names: BTreeSet<String> = names.map(str::to_owned).collect();
+    let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
+    Ok((Elsewhere { same_machines: names == wanted && nodes.len() == wanted.len() }, lent))
+}
+
+/// The swarm while a lab uses it.
+struct Borrowed {
+    /// Closed before the sandbox is dropped.
+    gate: Gate,
+    /// Where the lab's commands run.
+    sandbox: Box<dyn Cluster>,
+    elsewhere: Elsewhere,
+}
+
+impl Borrowed {
+    fn no_power(&self) -> EngineError {
+        EngineError::Spec(
+            "the machines of a swarm that is not the lab's own are not switched off and on from here".into(),
+        )
+    }
+}
+
+impl Cluster for Borrowed {
+    fn engine(&self) -> &str {
+        "remote"
+    }
+
+    fn nodes(&self) -> &[NodePlan] {
+        self.sandbox.nodes()
+    }
+
+    fn elsewhere(&self) -> Option<Elsewhere> {
+        Some(self.elsewhere)
+    }
+
+    fn socket(&self, node: &str) -> Result<PathBuf, EngineError> {
+        self.sandbox.socket(node)
+    }
+
+    fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
+        self.sandbox.exec(node, command, options)
+    }
+
+    fn shell(&self, node: &str) -> Result<i32, EngineError> {
+        self.sandbox.shell(node)
+    }
+
+    fn kill_node(&self, _: &str) -> Result<(), EngineError> {
+        Err(self.no_power())
+    }
+
+    fn pause_node(&self, _: &str) -> Result<(), EngineError> {
+        Err(self.no_power())
+    }
+
+    fn start_node(&self, _: &str) -> Result<(), EngineError> {
+        Err(self.no_power())
+    }
+
+    fn shutdown(&self) -> Result<(), EngineError> {
+        // first whoever could make something
+        let ended = self.sandbox.shutdown();
+        self.gate.close().map_err(EngineError::Spec)?;
+        ended
+    }
+}

@@ -1,0 +1,129 @@
+//! State that is needed to resume a lab and isn't on its nodes' disks: its faults, and the standalone containers that were
+//! running. It is written at boot and after every fault, not only by `stop`, because a lab can lose power at any time.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Broken, Cluster, EngineError, api};
+use lab_sandbox::{Sandbox, SandboxError, state};
+use versioned_file::{self, FileFormat, FormatError};
+
+/// Longest time for one answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Its version also covers the layout of the directory around the file.
+const FORMAT: FileFormat = FileFormat { name: "the lab's saved state", version: 1, max_bytes: 4 << 20 };
+
+/// The contents of the file [`state::KEPT`].
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SavedState {
+    #[serde(default = "versioned_file::first_version")]
+    format_version: u32,
+    /// The engine that wrote the disks. Release 0.1.0 didn't record it.
+    #[serde(default)]
+    pub engine: Option<String>,
+    /// Whether the lab was running. In a lab that isn't running now, it means that the lab ended without `stop`.
+    #[serde(default)]
+    pub running: bool,
+    /// The standalone containers that were running at `stop`, by node. Managers replace the containers of tasks.
+    containers: BTreeMap<String, Vec<String>>,
+    /// Network faults, and nodes that were off or paused.
+    broken: Broken,
+}
+
+impl SavedState {
+    /// The state of a cluster that keeps running.
+    pub fn while_running(cluster: &dyn Cluster) -> Self {
+        Self {
+            format_version: FORMAT.version,
+            engine: Some(cluster.engine().to_owned()),
+            running: true,
+            containers: BTreeMap::new(),
+            broken: cluster.broken().unwrap_or_default(),
+        }
+    }
+
+    /// The state of a cluster that is about to be stopped.
+    pub fn at_stop(cluster: &dyn Cluster) -> Self {
+        let saved = Self::while_running(cluster);
+        Self { running: false, containers: saved.standalone(cluster, "/containers/json"), ..saved }
+    }
+
+    /// Reads the state in a lab's disk directory; `None` if there is none.
+    pub fn read(dir: &Path) -> Result<Option<Self>, FormatError> {
+        FORMAT.read(&dir.join(state::KEPT))
+    }
+
+    /// Writes the state to a lab's disk directory. From then on the disks outlive the sandbox.
+    pub fn write(&self, dir: &Path) -> Result<(), EngineError> {
+        let path = dir.join(state::KEPT);
+        let what = format!("save the lab's state to {}", path.display());
+        Ok(versioned_file::write(&path, self).map_err(|source| SandboxError::Io { what, source })?)
+    }
+
+    /// Reapplies the network faults and switches off the nodes that were off, before any daemon has started, so that the swarm never
+    /// sees them healed. Returns those nodes.
+    pub fn break_early(&mut self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
+        self.broken.faults.drain(..).try_for_each(|fault| sandbox.fault(&fault))?;
+        let off: Vec<String> =
+            self.broken.nodes.iter().filter(|down| !down.paused).map(|down| down.name.clone()).collect();
+        off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
+    }
+
+    /// Restarts the containers and reapplies the faults in a cluster that began to boot at `booted`. A failure is reported and
+    /// doesn't stop the rest.
+    pub fn restore(&self, cluster: &dyn Cluster, booted: Timestamp) {
+        let containers = if self.running { self.interrupted(cluster, booted) } else { self.containers.clone() };
+        for (node, ids) in &containers {
+            for id in ids {
+                if let Err(why) = call(cluster, node, "POST", &format!("/containers/{id}/start")) {
+                    eprintln!("{node}: couldn't restart the container {}: {why}", id.get(..12).unwrap_or(id));
+                }
+            }
+        }
+        let faults = self.broken.faults.iter().map(|fault| cluster.fault(fault));
+        let nodes = self.broken.nodes.iter().map(|down| match down.paused {
+            true => cluster.pause_node(&down.name),
+            false => cluster.kill_node(&down.name),
+        });
+        for error in faults.chain(nodes).filter_map(Result::err) {
+            eprintln!("couldn't reapply a fault: {error}");
+        }
+    }
+
+    /// The standalone containers that were running when the lab lost power. A daemon that finds such a container at startup
+    /// records that it exited just then.
+    fn interrupted(&self, cluster: &dyn Cluster, booted: Timestamp) -> BTreeMap<String, Vec<String>> {
+        let mut containers = self.standalone(cluster, "/containers/json?all=1");
+        for (node, ids) in &mut containers {
+            ids.retain(|id| {
+                let details = call(cluster, node, "GET", &format!("/containers/{id}/json")).unwrap_or_default();
+                let exited = details["State"]["FinishedAt"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
+                details["State"]["Status"] == "exited" && exited.is_some_and(|time| time >= booted)
+            });
+        }
+        containers
+    }
+
+    /// The IDs of the containers listed at `path` that don't belong to a task, on the nodes that are up and answer.
+    fn standalone(&self, cluster: &dyn Cluster, path: &str) -> BTreeMap<String, Vec<String>> {
+        let up = cluster.nodes().iter().filter(|node| !self.broken.nodes.iter().any(|down| down.name == node.name));
+        up.filter_map(|node| {
+            let list = call(cluster, &node.name, "GET", path).ok()?;
+            let own = list.as_array()?.iter().filter(|one| one["Labels"]["com.docker.swarm.task.id"].is_null());
+            let ids: Vec<String> = own.filter_map(|one| Some(one["Id"].as_str()?.to_owned())).collect();
+            (!ids.is_empty()).then(|| (node.name.clone(), ids))
+        })
+        .collect()
+    }
+}
+
+fn call(cluster: &dyn Cluster, node: &str, method: &str, path: &str) -> Result<Value, String> {
+    let socket = cluster.socket(node).map_err(|error| error.to_string())?;
+    api::call(&socket, method, path, None, TIMEOUT).map_err(|error| error.to_string())
+}

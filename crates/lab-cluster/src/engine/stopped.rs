@@ -1,0 +1,109 @@
+//! Labs that have disks and aren't running: finds them, decides whether they can be resumed, and deletes them.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::daemon::Daemon;
+use super::saved_state::SavedState;
+use super::{ClusterSpec, EngineError};
+use lab_sandbox::disks::DiskStore;
+use lab_sandbox::{SandboxError, state};
+
+/// Docker's default for `--cert-expiry`.
+const CERTIFICATE_LIFETIME: Duration = Duration::from_secs(90 * 24 * 3600);
+
+/// Whether a cluster of this name has disks and isn't running, because it was halted or lost power.
+pub fn halted(name: &str) -> Result<bool, EngineError> {
+    Ok(DiskStore::open()?.is_stopped(name))
+}
+
+/// Whether a cluster of this name has disks and ended without being halted.
+pub fn was_interrupted(name: &str) -> bool {
+    let store = DiskStore::open().ok().filter(|store| store.is_stopped(name));
+    store.is_some_and(|store| matches!(SavedState::read(&store.dir_of(name)), Ok(Some(saved)) if saved.running))
+}
+
+/// Deletes the disks of a cluster that isn't running, if it has any.
+pub fn discard(name: &str) -> Result<(), EngineError> {
+    Ok(DiskStore::open()?.discard(name)?)
+}
+
+/// What a cluster boots from. The default is empty disks in its state directory.
+#[derive(Default)]
+pub struct BootDisks {
+    /// The disk directory, unless that is the state directory.
+    pub dir: Option<PathBuf>,
+    /// The state to restore, if the cluster resumes.
+    pub saved: Option<SavedState>,
+}
+
+/// Finds the disks of a persistent cluster that resumes, or deletes the old ones of a cluster that doesn't.
+pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, EngineError> {
+    let store = DiskStore::open()?;
+    if let Some(why) = store.volatile().filter(|_| daemon.keeps_disks()) {
+        eprintln!(
+            "This lab's disks may be lost when you log out or reboot, because {why}. To keep them, set \
+             SWARMLAB_STATE_DIR to a directory on a local disk."
+        );
+    }
+    if !spec.resume {
+        store.discard(&spec.name)?;
+    }
+    move_to_persistent(&store);
+    let saved = if spec.resume { resumable(&store.dir_of(&spec.name), spec, daemon)? } else { None };
+    Ok(BootDisks { dir: store.separate_dir_of(&spec.name).filter(|_| daemon.keeps_disks()), saved })
+}
+
+/// Reads a lab's saved state and checks that this cluster can boot from its disks. Nothing is changed.
+fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Option<SavedState>, SandboxError> {
+    let rebuild =
+        format!("move {} away and run `swarmlab start`, which rebuilds the lab from your progress", dir.display());
+    let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
+    let Some(saved) = saved else { return Ok(None) };
+    if !daemon.keeps_disks() || saved.engine.as_ref().is_some_and(|engine| engine != daemon.engine()) {
+        let engine = saved.engine.as_deref().unwrap_or("embedded");
+        return Err(SandboxError::Refused(format!(
+            "this lab's disks were written by the {engine} engine, and the {} engine can't use them. \
+             Run `swarmlab start --engine {engine}` to resume it, or `swarmlab stop --discard` to delete its disks",
+            daemon.engine()
+        )));
+    }
+    for node in spec.nodes() {
+        let disks = state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk));
+        if let Some(missing) = disks.iter().find(|disk| !disk.is_dir()) {
+            let (node, missing) = (&node.name, missing.display());
+            return Err(SandboxError::Refused(format!("{node}'s disk {missing} is missing. To continue, {rebuild}.")));
+        }
+    }
+    let idle = dir.join(state::KEPT).metadata().and_then(|file| file.modified()).map(|time| time.elapsed());
+    if matches!(idle, Ok(Ok(idle)) if idle > CERTIFICATE_LIFETIME) {
+        eprintln!(
+            "This lab hasn't run for more than 90 days, so its nodes' certificates may have expired. If nodes stay Down, \
+             run `swarmlab stop --discard` and `swarmlab start` to rebuild it from your progress."
+        );
+    }
+    Ok(Some(saved))
+}
+
+/// Moves the labs that were stopped in the runtime directory. A lab that can't be moved stays usable where it is.
+pub fn move_to_persistent(store: &DiskStore) {
+    if let Err(error) = store.sweep() {
+        tracing::warn!(%error, "leftover disks could not be deleted");
+    }
+    // A damaged or newer lab stays untouched; resuming it reports why.
+    for name in store.unmoved().into_iter().filter(|name| SavedState::read(&store.dir_of(name)).is_ok()) {
+        let to = store.path().display();
+        match store.move_lab(&name) {
+            Ok(displaced) => {
+                eprintln!("Moved the disks of {name} to {to}, where they survive logout and reboot.");
+                if let Some(path) = displaced {
+                    eprintln!("Another lab of that name was already there. It is now in {}.", path.display());
+                }
+            }
+            Err(error) => eprintln!(
+                "Couldn't move the disks of {name} to {to}: {error}\nThey may be lost when you log out or reboot. \
+                 The next `swarmlab start` or `swarmlab stop` tries again."
+            ),
+        }
+    }
+}

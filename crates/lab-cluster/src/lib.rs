@@ -1,0 +1,14 @@
+//! Starts clusters of nodes and gives access to them: engines, port forwarding, probes and checks of this machine.
+//!
+//! This crate knows nothing about chapters or steps.
+
+pub mod background;
+pub mod engine;
+pub mod forward;
+pub mod host_command;
+pub mod host_http;
+pub mod interrupt;
+pub mod machine;
+pub mod netview;
+pub mod probe;
+pub mod tunnel;

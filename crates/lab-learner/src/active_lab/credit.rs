@@ -1,0 +1,59 @@
+//! Gathers the evidence that a step which passed is the learner's own work. [`lab::Progress`] decides whether it counts.
+
+use lab::{Evidence, ProgressEvent, Step, StepKind, StepState};
+
+use super::Lesson;
+use super::typed::Histories;
+use lab_cluster::engine::Cluster;
+use lab_runner::error::Failure;
+
+/// What became of a step that passed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Credit {
+    /// It counts as done.
+    Given,
+    /// Nothing shows that the learner ran this demo.
+    NotRun,
+    /// The exercise was never set up. The text is the condition of its starting state that isn't met.
+    NotStarted(String),
+}
+
+impl Lesson {
+    /// Whether a step that has just passed counts. `evidence` is what the caller knows; it's returned with the rest filled in.
+    pub fn weigh(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
+        let progress = self.progress();
+        let is_open = self.state(&step.id) == StepState::Open;
+        let missing = is_open.then(|| self.never_begun(cluster, step)).flatten();
+        evidence.started = missing.is_none();
+        if step.kind == StepKind::Demo && !progress.credits(step, evidence) {
+            evidence.typed = Histories::of(cluster).typed(&self.lab, &progress, step);
+        }
+        let credit = match missing {
+            _ if progress.credits(step, evidence) => Credit::Given,
+            Some(check) => Credit::NotStarted(check.words.clone()),
+            None => Credit::NotRun,
+        };
+        (credit, evidence)
+    }
+
+    /// Reports a step that has just passed.
+    pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, Failure> {
+        // The attendant may have seen the starting state in the meantime.
+        self.refresh()?;
+        let (credit, evidence) = self.weigh(cluster, step, evidence);
+        if credit == Credit::Given {
+            self.report(ProgressEvent::Passed(step, evidence))?;
+            self.report_typed(cluster)?;
+        }
+        Ok(credit)
+    }
+
+    /// Reports what the shell histories show of the demos that the learner has passed by.
+    pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), Failure> {
+        let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
+        let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);
+        let events: Vec<_> =
+            passed_by.map(|step| ProgressEvent::Typed(step, histories.typed(&lab, &progress, step))).collect();
+        self.edit(|session, _| events.into_iter().for_each(|event| session.apply(&lab, event)))
+    }
+}

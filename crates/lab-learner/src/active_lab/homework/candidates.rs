@@ -1,0 +1,169 @@
+//! Decides which answers `submit` may hand in for an exercise, given the sheet and the recorded attempts.
+//!
+//! Newer work wins over older work, but an answer that the student wrote or edited by hand is only ever added to.
+
+use classroom::sheet::Typed;
+
+use super::notes::Submitted;
+use super::transcript::{self, Entry, Line};
+use lab_runner::digest::key;
+
+/// How many attempts are replayed in search of one that passes.
+const MAX_TRIED: usize = 5;
+
+/// Where an answer comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// The recorded attempt with this number, from 1.
+    Attempt(usize),
+    /// The sheet, unchanged.
+    Sheet,
+    /// The sheet, followed by what was typed since the last `submit`.
+    SheetAndNewer,
+}
+
+/// An answer that could be handed in.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Candidate {
+    /// Where it comes from.
+    pub origin: Origin,
+    /// Its commands.
+    pub commands: Vec<Typed>,
+}
+
+/// Everything that is known about the answer to one exercise.
+pub struct Work<'a> {
+    /// The commands in the sheet.
+    pub written: Vec<Typed>,
+    /// The recorded attempts, oldest first.
+    pub attempts: Vec<&'a [Line]>,
+    /// What the last `submit` did.
+    pub submitted: Option<&'a Submitted>,
+}
+
+impl Work<'_> {
+    /// The possible answers, the preferred one first; never empty. With `anew`, recorded work replaces edits of the sheet.
+    pub fn candidates(&self, anew: bool) -> Vec<Candidate> {
+        let sheet = Candidate { origin: Origin::Sheet, commands: self.written.clone() };
+        if anew || !self.is_edited() {
+            let numbers = (1..=self.attempts.len()).rev();
+            let changes = |number: &usize| transcript::changes_something(self.attempts[number - 1]);
+            let mut recorded: Vec<Candidate> =
+                numbers.filter(changes).take(MAX_TRIED).filter_map(|n| self.attempt(n)).collect();
+            if recorded.is_empty() {
+                recorded.push(self.attempt(self.attempts.len()).unwrap_or(sheet));
+            }
+            return recorded;
+        }
+        let Some(submitted) = self.submitted.filter(|submitted| self.continues(submitted)) else { return vec![sheet] };
+        if !transcript::changes_something(self.latest().get(submitted.lines..).unwrap_or_default()) {
+            return vec![sheet];
+        }
+        let newer = transcript::answer(self.latest()).into_iter().filter(|entry| entry.source >= submitted.lines);
+        let commands = self.written.iter().cloned().chain(newer.map(|entry| entry.typed)).collect();
+        vec![Candidate { origin: Origin::SheetAndNewer, commands }, sheet]
+    }
+
+    /// The attempt with this number, from 1, unless it has no commands.
+    pub fn attempt(&self, number: usize) -> Option<Candidate> {
+        let commands = commands(self.attempts.get(number.checked_sub(1)?)?);
+        (!commands.is_empty()).then_some(Candidate { origin: Origin::Attempt(number), commands })
+    }
+
+    /// The recorded commands that belong to an answer of this origin.
+    pub fn recorded(&self, origin: Origin) -> (&[Line], Vec<Entry>) {
+        let lines = match origin {
+            Origin::Attempt(number) => self.attempts[number - 1],
+            Origin::Sheet | Origin::SheetAndNewer => self.latest(),
+        };
+        (lines, transcript::answer(lines))
+    }
+
+    /// Whether the sheet's own answer leaves out work that was done in the lab since the last `submit`.
+    pub fn has_unused_work(&self) -> bool {
+        let used = self.submitted.filter(|submitted| self.continues(submitted)).map_or(0, |submitted| submitted.lines);
+        transcript::changes_something(self.latest().get(used..).unwrap_or_default())
+    }
+
+    /// What to remember after handing in `chosen`. `read_back` is that answer as the new sheet has it; `None` marks it as the
+    /// student's own choice, which a later `submit` doesn't replace.
+    pub fn receipt(&self, chosen: Origin, read_back: Option<&[Typed]>) -> Option<Submitted> {
+        // commands that were left out stay newer than the sheet
+        if chosen == Origin::Sheet && self.has_unused_work() {
+            return self.submitted.cloned();
+        }
+        let digest = read_back.filter(|_| matches!(chosen, Origin::Attempt(_))).map(digest);
+        Some(Submitted { digest, attempt: self.latest().first().and_then(|line| line.at), lines: self.latest().len() })
+    }
+
+    fn latest(&self) -> &[Line] {
+        self.attempts.last().copied().unwrap_or_default()
+    }
+
+    /// Whether the latest attempt is the one that the last `submit` saw.
+    fn continues(&self, submitted: &Submitted) -> bool {
+        submitted.lines > 0 && submitted.attempt == self.latest().first().and_then(|line| line.at)
+    }
+
+    fn is_edited(&self) -> bool {
+        match self.submitted {
+            _ if self.written.is_empty() => false,
+            Some(submitted) => submitted.digest != Some(digest(&self.written)),
+            // 0.1.0 left no receipt, but what it wrote is the start of a recording
+            None => !self.attempts.iter().any(|lines| commands(lines).starts_with(&self.written)),
+        }
+    }
+}
+
+fn commands(lines: &[Line]) -> Vec<Typed> {
+    transcript::answer(lines).into_iter().map(|entry| entry.typed).collect()
+}
+
+fn digest(commands: &[Typed]) -> String {
+    key(&commands.iter().flat_map(|typed| [typed.node.as_bytes(), typed.line.as_bytes()]).collect::<Vec<_>>())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn attempt(start: u64, lines: &[&str]) -> Vec<Line> {
+        let line =
+            |(at, line): (u64, &&str)| Line { node: "n".into(), line: (*line).into(), at: Some(at), ..Line::default() };
+        (start..).zip(lines).map(line).collect()
+    }
+
+    fn sheet(lines: &[&str]) -> Vec<Typed> {
+        lines.iter().map(|line| Typed { node: "n".into(), line: (*line).into() }).collect()
+    }
+
+    fn offered(work: &Work<'_>, anew: bool) -> Vec<String> {
+        let text = |one: Candidate| one.commands.into_iter().map(|typed| typed.line).collect::<Vec<_>>().join(" ");
+        work.candidates(anew).into_iter().map(text).collect()
+    }
+
+    #[test]
+    fn newer_work_replaces_a_recorded_answer_and_only_extends_an_edited_one() {
+        let (first, longer, other) = (attempt(1, &["a", "b"]), attempt(1, &["a", "b", "c"]), attempt(9, &["x"]));
+        let work = Work { written: Vec::new(), attempts: vec![&first], submitted: None };
+        let receipt = work.receipt(Origin::Attempt(1), Some(&sheet(&["a", "b"]))).unwrap();
+        let second = |written: &[&str], attempts| Work { written: sheet(written), attempts, submitted: Some(&receipt) };
+        assert_eq!(offered(&second(&["a", "b"], vec![&longer]), false), ["a b c"]);
+        assert_eq!(offered(&second(&["a", "b"], vec![&first, &other]), false), ["x", "a b"]);
+        assert_eq!(offered(&second(&["a"], vec![&first]), false), ["a"], "a deleted line stays deleted");
+        assert_eq!(offered(&second(&["mine"], vec![&longer]), false), ["mine c", "mine"]);
+        assert_eq!(offered(&second(&["mine"], vec![&longer]), true), ["a b c"]);
+        let restarted = second(&["mine"], vec![&first, &other]);
+        assert_eq!(offered(&restarted, false), ["mine"]);
+        assert!(restarted.has_unused_work());
+    }
+
+    #[test]
+    fn a_sheet_without_a_receipt_is_replaced_only_if_it_was_recorded() {
+        let (lines, look) = (attempt(1, &["a", "b"]), attempt(9, &["docker node ls"]));
+        let work = |written: &[&str]| Work { written: sheet(written), attempts: vec![&lines, &look], submitted: None };
+        assert_eq!(offered(&work(&["a"]), false), ["a b"]);
+        assert_eq!(offered(&work(&["mine"]), false), ["mine"]);
+    }
+}

@@ -1,0 +1,284 @@
+//! `.typed.json` in an assignment's folder: what the student did for each exercise, collected from the nodes' journals.
+//!
+//! Everything that was added after release 0.1.0 is optional, and the version is still 1. The attendant of a lab that 0.1.0
+//! opened may still be running, and it would erase a file with any other version.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{ErrorKind, Read};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nix::fcntl::{Flock, FlockArg};
+use serde::{Deserialize, Serialize};
+
+use super::transcript::{self, Line};
+use crate::journal::{self, Event, Header};
+use crate::session::Session;
+use lab_cluster::engine::{Cluster, Command, ExecOptions, ExecResult};
+use lab_runner::error::Failure;
+use versioned_file::replace;
+
+const FILE: &str = ".typed.json";
+const FORMAT_VERSION: u32 = 1;
+/// The largest file that is read or written.
+const MAX_BYTES: usize = 64 << 20;
+/// How much of one node's journal is read for one attempt.
+const MAX_JOURNAL: u64 = 8 << 20;
+/// How many earlier attempts at one exercise are kept.
+const MAX_ATTEMPTS: usize = 20;
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The content of the file.
+#[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Notes {
+    format_version: u32,
+    /// The exercise that the lab was opened for.
+    #[serde(default)]
+    pub now: Option<String>,
+    /// How many lines of each node's shell history were read. Only nodes that 0.1.0 started are read this way.
+    #[serde(default)]
+    seen: BTreeMap<String, usize>,
+    /// The latest attempt at each exercise.
+    #[serde(default)]
+    typed: BTreeMap<String, Vec<Line>>,
+    /// The attempts before it, oldest first.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    earlier: BTreeMap<String, Vec<Vec<Line>>>,
+    /// How far each node's journal was read.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    journals: BTreeMap<String, Cursor>,
+    /// What `submit` last did for each exercise.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub submitted: BTreeMap<String, Submitted>,
+    #[serde(skip)]
+    folder: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Cursor {
+    id: u64,
+    offset: u64,
+}
+
+/// What `submit` last did for an exercise, so that the next one can tell new work from edits of the sheet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Submitted {
+    /// A digest of the answer in the sheet, if it came from the recording alone.
+    pub digest: Option<String>,
+    /// When the latest attempt began.
+    pub attempt: Option<u64>,
+    /// How many lines that attempt had.
+    pub lines: usize,
+}
+
+impl Notes {
+    /// Reads the file in this folder. One that is damaged or from a newer version is an error, and is never written to.
+    pub fn read(folder: &Path) -> Result<Self, Failure> {
+        #[derive(Deserialize)]
+        struct Version {
+            format_version: u32,
+        }
+        let path = folder.join(FILE);
+        let refuse = |why: String| Failure::usage(format!("{}, the record of your commands, {why}", path.display()));
+        let damaged = |why: &dyn std::fmt::Display| {
+            refuse(format!(
+                "is damaged ({why}). Fix it, or move it away to start a new record; sheet.md keeps its answers"
+            ))
+        };
+        let mut bytes = Vec::new();
+        match File::open(&path).and_then(|file| file.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                return Ok(Self { format_version: FORMAT_VERSION, folder: folder.to_owned(), ..Self::default() });
+            }
+            Err(error) => return Err(refuse(format!("can't be read: {error}"))),
+            Ok(size) if size > MAX_BYTES => return Err(damaged(&format!("it is larger than {} MiB", MAX_BYTES >> 20))),
+            Ok(_) => {}
+        }
+        match serde_json::from_slice::<Version>(&bytes).map_err(|error| damaged(&error))?.format_version {
+            0 => Err(damaged(&"there is no format_version 0")),
+            FORMAT_VERSION => {
+                let notes = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
+                Ok(Self { folder: folder.to_owned(), ..notes })
+            }
+            newer => Err(refuse(format!(
+                "has format_version {newer}, but this swarmlab reads only version {FORMAT_VERSION}. Use a newer swarmlab"
+            ))),
+        }
+    }
+
+    /// Changes the file under a lock, because the attendant changes it too.
+    pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, Failure> {
+        let path = folder.join(FILE);
+        let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("can't write {}: {why}", path.display()));
+        let lock = Flock::lock(File::open(folder).map_err(|error| failed(&error))?, FlockArg::LockExclusive);
+        let _lock = lock.map_err(|(_, errno)| failed(&errno))?;
+        let before = Self::read(folder)?;
+        let mut notes = before.clone();
+        let result = change(&mut notes);
+        if notes != before {
+            let bytes = serde_json::to_vec(&notes).map_err(|error| failed(&error))?;
+            if bytes.len() > MAX_BYTES {
+                return Err(failed(&"it is full. Run `swarmlab submit`, then move the file away"));
+            }
+            replace(&path, &bytes).map_err(|error| failed(&error))?;
+        }
+        Ok(result)
+    }
+
+    /// Starts a new attempt at an exercise, on fresh machines. The attempt before it is kept if it changed anything.
+    pub fn begin(&mut self, exercise: &str) {
+        self.now = Some(exercise.to_owned());
+        self.seen.clear();
+        self.journals.clear();
+        if let Some(last) = self.typed.remove(exercise).filter(|lines| transcript::changes_something(lines)) {
+            let earlier = self.earlier.entry(exercise.to_owned()).or_default();
+            earlier.push(last);
+            earlier.drain(..earlier.len().saturating_sub(MAX_ATTEMPTS));
+        }
+    }
+
+    /// The attempts at an exercise, oldest first. The last one may be empty.
+    pub fn attempts(&self, exercise: &str) -> Vec<&[Line]> {
+        let earlier = self.earlier.get(exercise).into_iter().flatten().map(Vec::as_slice);
+        earlier.chain([self.typed.get(exercise).map_or(&[][..], Vec::as_slice)]).collect()
+    }
+
+    /// Adds a line to the current attempt.
+    pub(super) fn push(&mut self, line: Line) {
+        if let Some(now) = &self.now {
+            self.typed.entry(now.clone()).or_default().push(line);
+        }
+    }
+
+    /// Collects what happened on the nodes since the last call. The first call on fresh nodes switches their journals on.
+    pub fn follow(&mut self, cluster: &dyn Cluster) {
+        let Some(now) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
+        let down = cluster.broken().unwrap_or_default().nodes;
+        // a node that is off or frozen keeps its journal until it runs again
+        for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
+            while self.read_journal(cluster, &node.name, &now) {}
+        }
+    }
+
+    /// Whether the open lab belongs to this assignment and is ready. Another assignment, or the book, may use the same chapter.
+    fn owns_open_lab(&self) -> bool {
+        let folder = self.folder.canonicalize().ok();
+        Session::load().is_ok_and(|session| session.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
+    }
+
+    /// Reads the next part of a node's journal; `true` if there is more.
+    fn read_journal(&mut self, cluster: &dyn Cluster, node: &str, exercise: &str) -> bool {
+        let cursor = self.journals.get(node).copied();
+        let offset = cursor.map_or(0, |cursor| cursor.offset);
+        let Some(result) = run(cluster, node, &["swarmlab", journal::MODE, "read", &offset.to_string()]) else {
+            return false;
+        };
+        // the program of 0.1.0 refuses the mode with exit code 2
+        if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
+            self.read_history(cluster, node);
+        }
+        let mut lines = result.stdout.split_inclusive(|byte| *byte == b'\n').filter(|line| line.ends_with(b"\n"));
+        let Some(Header { id, size }) = lines.next().and_then(|line| serde_json::from_slice(line).ok()) else {
+            return false;
+        };
+        if cursor.is_some_and(|cursor| cursor.id != id || cursor.offset > size) {
+            // the machines were replaced, by `swarmlab reset` for example; the next call reads them from the start
+            self.begin(exercise);
+            return false;
+        }
+        let mut end = offset;
+        for line in lines.filter(|_| offset < MAX_JOURNAL) {
+            end += line.len() as u64;
+            // a power cut can leave half an event
+            if let Ok(event) = serde_json::from_slice(line) {
+                self.apply(exercise, node, event);
+            }
+        }
+        self.seen.remove(node);
+        self.journals.insert(node.to_owned(), Cursor { id, offset: end });
+        end > offset && end < size
+    }
+
+    /// The nodes whose journals have grown beyond what is read.
+    pub fn overflowing(&self) -> impl Iterator<Item = &str> {
+        self.journals.iter().filter(|(_, cursor)| cursor.offset >= MAX_JOURNAL).map(|(node, _)| node.as_str())
+    }
+
+    fn apply(&mut self, exercise: &str, node: &str, event: Event) {
+        let lines = self.typed.entry(exercise.to_owned()).or_default();
+        let line = |at: u64, line: String| Line { node: node.to_owned(), line, at: Some(at), ..Line::default() };
+        match event {
+            Event::Begin { at, shell, line: text } => lines.push(Line { shell: Some(shell), ..line(at, text) }),
+            Event::End { began, at, status, with_input } => {
+                let is_it = |line: &&mut Line| line.node == node && line.at == Some(began) && line.file.is_none();
+                if let Some(command) = lines.iter_mut().rev().find(is_it) {
+                    (command.ended, command.status) = (Some(at), Some(status));
+                    command.line = with_input.unwrap_or_else(|| std::mem::take(&mut command.line));
+                }
+            }
+            Event::File { at, path, mut commands } => {
+                if commands.is_empty() {
+                    commands.push(String::new());
+                }
+                lines.extend(commands.into_iter().map(|text| Line { file: Some(path.clone()), ..line(at, text) }));
+            }
+        }
+    }
+
+    /// Reads the new lines of the shell history, which is all that a node of 0.1.0 records.
+    fn read_history(&mut self, cluster: &dyn Cluster, node: &str) {
+        let seen = *self.seen.entry(node.to_owned()).or_default();
+        let result = run(cluster, node, &["tail", "-n", &format!("+{}", seen + 1), "/root/.bash_history"]);
+        let text = result.map(|result| String::from_utf8_lossy(&result.stdout).into_owned()).unwrap_or_default();
+        for line in text.lines() {
+            self.push(Line { node: node.to_owned(), line: line.to_owned(), ..Line::default() });
+        }
+        self.seen.insert(node.to_owned(), seen + text.lines().count());
+    }
+}
+
+/// `None` if the node went down meanwhile.
+fn run(cluster: &dyn Cluster, node: &str, argv: &[&str]) -> Option<ExecResult> {
+    let options =
+        ExecOptions { timeout: READ_TIMEOUT, output_limit: journal::MAX_READ + 1024, ..ExecOptions::default() };
+    cluster.exec(node, &Command::Argv(argv.iter().map(|word| (*word).to_owned()).collect()), &options).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_damaged_or_newer_file_is_refused_by_name_and_left_untouched() {
+        let folder = tempfile::tempdir().unwrap();
+        for (text, says) in [
+            ("", "is damaged"),
+            (r#"{"format_version":1,"typed":{"a":[{"no"#, "is damaged"),
+            (r#"{"format_version":1,"typed":7}"#, "is damaged"),
+            (r#"{"format_version":2,"typed":7}"#, "Use a newer swarmlab"),
+        ] {
+            std::fs::write(folder.path().join(FILE), text).unwrap();
+            let error = Notes::edit(folder.path(), |notes| notes.begin("a")).unwrap_err().to_string();
+            assert!(error.contains(FILE) && error.contains(says), "{error}");
+            assert_eq!(std::fs::read_to_string(folder.path().join(FILE)).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn reopening_an_exercise_keeps_the_attempts_that_changed_something() {
+        let folder = tempfile::tempdir().unwrap();
+        let old = r#"{"format_version":1,"now":"a","seen":{"manager1":1},"typed":{"a":[{"node":"manager1","line":"docker swarm init"}]}}"#;
+        std::fs::write(folder.path().join(FILE), old).unwrap();
+        let look = |notes: &mut Notes| {
+            notes.begin("a");
+            notes.push(Line { node: "manager1".into(), line: "docker node ls".into(), ..Line::default() });
+        };
+        Notes::edit(folder.path(), look).unwrap();
+        Notes::edit(folder.path(), look).unwrap();
+        let notes = Notes::read(folder.path()).unwrap();
+        let first_lines: Vec<&str> = notes.attempts("a").iter().map(|lines| lines[0].line.as_str()).collect();
+        assert_eq!(first_lines, ["docker swarm init", "docker node ls"]);
+    }
+}

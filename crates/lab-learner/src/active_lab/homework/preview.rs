@@ -1,0 +1,81 @@
+//! Replays a student's answers with the checks that they can see, as the teacher's `swarmlab grade` will.
+
+use classroom::Files;
+use classroom::assignment::Exercise;
+use classroom::grade::Replay;
+use classroom::sheet::{self, Sheet};
+use lab::{Command, Status};
+
+use super::Homework;
+use super::candidates::Candidate;
+use lab_cluster::engine;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::replay::{Answer, Site};
+use lab_runner::worker_pool::{self, Jobs};
+
+/// An exercise and its possible answers.
+pub struct Choice<'a> {
+    /// The exercise.
+    pub exercise: &'a Exercise,
+    /// The answers, the preferred one first.
+    pub candidates: Vec<Candidate>,
+    /// The replay of the first one, once [`replay`] has run.
+    pub replay: Option<Replay>,
+}
+
+/// Replays each exercise's candidates until one passes, and moves the one with the most passing checks to the front. `files` are
+/// those beside the sheet.
+pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [Choice<'_>]) -> Result<(), Failure> {
+    let has_work =
+        |choice: &Choice<'_>| !choice.candidates[0].commands.is_empty() && !choice.exercise.checks.is_empty();
+    let todo: Vec<(usize, &Choice<'_>)> = choices.iter().enumerate().filter(|(_, choice)| has_work(choice)).collect();
+    if todo.is_empty() {
+        return Ok(());
+    }
+    eprintln!(
+        "Replaying {} on fresh machines, as your teacher will ...",
+        lab_runner::report::count(todo.len(), "answer")
+    );
+    let engine = engine::by_name(engine)?;
+    let site = Site::new(&*engine, &Content::Embedded).map_err(Failure::io("a temporary folder"))?;
+    let best = |(_, choice): &(usize, &Choice<'_>)| {
+        let exercise = choice.exercise;
+        let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
+        let mut best: Option<(usize, Replay)> = None;
+        for (at, candidate) in choice.candidates.iter().enumerate() {
+            let commands = as_graded(homework, exercise, candidate);
+            let (replay, _) = site.replay(&Answer { exercise, fixtures, commands: &commands, files });
+            let last = replay.trouble.is_some() || replay.checks.iter().all(|check| check.status != Status::Fail);
+            if best.as_ref().is_none_or(|(_, best)| passed(&replay) > passed(best)) {
+                best = Some((at, replay));
+            }
+            if last {
+                break;
+            }
+        }
+        best
+    };
+    let mut results = Vec::new();
+    worker_pool::side_by_side(Jobs::of(None), &todo, best, |(at, _), best| {
+        results.extend(best.map(|best| (*at, best)))
+    });
+    for (at, (best, replay)) in results {
+        choices[at].candidates[..=best].rotate_right(1);
+        choices[at].replay = Some(replay);
+    }
+    Ok(())
+}
+
+/// How many checks passed.
+pub fn passed(replay: &Replay) -> usize {
+    replay.checks.iter().filter(|check| check.status == Status::Pass).count()
+}
+
+/// The commands that the teacher's parser will find in the sheet, within its limits.
+fn as_graded(homework: &Homework, exercise: &Exercise, candidate: &Candidate) -> Vec<Command> {
+    let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
+    let answers = [(exercise.id.clone(), candidate.commands.clone())].into();
+    let text = sheet::write(assignment, edition, None, &answers, &Default::default());
+    Sheet::read(sheet::FILE, &text, assignment, edition).0.answers.remove(&exercise.id).unwrap_or_default()
+}

@@ -1,0 +1,80 @@
+//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each is taken before
+//! the learner has the cluster. An empty entry stands for one that couldn't be restored. The cache can be deleted at any time.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+
+use lab::{Lab, Step};
+use sha2::{Digest, Sha256};
+
+use lab_cluster::engine::{Cluster, EngineError};
+use lab_runner::executor::Snapshot;
+use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
+
+/// The oldest entries are deleted to stay within this number.
+const MAX_ENTRIES: usize = 32;
+/// Older entries aren't used, because a learner would wonder about the ages of objects.
+const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+
+/// The cache entry for one sequence of steps, whether or not it exists.
+pub struct Entry(PathBuf);
+
+impl Entry {
+    /// Returns `None` if there is no cache, or nothing to save.
+    pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
+        if steps.is_empty() {
+            return None;
+        }
+        let mut key = Sha256::new();
+        key.update(format!("{} {} {} {:?} {steps:?}", build_identity(), state::privileged(), lab.id, lab.cluster));
+        fixtures.map_or(Ok(()), |dir| add_files(&mut key, dir)).ok()?;
+        let key: String = format!("{:x}", key.finalize()).chars().take(32).collect();
+        let entry = cache_dir()?.join("prepared").join(key);
+        if age(&entry) > Some(MAX_AGE) {
+            state::remove(&entry).ok()?;
+        }
+        Some(Self(entry))
+    }
+
+    /// The snapshot to boot from, if there is a usable one.
+    pub fn snapshot(&self) -> Option<Snapshot> {
+        Snapshot::open(&self.0)
+    }
+
+    /// Takes a snapshot of a cluster that has just been prepared. The caller must hold the lock of the open lab.
+    pub fn save(&self, cluster: &dyn Cluster, steps: &[Step]) -> Result<(), EngineError> {
+        if self.0.exists() {
+            return Ok(());
+        }
+        let io = |source| SandboxError::Io { what: format!("write {}", self.0.display()), source };
+        let partial = self.0.with_file_name("partial");
+        state::remove(&partial)?;
+        if Snapshot::take(cluster, &steps.iter().collect::<Vec<_>>(), &partial)?.is_none() {
+            return Ok(());
+        }
+        fs::rename(&partial, &self.0).map_err(io)?;
+        let entries = fs::read_dir(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
+        let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
+        entries.sort_by_cached_key(|entry| age(entry));
+        Ok(entries.iter().skip(MAX_ENTRIES).try_for_each(|entry| state::remove(entry))?)
+    }
+}
+
+fn age(path: &Path) -> Option<Duration> {
+    path.metadata().and_then(|found| found.modified()).ok()?.elapsed().ok()
+}
+
+fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
+    let entries: BTreeSet<PathBuf> = fs::read_dir(dir)?.flatten().map(|entry| entry.path()).collect();
+    for path in entries {
+        key.update(format!("{:?}", path.file_name()));
+        match path.symlink_metadata()? {
+            found if found.is_dir() => add_files(key, &path)?,
+            found if found.is_file() => drop(io::copy(&mut fs::File::open(&path)?, key)?),
+            _ => {}
+        }
+    }
+    Ok(())
+}

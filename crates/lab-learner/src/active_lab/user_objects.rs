@@ -1,0 +1,120 @@
+//! What a learner made in a lab besides its steps: what would be lost with its machines.
+//!
+//! Whatever the steps make has a name that stands in them. Everything else is somebody's own.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use lab::Lab;
+use serde_json::Value;
+
+use crate::session::{Session, cluster_name};
+use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
+
+/// Longest time for one answer. A node that is silent has nothing to say; a busy machine answers late.
+const TIMEOUT: Duration = Duration::from_secs(5);
+/// Made by Docker itself.
+const DOCKER_S: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge", "ingress"];
+
+/// `the service mine`, `/root/note on worker1`: what there is now, or was when the lab was switched off; nothing where all
+/// of it comes from the steps.
+pub fn of_lab(lab: &Lab, session: &Session) -> Vec<String> {
+    let name = cluster_name(lab);
+    match engine::attach(&name) {
+        Ok(cluster) => of(&*cluster, lab),
+        // Only `stop` takes the inventory.
+        Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
+        Err(_) if engine::halted(&name).unwrap_or(false) => session.left(&lab.id),
+        Err(_) => Vec::new(),
+    }
+}
+
+fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
+    let known = Known::of(lab);
+    let off = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
+    let on = || cluster.nodes().iter().filter(|node| off.iter().all(|off| off.name != node.name));
+    let mut found = BTreeSet::new();
+    for node in on() {
+        let where_it_is = format!(" on {}", node.name);
+        for (kind, path, name) in [("container", "/containers/json?all=1", "/Names/0"), ("volume", "/volumes", "/Name")]
+        {
+            let own = list(cluster, &node.name, path).unwrap_or_default();
+            found.extend(known.others(&own, name).map(|name| format!("the {kind} {name}{where_it_is}")));
+        }
+        let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
+        let files = cluster.exec(&node.name, &Command::Shell("ls /root".to_owned()), &options).unwrap_or_default();
+        let files = String::from_utf8_lossy(&files.stdout).into_owned();
+        found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{where_it_is}")));
+    }
+    // one manager speaks for all; without a leader none does, and each takes its time to say so
+    let mut managers = on().filter(|node| node.role != Role::Worker);
+    let Some(speaker) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
+        return found.into_iter().collect();
+    };
+    for (kind, path, name) in [
+        ("service", "/services", "/Spec/Name"),
+        ("secret", "/secrets", "/Spec/Name"),
+        ("config", "/configs", "/Spec/Name"),
+        ("network", "/networks", "/Name"),
+    ] {
+        let own = list(cluster, &speaker.name, path).unwrap_or_default();
+        found.extend(known.others(&own, name).map(|name| format!("the {kind} {name}")));
+    }
+    found.into_iter().collect()
+}
+
+/// What a node lists; `None` where it gives no answer, or a refusal.
+fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
+    let answer = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
+    // volumes come in an object
+    answer.get("Volumes").unwrap_or(&answer).as_array().cloned()
+}
+
+/// Whether Docker made it for something else: a task's container, a volume without a name.
+fn is_made(object: &Value) -> bool {
+    let name = object["Name"].as_str().unwrap_or_default();
+    let nameless = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+    nameless || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
+}
+
+/// The words of a lab's steps.
+struct Known(BTreeSet<String>);
+
+impl Known {
+    fn of(lab: &Lab) -> Self {
+        let lines = |step: &lab::Step| -> Vec<String> {
+            let commands = step.way().iter().chain(&step.reset).map(|command| command.line.clone());
+            commands.chain([step.task.clone()]).collect()
+        };
+        let text = lab.steps.iter().flat_map(lines).collect::<Vec<_>>().join(" ");
+        let part_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        let words = text.split(|c| !part_of_name(c)).map(|word| word.trim_matches('.').to_owned());
+        Self(words.chain(DOCKER_S.map(str::to_owned)).collect())
+    }
+
+    /// The names of those that no step makes.
+    fn others<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
+        let names = all.iter().filter(|one| !is_made(one)).filter_map(move |one| one.pointer(name)?.as_str());
+        names.map(|name| name.trim_start_matches('/')).filter(|name| !self.has(name))
+    }
+
+    /// Whether a step names it, or a stack and what is in it: `shop_web`.
+    fn has(&self, name: &str) -> bool {
+        self.0.contains(name) || name.split('_').all(|part| self.0.contains(part))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn what_a_step_names_is_the_step_s() {
+        let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
+        let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
+        let known = Known::of(&lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap());
+        assert!(known.has("web") && known.has("ingress"));
+        assert!(!known.has("mine") && !known.has("web2") && !known.has("my_web"));
+    }
+}

@@ -1,0 +1,150 @@
+//! Where a lab's nodes ask the attendant: a socket in each node's own folder, at which `swarmlab check`, `hint`,
+//! `status` and `hand` are carried out outside and their output comes back.
+//!
+//! Whoever asks may be hostile: one of four commands is run, with at most a step's name, and nothing else of what a node
+//! says is used. [`super::in_node`] is the other side.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use lab_sandbox::state;
+
+/// The socket in a node's folder.
+pub const SOCKET: &str = "lab.sock";
+/// Bytes of a question.
+const LONGEST: u64 = 1024;
+/// How long a client may take to ask, and to take in what it is told.
+const PATIENCE: Duration = Duration::from_secs(10);
+/// Questions of one node that are answered at the same time.
+const AT_ONCE: usize = 4;
+
+/// What a node asks.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Question {
+    /// `check`, `hint`, `status` or `hand`, and perhaps a step or a way.
+    pub words: Vec<String>,
+    /// Whether colours are welcome.
+    pub colours: bool,
+}
+
+/// A piece of the answer, one on a line.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Answer {
+    /// Something to print.
+    Text(String),
+    /// The exit code: the last piece.
+    Exit(u8),
+}
+
+/// What a node may have done for it.
+pub fn allowed(words: &[String]) -> bool {
+    let plain = |word: &String| word.len() <= 40 && word.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
+    let step = |word: &String| plain(word) && !word.starts_with('-');
+    match words {
+        [verb] => ["check", "hint", "status", "hand"].contains(&verb.as_str()),
+        [verb, way] if verb == "hand" => ["up", "down"].contains(&way.as_str()),
+        [verb, word] => ["check", "hint"].contains(&verb.as_str()) && step(word),
+        _ => false,
+    }
+}
+
+/// Listens in the folder of every node.
+pub fn open(dir: &Path, nodes: &[String]) {
+    for node in nodes {
+        let path = state::node_dir(dir, node).join(state::INSIDE).join(SOCKET);
+        // of an earlier attendant; a link that a node has put there is only taken away, never followed
+        let _ = std::fs::remove_file(&path);
+        match UnixListener::bind(&path).and_then(|listener| state::hand_over(&path).map(|()| listener)) {
+            Ok(listener) => {
+                std::thread::spawn(move || serve(&listener));
+            }
+            Err(error) => eprintln!("{node} cannot ask for checks: {error}"),
+        }
+    }
+}
+
+fn serve(listener: &UnixListener) {
+    let busy = Arc::new(AtomicUsize::new(0));
+    for client in listener.incoming().flatten() {
+        if busy.fetch_add(1, Ordering::SeqCst) >= AT_ONCE {
+            busy.fetch_sub(1, Ordering::SeqCst);
+            continue;
+        }
+        let busy = Arc::clone(&busy);
+        std::thread::spawn(move || {
+            if let Err(error) = answer(&client) {
+                eprintln!("a node's question: {error}");
+            }
+            busy.fetch_sub(1, Ordering::SeqCst);
+        });
+    }
+}
+
+fn answer(client: &UnixStream) -> std::io::Result<()> {
+    client.set_read_timeout(Some(PATIENCE))?;
+    client.set_write_timeout(Some(PATIENCE))?;
+    let mut line = String::new();
+    BufReader::new(client.take(LONGEST)).read_line(&mut line)?;
+    let question: Question = serde_json::from_str(&line)?;
+    if !allowed(&question.words) {
+        return tell(client, &Answer::Exit(2));
+    }
+    let (mut output, ours) = std::io::pipe()?;
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("swarmlab").args(&question.words);
+    command.env("CLICOLOR_FORCE", if question.colours { "1" } else { "0" });
+    command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
+    let mut child = command.spawn()?;
+    // the command holds the writing ends: with them open here, reading would never end
+    drop(command);
+    let mut bytes = [0u8; 4096];
+    let mut kept = Vec::new();
+    loop {
+        let count = output.read(&mut bytes)?;
+        kept.extend_from_slice(&bytes[..count]);
+        let whole = if count == 0 { kept.len() } else { kept.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
+        let text: Vec<u8> = kept.drain(..whole).collect();
+        if !text.is_empty() && tell(client, &Answer::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
+            // nobody listens any more
+            let _ = child.kill();
+        }
+        if count == 0 {
+            break;
+        }
+    }
+    let code = child.wait()?.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
+    tell(client, &Answer::Exit(code))
+}
+
+fn tell(mut client: &UnixStream, answer: &Answer) -> std::io::Result<()> {
+    let mut line = serde_json::to_vec(answer)?;
+    line.push(b'\n');
+    client.write_all(&line)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_may_ask_for_four_things_and_nothing_else() {
+        let asks = |line: &str| allowed(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        for good in ["check", "check 14", "check scale-web", "hint", "hint scale-web", "status", "hand", "hand down"] {
+            assert!(asks(good), "{good}");
+        }
+        for bad in
+            ["", "solve", "stop", "check --labs", "check a/b", "check a b", "status --format", "hint ../x", "hand x"]
+        {
+            assert!(!asks(bad), "{bad}");
+        }
+    }
+}

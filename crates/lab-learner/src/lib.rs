@@ -1,0 +1,11 @@
+//! Everything that belongs to one learner: their progress, the active lab and its watcher, their terminals, and the student's side
+//! of a class. The front ends `lab-tui` and `lab-web` are built on it.
+
+pub mod active_lab;
+pub mod class;
+pub mod consent;
+pub mod daemon;
+pub mod journal;
+pub mod session;
+pub mod terminal;
+pub mod watcher;

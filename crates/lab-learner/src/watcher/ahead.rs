@@ -1,0 +1,37 @@
+//! Follows the next few demos, so that a learner doesn't have to run `check` after each command, and notes which exercises have
+//! reached their starting state. [`Tracker::asks`] chooses the steps.
+
+use lab::{Evidence, ProgressEvent, StepKind, Tracker};
+
+use crate::active_lab::Lesson;
+use crate::active_lab::credit::Credit;
+use lab_cluster::engine::Cluster;
+use lab_runner::error::Failure;
+use lab_runner::executor::{Executor, Observer};
+
+/// Looks at those steps once. Returns their numbers, and whether the checks that it looked at pass.
+pub fn look(lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, Failure> {
+    let (lab, progress, unchanged) = (lesson.lab.clone(), lesson.progress(), lesson.clone());
+    let lacks = |feature: &str| unchanged.lacks(feature);
+    let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));
+    let mut seen = Vec::new();
+    for (step, checks) in Tracker::asks(&lab, &|id| progress.known(id)) {
+        let passes = executor.first_failing_in(&observer, checks).is_none();
+        seen.push((step.number, passes));
+        match (step.kind, passes) {
+            (StepKind::Exercise, true) => lesson.report(ProgressEvent::Started(step))?,
+            (StepKind::Demo, true) => {
+                let (credit, evidence) = lesson.weigh(cluster, step, Evidence::default());
+                if credit == Credit::Given && executor.passes_now(step) {
+                    lesson.report(ProgressEvent::Noticed(step, evidence))?;
+                    lesson.report_typed(cluster)?;
+                }
+            }
+            (StepKind::Demo, false) if !progress.step(step).seen_failing => {
+                lesson.report(ProgressEvent::Failing(step))?;
+            }
+            (_, false) => {}
+        }
+    }
+    Ok(seen)
+}

@@ -1,0 +1,87 @@
+//! Judges the step that a subscriber has on screen, one round in each look.
+
+use std::time::{Duration, Instant};
+
+use lab::{Evidence, Standing, Step, StepJudge, StepKind, StepState, WaitPolicy};
+
+use super::event::News;
+use super::pace::{WITH_EVENTS, WITHOUT_EVENTS, longest_for};
+use crate::active_lab::Lesson;
+use crate::active_lab::credit::Credit;
+use lab_cluster::engine::Cluster;
+use lab_runner::error::Failure;
+
+/// What has been seen of one step since it came on screen.
+pub struct Focus {
+    step: Step,
+    judge: StepJudge,
+    since: Instant,
+    standing: Standing,
+    saw_failing: bool,
+    /// The step passes, and the subscriber knows all there is to know about that.
+    settled: bool,
+}
+
+impl Focus {
+    pub fn new(step: &Step) -> Self {
+        Self {
+            step: step.clone(),
+            judge: StepJudge::new(step, WaitPolicy::Forever),
+            since: Instant::now(),
+            standing: Standing::Waiting,
+            saw_failing: false,
+            settled: false,
+        }
+    }
+
+    /// The step's index in its lab.
+    pub fn index(&self) -> usize {
+        self.step.number - 1
+    }
+
+    /// Whether all checks pass, but not yet for long enough.
+    pub fn is_confirming(&self) -> bool {
+        self.standing == Standing::Confirming
+    }
+
+    /// The longest pause before the next look.
+    pub fn longest_pause(&self) -> Duration {
+        match self.step.kind {
+            _ if self.settled => WITH_EVENTS,
+            StepKind::Exercise => longest_for(&self.step.checks),
+            // A demo counts once it's in the shell history, and no event announces that.
+            StepKind::Demo => WITHOUT_EVENTS,
+        }
+    }
+
+    /// Observes the step's checks once.
+    pub fn look(&mut self, lesson: &Lesson, cluster: &dyn Cluster) -> News {
+        let (standing, checks, busy) = lesson.observe(cluster, &self.step, &mut self.judge, self.since.elapsed());
+        self.standing = standing;
+        self.saw_failing |= standing == Standing::Waiting;
+        self.settled &= standing == Standing::Passed;
+        News::Checks(self.index(), checks, busy)
+    }
+
+    /// Reports the step to the learner's progress if it has just passed.
+    pub fn credit(&mut self, lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Option<News>, Failure> {
+        if self.standing != Standing::Passed || self.settled {
+            return Ok(None);
+        }
+        lesson.refresh()?;
+        if lesson.state(&self.step.id) != StepState::Open && !self.saw_failing {
+            self.settled = true;
+            return Ok(None);
+        }
+        let mut evidence = Evidence::default();
+        evidence.saw_failing = self.saw_failing;
+        Ok(match lesson.credit(cluster, &self.step, evidence)? {
+            Credit::Given => {
+                self.settled = true;
+                Some(News::Done(self.index()))
+            }
+            Credit::NotRun => None,
+            Credit::NotStarted(missing) => Some(News::ForNothing(self.index(), missing)),
+        })
+    }
+}

@@ -1,0 +1,220 @@
+//! The watcher observes the open lab while its learner works, and reports what it sees to [`lab::Progress`].
+//!
+//! `learn` and `serve` subscribe to it and name the step that is on screen. The lab's [attendant](crate::daemon) runs it without
+//! a subscriber, to follow the demos ahead. It only reads the cluster, and only writes the progress file.
+
+mod ahead;
+pub mod event;
+mod focus;
+pub mod pace;
+
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use lab::StepProgress;
+
+use crate::active_lab::Lesson;
+use event::News;
+use focus::Focus;
+use lab_cluster::engine::Cluster;
+use lab_runner::error::Failure;
+use pace::{PAUSE, Pace, WITH_EVENTS, longest_for, respite};
+
+/// A subscription to a watcher, which has its own thread because a look takes as long as the cluster needs to answer. Dropping
+/// the subscription ends the thread.
+pub struct Watcher(Arc<Control>);
+
+#[derive(Default)]
+struct Control {
+    request: Mutex<Request>,
+    changed: Condvar,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Request {
+    /// The index of the step to judge.
+    step: Option<usize>,
+    /// Counts the requests, so that a repeated one is noticed.
+    serial: usize,
+    /// After a slow look, the next one may be delayed.
+    may_wait: bool,
+    cancelled: bool,
+}
+
+impl Control {
+    fn lock(&self) -> MutexGuard<'_, Request> {
+        self.request.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Request)) {
+        change(&mut self.lock());
+        self.changed.notify_all();
+    }
+
+    /// Waits while `condition` holds. Returns false if the time ran out.
+    fn wait_while(&self, time: Duration, condition: impl Fn(&Request) -> bool) -> bool {
+        let waited = self.changed.wait_timeout_while(self.lock(), time, |now| condition(now) && !now.cancelled);
+        !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
+    }
+}
+
+impl Watcher {
+    /// Starts watching, and sends what is new to `subscriber`.
+    pub fn subscribe(lesson: Lesson, step: Option<usize>, subscriber: impl Fn(News) + Send + 'static) -> Self {
+        let control = Arc::new(Control::default());
+        control.change(|request| request.step = step);
+        let handle = Self(Arc::clone(&control));
+        std::thread::spawn(move || Watch::new(lesson, &subscriber, None).run(&control));
+        handle
+    }
+
+    /// Judges this step from now on, starting immediately. Without a step, only progress is reported.
+    pub fn look_at(&self, step: Option<usize>) {
+        self.request(step, false);
+    }
+
+    /// The same within about a second, so that scrolling past ten steps doesn't judge each of them. [`News::Done`] isn't sent for a
+    /// demo that was done before that look.
+    pub fn look_soon_at(&self, step: Option<usize>) {
+        self.request(step, true);
+    }
+
+    fn request(&self, step: Option<usize>, may_wait: bool) {
+        self.0.change(|request| *request = Request { step, serial: request.serial + 1, may_wait, ..*request });
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        self.0.change(|request| request.cancelled = true);
+    }
+}
+
+/// What the attendant adds to a watcher.
+pub struct Background<'a> {
+    /// Called before each look.
+    pub before_look: &'a dyn Fn(&dyn Cluster),
+    /// The longest pause between two looks, if `before_look` needs one.
+    pub every: Option<Duration>,
+}
+
+/// Follows the demos ahead of the learner and the starting states of exercises, until the process exits.
+pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
+    let log = |news| {
+        if let News::Trouble(why) = news {
+            eprintln!("{why}");
+        }
+    };
+    Watch::new(lesson, &log, Some(background)).run(&Control::default());
+}
+
+/// The state of a watcher's loop.
+struct Watch<'a> {
+    lesson: Lesson,
+    subscriber: &'a dyn Fn(News),
+    background: Option<Background<'a>>,
+    pace: Pace,
+    focus: Option<Focus>,
+    /// The progress that the subscriber knows.
+    progress: Vec<StepProgress>,
+    /// The last checks or error that the subscriber was sent.
+    status: Option<News>,
+    /// Whether each of the steps ahead passed in the last look.
+    ahead: Vec<(usize, bool)>,
+    /// Whether the current look has found anything new.
+    changed: bool,
+}
+
+impl<'a> Watch<'a> {
+    fn new(lesson: Lesson, subscriber: &'a dyn Fn(News), background: Option<Background<'a>>) -> Self {
+        let (progress, ahead) = Default::default();
+        let pace = Pace::begin();
+        Self { lesson, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
+    }
+
+    fn run(mut self, control: &Control) {
+        let mut serial = 0;
+        loop {
+            let request = *control.lock();
+            if request.cancelled {
+                return;
+            }
+            if self.focus.as_ref().map(Focus::index) != request.step {
+                self.focus = request.step.and_then(|at| self.lesson.lab.steps.get(at)).map(Focus::new);
+            }
+            if std::mem::replace(&mut serial, request.serial) != request.serial {
+                // A subscriber that asks again wants an answer, even if it's the same.
+                self.status = None;
+            }
+            let began = Instant::now();
+            if let Err(failure) = self.look() {
+                self.send(News::Trouble(failure.to_string()));
+            }
+            let next = Instant::now() + respite(began.elapsed()).min(PAUSE * 2);
+            let is_active = std::mem::take(&mut self.changed) || self.focus.as_ref().is_some_and(Focus::is_confirming);
+            let longest = self.longest_pause();
+            self.pace.rest(is_active, longest, |time| control.wait_while(time, |now| now.serial == serial));
+            control.wait_while(next.saturating_duration_since(Instant::now()), |now| now.may_wait);
+        }
+    }
+
+    fn longest_pause(&self) -> Duration {
+        let given = self.lesson.lab.steps.iter().flat_map(|step| &step.given);
+        match &self.background {
+            Some(background) => background.every.unwrap_or_else(|| longest_for(given)),
+            None => self.focus.as_ref().map_or(WITH_EVENTS, Focus::longest_pause),
+        }
+    }
+
+    fn look(&mut self) -> Result<(), Failure> {
+        // Attached anew each time, because `reset` may have replaced it.
+        let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.lesson.cluster());
+        if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
+            (background.before_look)(&**cluster);
+        }
+        self.lesson.refresh()?;
+        self.send_progress();
+        let chapter = &self.lesson.lab.id;
+        match self.lesson.session.open() {
+            Ok(open) if open.chapter == *chapter && !open.unfinished => {}
+            // Nothing that happens in the cluster now is the learner's work.
+            Ok(open) if open.chapter == *chapter => return Err(Failure::usage("the lab is being prepared")),
+            _ => {
+                return Err(Failure::usage(format!("{chapter} was closed; `swarmlab learn {chapter}` opens it again")));
+            }
+        }
+        let Some(cluster) = cluster.transpose()? else { return Ok(()) };
+        self.pace.listen_to(&*cluster);
+        if self.background.is_some() {
+            let ahead = ahead::look(&mut self.lesson, &*cluster)?;
+            self.changed |= ahead != self.ahead;
+            self.ahead = ahead;
+        }
+        let Some(focus) = &mut self.focus else { return Ok(()) };
+        let checks = focus.look(&self.lesson, &*cluster);
+        self.send(checks);
+        let Some(focus) = &mut self.focus else { return Ok(()) };
+        if let Some(news) = focus.credit(&mut self.lesson, &*cluster)? {
+            self.send_progress();
+            self.send(news);
+        }
+        Ok(())
+    }
+
+    fn send_progress(&mut self) {
+        let now = self.lesson.progress();
+        let now: Vec<StepProgress> = self.lesson.lab.steps.iter().map(|step| now.step(step)).collect();
+        if self.progress != now {
+            self.progress.clone_from(&now);
+            self.send(News::Progress(now));
+        }
+    }
+
+    fn send(&mut self, news: News) {
+        let is_status = matches!(news, News::Checks(..) | News::Trouble(_));
+        if !is_status || self.status.replace(news.clone()).as_ref() != Some(&news) {
+            self.changed = true;
+            (self.subscriber)(news);
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Reads an assignment and its roster from a folder.
+
+use std::path::Path;
+
+use classroom::Roster;
+use classroom::assignment::{Assignment, Edition};
+use lab::{Diagnostic, Source};
+
+use crate::content::Content;
+use crate::error::Failure;
+use crate::folder;
+
+/// An assignment with its class.
+pub struct Class {
+    /// The assignment.
+    pub assignment: Assignment,
+    /// As nobody in particular has it.
+    pub any: Edition,
+    /// Who is in the class.
+    pub roster: Roster,
+    /// What is wrong with the roster.
+    pub notes: Vec<Diagnostic>,
+}
+
+impl Class {
+    /// Reads an assignment's folder.
+    pub fn read(folder: &Path, content: &Content) -> Result<Self, Failure> {
+        let files = folder::read(folder)?;
+        let wrong = |found: Vec<Diagnostic>| {
+            Failure::usage(found.iter().map(|one| format!("{}/{one}", folder.display())).collect::<Vec<_>>().join("\n"))
+        };
+        let assignment = Assignment::read(&files, &book(content)?).map_err(wrong)?;
+        let any = assignment.edition_of("").map_err(wrong)?;
+        let (roster, notes) = match files.get("roster.csv") {
+            Some(bytes) => Roster::read("roster.csv", bytes),
+            None => Default::default(),
+        };
+        Ok(Self { assignment, any, roster, notes })
+    }
+}
+
+/// The chapters that exercises can be taken from.
+pub fn book(content: &Content) -> Result<Vec<Source>, Failure> {
+    Ok(content.ids()?.iter().map(|id| content.source(id)).collect::<Result<_, _>>()?)
+}

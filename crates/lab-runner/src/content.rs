@@ -1,0 +1,314 @@
+//! Where chapters, labs and fixtures come from: a folder that was named, the checkout one stands in, or the binary.
+//!
+//! A [`Content`] is a tree of `book/` and `labs/`. Which chapters are labs is told by the folders of `labs/`; the
+//! chapter of `labs/chapter-3` is `book/src/chapter-3.md`.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use lab::{Diagnostic, Lab, Source};
+
+use lab_sandbox::embedded;
+
+/// Why there is no such lab, or none that can be used.
+#[derive(Debug, thiserror::Error)]
+pub enum ContentError {
+    /// The folder of `--labs` holds none.
+    #[error("{}: no `labs` folder in it; --labs wants a folder that holds `labs/` and `book/`", .0.display())]
+    NoLabs(PathBuf),
+    /// A file or folder cannot be read or written.
+    #[error("{}: {why}", path.display())]
+    Io {
+        /// The file or folder.
+        path: PathBuf,
+        /// The system's words.
+        why: io::Error,
+    },
+    /// This is the program of a lab's nodes.
+    #[error("here, inside a lab, this program carries neither book nor labs: use it on your own machine")]
+    Inside,
+    /// No chapter has this name.
+    #[error("no chapter `{name}`{help}")]
+    Unknown {
+        /// The name asked for.
+        name: String,
+        /// The nearest names.
+        help: String,
+    },
+    /// The chapter or its `lab.toml` is malformed.
+    #[error("{}", .0.iter().map(Diagnostic::to_string).collect::<Vec<_>>().join("\n"))]
+    Malformed(Vec<Diagnostic>),
+}
+
+/// A tree of chapters and labs.
+#[derive(Debug, Clone)]
+pub enum Content {
+    /// What the binary carries.
+    Embedded,
+    /// A folder that holds `book/` and `labs/`.
+    Folder(PathBuf),
+    /// An assignment as a student was handed it: its own labs in `exercises/`, the others are the binary's.
+    Assignment(PathBuf),
+}
+
+/// The file by which an assignment's folder is known, and the line by which one that was handed out is.
+const ASSIGNMENT: (&str, &str) = ("assignment.toml", "handout = true");
+
+/// As [`Source::parse`], which knows nothing of what the runner's own machine can do: that is looked at here.
+pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
+    let lab = source.parse(false)?;
+    let (chapter_path, lab_path) = (&source.chapter_path, &source.lab_path);
+    let nodes = lab.cluster.nodes();
+    let mut wrong = Vec::new();
+    for step in &lab.steps {
+        let shown = step.commands.iter().map(|command| (chapter_path, command));
+        let hidden = step.solution.iter().chain(&step.reset).map(|command| (lab_path, command));
+        for (file, command) in shown.chain(hidden).filter(|(_, command)| command.node == lab::LAB_NODE) {
+            let mut say = |found: String, expected: String| {
+                wrong.push(Diagnostic::new(file, command.source_line, found, expected));
+            };
+            match lab_cluster::host_command::parse(&command.line) {
+                Err(expected) => say(format!("`lab$ {}`", command.line), expected),
+                Ok(action) => {
+                    for node in action.nodes().into_iter().filter(|node| !nodes.iter().any(|n| n == node)) {
+                        say(
+                            format!("the node `{node}` of `lab$ {}`", command.line),
+                            format!("one of {}", nodes.join(", ")),
+                        );
+                    }
+                }
+            }
+        }
+    }
+    for check in lab
+        .steps
+        .iter()
+        .flat_map(|step| step.given.iter().chain(&step.checks))
+        .filter(|check| check.node == lab::LAB_NODE)
+    {
+        if let lab::CheckKind::Http { url, .. } = &check.kind
+            && let Some(why) = lab_cluster::host_http::objection(url)
+        {
+            wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` of your own machine"), why));
+        }
+    }
+    if wrong.is_empty() { Ok(lab) } else { Err(wrong) }
+}
+
+impl Content {
+    /// `--labs DIR`, else the assignment or the checkout around the current folder, else what the binary carries.
+    pub fn find(named: Option<&Path>) -> Result<Self, ContentError> {
+        let handed_out = |folder: &Path| {
+            let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
+            text.lines().any(|line| line == ASSIGNMENT.1)
+        };
+        if let Some(folder) = named {
+            if handed_out(folder) {
+                return Ok(Self::Assignment(folder.to_owned()));
+            }
+            return match folder.join("labs").is_dir() {
+                true => Ok(Self::Folder(folder.to_owned())),
+                false => Err(ContentError::NoLabs(folder.to_owned())),
+            };
+        }
+        let here = std::env::current_dir().unwrap_or_default();
+        if handed_out(&here) {
+            return Ok(Self::Assignment(here));
+        }
+        let checkout = here.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
+        match checkout {
+            Some(folder) => Ok(Self::Folder(folder.to_owned())),
+            None if embedded::is_empty() => Err(ContentError::Inside),
+            None => Ok(Self::Embedded),
+        }
+    }
+
+    /// The folder, where there is one: only there can something be recorded.
+    pub fn folder(&self) -> Option<&Path> {
+        match self {
+            Self::Embedded => None,
+            Self::Folder(folder) | Self::Assignment(folder) => Some(folder),
+        }
+    }
+
+    /// The ids of all labs, in order of their numbers.
+    pub fn ids(&self) -> Result<Vec<String>, ContentError> {
+        let mut ids: Vec<String> = match self {
+            Self::Embedded => {
+                let lab = |path: &str| Some(path.strip_prefix("labs/")?.strip_suffix("/lab.toml")?.to_owned());
+                embedded::index().iter().filter_map(|(path, ..)| lab(path)).collect()
+            }
+            Self::Assignment(folder) => {
+                let own = fs::read_dir(folder.join("exercises")).into_iter().flatten().flatten();
+                let own = own.filter(|entry| entry.path().join("lab.toml").is_file());
+                own.filter_map(|entry| entry.file_name().into_string().ok()).chain(Self::Embedded.ids()?).collect()
+            }
+            Self::Folder(folder) => {
+                let labs = folder.join("labs");
+                let mut ids = Vec::new();
+                for entry in fs::read_dir(&labs).map_err(|why| ContentError::Io { path: labs.clone(), why })? {
+                    let entry = entry.map_err(|why| ContentError::Io { path: labs.clone(), why })?;
+                    if entry.path().join("lab.toml").is_file() {
+                        ids.extend(entry.file_name().into_string());
+                    }
+                }
+                ids
+            }
+        };
+        ids.sort_by_key(|id| {
+            (id.rsplit('-').next().and_then(|n| n.parse::<u32>().ok()).unwrap_or(u32::MAX), id.clone())
+        });
+        Ok(ids)
+    }
+
+    /// The files of the lab `id`.
+    pub fn source(&self, id: &str) -> Result<Source, ContentError> {
+        if let Self::Assignment(folder) = self {
+            if !self.is_exercise(id) {
+                return Self::Embedded.source(id);
+            }
+            let own = folder.join("exercises").join(id);
+            let read = |name: &str| {
+                let path = own.join(name);
+                fs::read_to_string(&path).map_err(|why| ContentError::Io { path, why })
+            };
+            return Ok(Source {
+                id: id.to_owned(),
+                chapter: read("chapter.md")?,
+                chapter_path: short(&own.join("chapter.md")),
+                lab: read("lab.toml")?,
+                lab_path: short(&own.join("lab.toml")),
+            });
+        }
+        let (chapter_name, lab_name) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
+        let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| short(&f.join(name)));
+        Ok(Source {
+            id: id.to_owned(),
+            chapter: self.text(&chapter_name)?,
+            chapter_path: path(&chapter_name),
+            lab: self.text(&lab_name)?,
+            lab_path: path(&lab_name),
+        })
+    }
+
+    fn text(&self, name: &str) -> Result<String, ContentError> {
+        match self {
+            Self::Embedded | Self::Assignment(_) => {
+                let file = embedded::index().iter().find(|(path, ..)| *path == name);
+                let text = file.and_then(|(_, from, to)| std::str::from_utf8(&embedded::bytes()[*from..*to]).ok());
+                let missing = || ContentError::Io { path: name.into(), why: io::ErrorKind::NotFound.into() };
+                text.map(str::to_owned).ok_or_else(missing)
+            }
+            Self::Folder(folder) => {
+                let path = folder.join(name);
+                fs::read_to_string(&path).map_err(|why| ContentError::Io { path, why })
+            }
+        }
+    }
+
+    /// Whether the lab is an assignment's own, as students are handed it: it may lack what they are not to know.
+    fn is_exercise(&self, id: &str) -> bool {
+        matches!(self, Self::Assignment(folder) if folder.join("exercises").join(id).join("lab.toml").is_file())
+    }
+
+    fn parse(&self, source: &Source) -> Result<Lab, ContentError> {
+        let parsed = if self.is_exercise(&source.id) { source.parse(true) } else { parse(source) };
+        parsed.map_err(ContentError::Malformed)
+    }
+
+    /// Parses one lab: by id, slug or number.
+    pub fn lab(&self, name: &str) -> Result<(Source, Lab), ContentError> {
+        let ids = self.ids()?;
+        let wanted = if name.chars().all(|c| c.is_ascii_digit()) { format!("chapter-{name}") } else { name.to_owned() };
+        if ids.contains(&wanted) {
+            let source = self.source(&wanted)?;
+            let lab = self.parse(&source)?;
+            return Ok((source, lab));
+        }
+        let mut slugs = BTreeMap::new();
+        for id in &ids {
+            // A malformed neighbour does not keep this lab from being found.
+            if let Ok(source) = self.source(id)
+                && let Ok(lab) = self.parse(&source)
+            {
+                slugs.insert(lab.slug.clone(), (source, lab));
+            }
+        }
+        if let Some(found) = slugs.remove(name) {
+            return Ok(found);
+        }
+        let known: Vec<&str> = ids.iter().map(String::as_str).chain(slugs.keys().map(String::as_str)).collect();
+        Err(ContentError::Unknown { name: name.to_owned(), help: lab::suggestion(name, &known) })
+    }
+
+    /// Parses every lab.
+    pub fn all(&self) -> Result<Vec<(Source, Lab)>, ContentError> {
+        let mut labs = Vec::new();
+        let mut wrong = Vec::new();
+        for id in self.ids()? {
+            let source = self.source(&id)?;
+            match self.parse(&source) {
+                Ok(lab) => labs.push((source, lab)),
+                Err(ContentError::Malformed(more)) => wrong.extend(more),
+                Err(other) => return Err(other),
+            }
+        }
+        if wrong.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(wrong)) }
+    }
+
+    /// A folder with the fixtures of a lab, `None` where it has none. For what the binary carries they are written to
+    /// `into`, which must live as long as they are used.
+    pub fn fixtures(&self, id: &str, into: &Path) -> Result<Option<PathBuf>, ContentError> {
+        match self {
+            Self::Folder(folder) => {
+                let fixtures = folder.join("labs").join(id).join("fixtures");
+                let whole = fixtures.canonicalize().unwrap_or(fixtures);
+                Ok(whole.is_dir().then_some(whole))
+            }
+            Self::Assignment(folder) if folder.join("exercises").join(id).is_dir() => {
+                let fixtures = folder.join("exercises").join(id).join("fixtures");
+                Ok(fixtures.canonicalize().ok().filter(|whole| whole.is_dir()))
+            }
+            Self::Embedded | Self::Assignment(_) => {
+                let prefix = format!("labs/{id}/fixtures/");
+                let written = write_files(&prefix, into)?;
+                Ok((written > 0).then(|| into.to_owned()))
+            }
+        }
+    }
+
+    /// A folder with the whole tree, as `mdbook` wants one; written to `into` for what the binary carries.
+    pub fn tree(&self, into: &Path) -> Result<PathBuf, ContentError> {
+        match self {
+            Self::Folder(folder) => Ok(folder.clone()),
+            Self::Embedded | Self::Assignment(_) => {
+                write_files("", into)?;
+                Ok(into.to_owned())
+            }
+        }
+    }
+}
+
+/// Writes the carried files below `prefix`; tells how many there were.
+fn write_files(prefix: &str, into: &Path) -> Result<usize, ContentError> {
+    let mut written = 0;
+    for (path, from, to) in embedded::index() {
+        let bytes = &embedded::bytes()[*from..*to];
+        let Some(rest) = path.strip_prefix(prefix) else { continue };
+        let to = into.join(rest);
+        let io = |why| ContentError::Io { path: to.clone(), why };
+        if let Some(folder) = to.parent() {
+            fs::create_dir_all(folder).map_err(io)?;
+        }
+        fs::write(&to, bytes).map_err(io)?;
+        written += 1;
+    }
+    Ok(written)
+}
+
+/// The path as one would type it from here.
+fn short(path: &Path) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(&here).unwrap_or(path).display().to_string()
+}

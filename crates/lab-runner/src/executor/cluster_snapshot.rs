@@ -1,0 +1,153 @@
+//! Saves a cluster on which some steps have been done, so that others can boot from it instead of running those steps.
+//!
+//! A saved state is a [copy of the disks](Cluster::snapshot) and a summary of what was running. A cluster that boots from it is
+//! used only once it matches the summary and passes the last step again.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use lab::{LAB_NODE, Step};
+use serde_json::Value;
+
+use super::Executor;
+use super::convergence::{View, list, text, under_way};
+use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
+use lab_sandbox::{SandboxError, state};
+
+/// How long a restored cluster may take to match its summary.
+const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long to wait for the swarm to converge before it's saved.
+const SETTLE: Duration = Duration::from_secs(3);
+/// How long nodes get to learn of each other's endpoints, which a summary doesn't show.
+const GOSSIP: Duration = Duration::from_secs(2);
+const POLL: Duration = Duration::from_millis(200);
+const API_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// In a snapshot's directory. The summary is written last.
+const SUMMARY: &str = "summary";
+const DISKS: &str = "disks";
+/// Starts a fact that only a swarm with a leader can tell.
+const NODE: &str = "node ";
+/// Ends the one fact that waiting can't make true once another manager has been elected.
+const LEADS: &str = " is the leader";
+
+/// A saved state in a directory.
+pub struct Snapshot(PathBuf);
+
+impl Snapshot {
+    /// The one in this directory, if it's complete.
+    pub fn open(dir: &Path) -> Option<Self> {
+        dir.join(SUMMARY).exists().then(|| Self(dir.to_owned()))
+    }
+
+    /// Saves a cluster on which `steps` have just been done. Returns `None` if its engine can't do that.
+    pub fn take(cluster: &dyn Cluster, steps: &[&Step], dir: &Path) -> Result<Option<Self>, EngineError> {
+        // A task that is being replaced would be gone by the time a restored cluster is compared.
+        let deadline = Instant::now() + SETTLE;
+        while steps.last().is_some_and(|last| under_way(cluster, last).is_some()) && Instant::now() < deadline {
+            std::thread::sleep(POLL);
+        }
+        let Summary(before) = Summary::of(cluster, true);
+        if !cluster.snapshot(&dir.join(DISKS))? {
+            return Ok(None);
+        }
+        // What changed during the copy may be in it either way.
+        let Summary(after) = Summary::of(cluster, true);
+        // The book relies on the first manager leading until a fault says otherwise.
+        let any_may_lead = steps.iter().flat_map(|step| step.way()).any(|command| command.node == LAB_NODE);
+        let facts = before.intersection(&after).filter(|fact| !(any_may_lead && fact.ends_with(LEADS)));
+        fs::write(dir.join(SUMMARY), facts.map(|fact| format!("{fact}\n")).collect::<String>())
+            .map_err(|source| SandboxError::Io { what: format!("write {}", dir.display()), source })?;
+        Ok(Self::open(dir))
+    }
+
+    /// The value for [`ClusterSpec::snapshot`](lab_cluster::engine::ClusterSpec::snapshot).
+    pub fn disks(&self) -> PathBuf {
+        self.0.join(DISKS)
+    }
+
+    /// Deletes the snapshot and leaves its directory empty.
+    pub fn discard(&self) {
+        // It's only a cache, and what remains of it is never used.
+        let _ = fs::remove_file(self.0.join(SUMMARY));
+        let _ = state::remove(&self.disks());
+    }
+}
+
+impl Executor<'_> {
+    /// Waits until a cluster that booted from a snapshot taken after the step `last` is ready for the step `next`. The error says
+    /// what is missing.
+    pub fn await_restored(&self, snapshot: &Snapshot, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
+        let saved = fs::read_to_string(snapshot.0.join(SUMMARY)).map_err(|error| error.to_string())?;
+        // Managers without a quorum take seconds to refuse a request.
+        let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
+        let began = Instant::now();
+        loop {
+            let Summary(now) = Summary::of(self.cluster, has_leader);
+            let Some(missing) = saved.lines().find(|fact| !now.contains(*fact)) else { break };
+            if began.elapsed() > RESTORE_TIMEOUT
+                || (missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS)))
+            {
+                return Err(format!("it's no longer true that {missing}"));
+            }
+            std::thread::sleep(POLL);
+        }
+        std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
+        self.await_between(last, next)
+    }
+}
+
+/// The facts about a cluster that a restored one must have too, as lines of text.
+struct Summary(BTreeSet<String>);
+
+impl Summary {
+    fn of(cluster: &dyn Cluster, with_swarm: bool) -> Self {
+        let mut facts = BTreeSet::new();
+        let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
+        let off = cluster.broken().unwrap_or_default().nodes;
+        let is_on = |name: &str| off.iter().all(|off| off.name != name);
+        // The managers may not have noticed yet that a node is off.
+        let is_settled =
+            |node: &&Value| is_on(text(node, "/Description/Hostname")) || node["Status"]["State"] == "down";
+        for node in list(&view.nodes).filter(is_settled) {
+            let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
+            facts.insert(format!("{NODE}{} is {state} {reachability}", text(node, "/Description/Hostname")));
+            if node["ManagerStatus"]["Leader"] == true {
+                facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
+            }
+        }
+        // A task in a crash loop is gone before anyone looks.
+        let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.fails_again(task)).collect();
+        let lasts = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
+        let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
+        facts.extend(running.map(|task| text(task, "/ID")).filter(|id| lasts(id)).map(|id| format!("task {id} runs")));
+        for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
+            let open = open_ports(cluster, &node.name, &view.services);
+            facts.extend(open.lines().map(|port| format!("port {port} of {} is open", node.name)));
+            let Ok(socket) = cluster.socket(&node.name) else { continue };
+            let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
+            for container in list(&containers).filter(|one| lasts(text(one, "/Labels/com.docker.swarm.task.id"))) {
+                let (name, state) = (text(container, "/Names/0"), text(container, "/State"));
+                facts.insert(format!("{name} on {} is {state}", node.name));
+                facts.extend(text(container, "/Status").contains("(healthy)").then(|| format!("{name} is healthy")));
+            }
+        }
+        Self(facts)
+    }
+}
+
+/// The services' published TCP ports that accept a connection on this node, one per line. Nothing is sent, so nothing is logged.
+fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
+    let ports = list(services).flat_map(|service| list(&service["Endpoint"]["Ports"]));
+    let ports = ports.filter(|port| port["Protocol"] == "tcp").filter_map(|port| port["PublishedPort"].as_u64());
+    let connect = |port| format!("timeout 1 bash -c '</dev/tcp/127.0.0.1/{port}' && echo {port} &\n");
+    let script: String = ports.map(connect).collect();
+    if script.is_empty() {
+        return script;
+    }
+    let options = ExecOptions { timeout: API_TIMEOUT, judges: true, ..ExecOptions::default() };
+    let done = cluster.exec(node, &Command::Shell(script + "wait"), &options).unwrap_or_default();
+    String::from_utf8_lossy(&done.stdout).into_owned()
+}

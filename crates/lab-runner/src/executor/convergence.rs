@@ -1,0 +1,291 @@
+//! What a swarm is still busy with: while it is, a state that is not yet right is not called wrong.
+
+use std::time::{Duration, Instant};
+
+use lab::{Check, CheckKind, Location, Step};
+use serde_json::Value;
+
+use lab_cluster::engine::{Cluster, Role, api};
+
+/// Longest time for one answer: a manager that is busy electing answers late, and that is motion as well.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Longest wait for a leader.
+const ELECTION: Duration = Duration::from_secs(30);
+
+/// One thing that is under way and concerns this step; `None` where all is at rest, or nobody can tell.
+pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
+    let Some((manager, nodes)) = nodes(cluster) else {
+        return can_elect(cluster).then(|| "no manager answers yet, as happens during a leader election".to_owned());
+    };
+    match View::of(cluster, &manager, nodes) {
+        Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
+        None => Some("the managers are slow to answer".to_owned()),
+    }
+}
+
+/// Whether the managers have left the swarm, as far as they can be asked.
+pub fn have_left(cluster: &dyn Cluster) -> bool {
+    let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
+    let managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
+    let all: Vec<Value> = managers.filter_map(|node| info(&node.name)).collect();
+    !all.is_empty() && all.iter().all(|info| text(info, "/Swarm/LocalNodeState") == "inactive")
+}
+
+/// `GET /nodes` of the first manager that answers it, and that manager's name; `None` where there is no leader.
+pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
+    // Roles change during a lab: a machine that started as a worker may be the only manager by now.
+    cluster.nodes().iter().find_map(|node| {
+        let nodes = api::call(&cluster.socket(&node.name).ok()?, "GET", "/nodes", None, TIMEOUT).ok()?;
+        Some((node.name.clone(), nodes))
+    })
+}
+
+/// Waits until the managers of a cluster that was switched on have a leader; not where there can be none.
+pub fn await_leader(cluster: &dyn Cluster) {
+    let end = Instant::now() + ELECTION;
+    let mut told = false;
+    while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < end {
+        if !std::mem::replace(&mut told, true) {
+            eprintln!("The managers are choosing a leader ...");
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+/// Whether more than half of the managers are there, and nothing keeps them from talking to each other: then they will have
+/// a leader in a moment.
+pub fn can_elect(cluster: &dyn Cluster) -> bool {
+    if cluster.broken().is_ok_and(|broken| !broken.faults.is_empty()) {
+        return false;
+    }
+    let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
+    let all = cluster.nodes().iter().filter_map(|node| info(&node.name));
+    let managers: Vec<Value> =
+        all.filter(|info| info.pointer("/Swarm/ControlAvailable") == Some(&true.into())).collect();
+    let known =
+        managers.iter().filter_map(|info| info.pointer("/Swarm/RemoteManagers")?.as_array().map(Vec::len)).max();
+    known.is_some_and(|known| managers.len() * 2 > known)
+}
+
+/// What is under way with the nodes alone.
+pub fn of_nodes(cluster: &dyn Cluster) -> Option<String> {
+    View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
+}
+
+/// A node whose own daemon has not yet taken up the role that it was given: until then it refuses what the new role allows.
+pub fn changes_role(cluster: &dyn Cluster) -> Option<String> {
+    let (_, nodes) = nodes(cluster)?;
+    let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
+    ready.map(|node| (text(node, "/Description/Hostname"), text(node, "/ID"), text(node, "/Spec/Role"))).find_map(
+        |(name, id, role)| {
+            let info = api::call(&cluster.socket(name).ok()?, "GET", "/info", None, TIMEOUT).ok()?;
+            let manages = info.pointer("/Swarm/ControlAvailable") == Some(&true.into());
+            (text(&info, "/Swarm/NodeID") == id && manages != (role == "manager"))
+                .then(|| format!("{name} is becoming a {role}"))
+        },
+    )
+}
+
+/// What a manager says, as the Docker API gives it.
+#[derive(Debug, Default)]
+pub struct View {
+    /// `GET /nodes`
+    pub nodes: Value,
+    /// `GET /services`
+    pub services: Value,
+    /// `GET /tasks`
+    pub tasks: Value,
+}
+
+impl View {
+    /// The view of the first manager that answers.
+    pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
+        let (manager, nodes) = nodes(cluster)?;
+        Self::of(cluster, &manager, nodes)
+    }
+
+    fn of(cluster: &dyn Cluster, manager: &str, nodes: Value) -> Option<Self> {
+        let socket = cluster.socket(manager).ok()?;
+        let get = |path: &str| api::call(&socket, "GET", path, None, TIMEOUT).ok();
+        Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
+    }
+
+    /// Nodes whose going or coming the managers have not yet taken in, or whose role is changing.
+    fn nodes(&self, cluster: &dyn Cluster) -> Option<String> {
+        let broken = cluster.broken().ok()?;
+        let off = broken.nodes;
+        list(&self.nodes).find_map(|node| {
+            let name = text(node, "/Description/Hostname");
+            let state = text(node, "/Status/State");
+            let is_off = off.iter().any(|down| down.name == name);
+            if is_off && state == "ready" {
+                return Some("the managers haven't noticed yet that a node is gone".to_owned());
+            }
+            // one that a fault of the network cuts off stays away
+            if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {
+                return Some(format!("{name} is on its way back"));
+            }
+            let leads = node.pointer("/ManagerStatus").is_some();
+            match (text(node, "/Spec/Role"), leads) {
+                _ if state != "ready" => None,
+                ("manager", false) => Some(format!("{name} is becoming a manager")),
+                ("worker", true) => Some(format!("{name} is giving up its post as a manager")),
+                _ => None,
+            }
+        })
+    }
+
+    /// Whether tasks of this one's slot have ended again and again: the next one changes nothing.
+    pub fn fails_again(&self, task: &Value) -> bool {
+        // a global service has one for each node, and no slots
+        let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
+        // Failures of an earlier spec say nothing about a task that is meant to fix them.
+        let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
+        let ended = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
+        let was_lost = |task: &Value| LOST.iter().any(|error| text(task, "/Status/Err").contains(error));
+        list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= FAILURES
+    }
+
+    /// Services that have not come to rest; those that the step speaks of, if it names any.
+    fn services(&self, step: &Step) -> Option<String> {
+        let named = |name: &str| step.checks.iter().any(|check| names(check, name));
+        let services: Vec<&Value> = list(&self.services).collect();
+        let ready: Vec<&str> = list(&self.nodes)
+            .filter(|node| text(node, "/Status/State") == "ready")
+            .map(|node| text(node, "/ID"))
+            .collect();
+        // what was on a node that is gone is never heard of again
+        let heard_of = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
+        let any_named = services.iter().any(|service| named(text(service, "/Spec/Name")));
+        services.into_iter().find_map(|service| {
+            let name = text(service, "/Spec/Name");
+            if any_named && !named(name) {
+                return None;
+            }
+            let id = text(service, "/ID");
+            let own = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
+            // an update whose next task finds no place waits for it as long as it takes
+            let waits = own.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
+            match text(service, "/UpdateStatus/State") {
+                "updating" if !waits => return Some(format!("`{name}` is being updated")),
+                "rollback_started" if !waits => return Some(format!("`{name}` is being rolled back")),
+                _ => {}
+            }
+            own.filter(heard_of).filter(|task| !self.fails_again(task)).find_map(|task| moving(name, task))
+        })
+    }
+}
+
+/// Ended tasks in one slot after which a further one is no motion towards anything.
+const FAILURES: usize = 2;
+
+/// The errors of a task whose container was lost with its node's power or disk, here and with Docker. Its successor may well run.
+const LOST: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
+
+/// Whether no node fits the task, and its service waits until one does.
+fn is_stuck(task: &Value) -> bool {
+    text(task, "/Status/State") == "pending" && !text(task, "/Status/Err").is_empty()
+}
+
+/// A task that is not where it is wanted, unless nothing will move it: no node fits, or it has ended.
+fn moving(service: &str, task: &Value) -> Option<String> {
+    let (wanted, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
+    match (wanted, state) {
+        ("running" | "ready", "new" | "pending" | "assigned" | "accepted" | "preparing" | "ready" | "starting")
+            if !is_stuck(task) =>
+        {
+            Some(format!("a task of `{service}` is starting"))
+        }
+        ("shutdown" | "remove", "running") => Some(format!("a task of `{service}` is being stopped")),
+        _ => None,
+    }
+}
+
+/// Whether a check speaks of this service.
+fn names(check: &Check, service: &str) -> bool {
+    let quoted = format!("`{service}`");
+    let asked = match &check.kind {
+        CheckKind::Api { path, .. } => path.as_str(),
+        CheckKind::Command { run, .. } => run.as_str(),
+        CheckKind::Http { url, from: Location::Node, .. } => url.as_str(),
+        CheckKind::Http { from: Location::Container(container), .. }
+        | CheckKind::File { source: Location::Container(container), .. }
+        | CheckKind::Dns { container, .. } => container.as_str(),
+        CheckKind::File { path, .. } => path.as_str(),
+    };
+    let whole_word = |text: &str| {
+        text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').any(|word| word == service)
+    };
+    check.words.contains(&quoted) || whole_word(asked)
+}
+
+/// Whether the node itself still takes part in the swarm as this member: one that has left never comes back as it was.
+fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
+    let info = cluster.socket(node).ok().and_then(|socket| api::call(&socket, "GET", "/info", None, TIMEOUT).ok());
+    info.is_some_and(|info| text(&info, "/Swarm/NodeID") == id)
+}
+
+/// The entries of a list; none of anything else.
+pub fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
+    value.as_array().into_iter().flatten()
+}
+
+/// The text at a JSON pointer; an empty one where there is none.
+pub fn text<'v>(value: &'v Value, at: &str) -> &'v str {
+    value.pointer(at).and_then(Value::as_str).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_update_that_waits_for_a_place_is_no_motion() {
+        let step = lab::parse(
+            "c.md",
+            include_str!("../../../lab/tests/fixtures/sample/chapter.md"),
+            "labs/chapter-0/lab.toml",
+            include_str!("../../../lab/tests/fixtures/sample/lab.toml"),
+        )
+        .map(|lab| lab.steps[0].clone())
+        .unwrap_or_else(|found| panic!("{found:?}"));
+        let moves = |error: &str| {
+            let view = View {
+                nodes: serde_json::json!([]),
+                services: serde_json::json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }]),
+                tasks: serde_json::json!([{
+                    "ServiceID": "s", "DesiredState": "running", "Status": { "State": "pending", "Err": error },
+                }]),
+            };
+            view.services(&step).is_some()
+        };
+        assert!(moves(""));
+        assert!(!moves("no suitable node (host-mode port already in use on 1 node)"));
+    }
+
+    #[test]
+    fn tasks_that_were_lost_with_their_node_are_no_crash_loop() {
+        let is_crash_loop = |errors: [&str; 2]| {
+            let failed = |error| serde_json::json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
+            View { tasks: errors.map(failed).into(), ..View::default() }.fails_again(&serde_json::json!({ "Slot": 1 }))
+        };
+        assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
+        assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));
+        assert!(!is_crash_loop(["task: non-zero exit (137): the container's shim was killed"; 2]));
+    }
+
+    #[test]
+    fn a_task_that_nothing_will_move_is_no_motion() {
+        let task = |wanted: &str, state: &str, error: &str| {
+            let task = serde_json::json!({ "DesiredState": wanted, "Status": { "State": state, "Err": error } });
+            moving("web", &task).is_some()
+        };
+        assert!(task("running", "preparing", ""));
+        assert!(task("ready", "ready", ""));
+        assert!(task("shutdown", "running", ""));
+        assert!(!task("running", "running", ""));
+        assert!(!task("running", "pending", "no suitable node (scheduling constraints not satisfied on 5 nodes)"));
+        assert!(!task("shutdown", "failed", "task: non-zero exit (1)"));
+    }
+}

@@ -1,0 +1,113 @@
+//! Feeds a [`StepJudge`] with observations of the cluster. The rules for what passes are the judge's; callers choose only how long
+//! to wait.
+
+use std::time::{Duration, Instant};
+
+use lab::report::CheckReport;
+use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind, WaitPolicy};
+
+use super::observe::Observer;
+use super::{Event, Executor, Listener, convergence, names};
+
+/// A learner wants a wrong answer reported promptly, but not while the swarm is still working on a right one. The limit ends the
+/// wait for a swarm that never converges.
+pub const LEARNER_WAIT: WaitPolicy =
+    WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit: Duration::from_secs(60) };
+
+/// An idle machine reports the swarm's state within some hundredths of a second. At this latency, nodes may miss heartbeats.
+const OVERLOADED: Duration = Duration::from_secs(1);
+
+/// The verdict on a step.
+#[derive(Debug, Clone)]
+pub struct Judged {
+    /// Its checks, in order.
+    pub checks: Vec<CheckReport>,
+    /// What the swarm was still working on when a failing step was last observed.
+    pub under_way: Option<String>,
+    /// The cluster answered so slowly that a failure may be the machine's fault.
+    pub slow: bool,
+}
+
+impl Judged {
+    /// The step's status; a step without checks passes.
+    pub fn status(&self) -> Status {
+        if self.checks.is_empty() { Status::Pass } else { Status::of_all(self.checks.iter().map(|c| c.status)) }
+    }
+
+    /// The first check that neither passes nor is skipped.
+    pub fn failure(&self) -> Option<&CheckReport> {
+        self.checks.iter().find(|check| !matches!(check.status, Status::Pass | Status::Skip))
+    }
+}
+
+impl Executor<'_> {
+    /// Observes a step until it passes or the wait is over.
+    pub fn judge(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
+        let mut judge = StepJudge::new(step, policy);
+        let mut slow = false;
+        let under_way = loop {
+            let round = self.round(&judge, step);
+            slow |= round.latency > OVERLOADED;
+            let activity = round.activity.clone();
+            match judge.observe(round) {
+                Standing::Passed => break None,
+                Standing::Failed => break activity,
+                Standing::Confirming | Standing::Waiting => {}
+            }
+            let results = judge.results();
+            let open = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
+            listen(Event::Check(
+                activity.as_deref().or(open.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
+            ));
+            // Checks are requests over sockets, so there is no event to wait for. Graders share the CPUs with each other.
+            std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
+        };
+        let checks = self.reports(&step.checks, judge.results());
+        checks.iter().for_each(|check| listen(Event::CheckDone(check)));
+        Judged { checks, under_way, slow }
+    }
+
+    /// Waits for an exercise's starting state, and returns the first condition that isn't met in the end.
+    pub fn await_given(&self, step: &Step, policy: WaitPolicy) -> Option<CheckReport> {
+        let start = Step { kind: StepKind::Demo, checks: step.given.clone(), ..step.clone() };
+        self.judge(&start, policy, &mut |_| {}).failure().cloned()
+    }
+
+    /// Whether a step passes as things are, without waiting for a failing check to recover.
+    pub fn passes_now(&self, step: &Step) -> bool {
+        let mut judge = StepJudge::new(step, WaitPolicy::Timeouts);
+        loop {
+            match judge.observe(self.round(&judge, step)) {
+                Standing::Passed => return true,
+                Standing::Confirming => std::thread::sleep(judge.interval()),
+                Standing::Waiting | Standing::Failed => return false,
+            }
+        }
+    }
+
+    /// Observes all of a judge's checks once.
+    pub fn round(&self, judge: &StepJudge, step: &Step) -> Round {
+        let activity = || {
+            let asked = Instant::now();
+            (convergence::under_way(self.cluster, step), asked.elapsed())
+        };
+        // Asked first, so that the checks of an exercise see a swarm that had converged before they looked.
+        let before = (step.kind == StepKind::Exercise).then(activity);
+        let observer = Observer::new(self.cluster);
+        let results: Vec<CheckResult> = judge.checks().iter().map(|check| self.look_with(&observer, check)).collect();
+        let (activity, latency) = before.or_else(|| judge.needs_activity(&results).then(activity)).unwrap_or_default();
+        Round { at: self.began.elapsed(), results, activity, latency }
+    }
+
+    /// Reports of these results, with names in place of ids where a check fails.
+    pub fn reports(&self, checks: &[Check], results: Vec<CheckResult>) -> Vec<CheckReport> {
+        let known = std::cell::OnceCell::new();
+        let report = |(check, mut result): (&Check, CheckResult)| {
+            if result.status != Status::Pass {
+                names::substitute(&mut result, &|| known.get_or_init(|| names::Names::of(self.cluster)));
+            }
+            CheckReport::new(check, if self.conceals { result.concealed(check) } else { result })
+        };
+        checks.iter().zip(results).map(report).collect()
+    }
+}

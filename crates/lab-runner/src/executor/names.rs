@@ -1,0 +1,87 @@
+//! Names for the ids in what a check saw: `worker2` says more to a learner than `7h8sbovyjcujj83exq3k4q9ze`.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use lab::CheckResult;
+use serde_json::Value;
+
+use lab_cluster::engine::{Cluster, Role, api};
+
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// Characters of a swarm object's id.
+const ID: usize = 25;
+
+/// What a swarm's ids are called.
+#[derive(Debug, Default)]
+pub struct Names(BTreeMap<String, String>);
+
+impl Names {
+    /// Asks the first manager that answers.
+    pub fn of(cluster: &dyn Cluster) -> Self {
+        let mut names = BTreeMap::new();
+        for manager in cluster.nodes().iter().filter(|node| node.role != Role::Worker) {
+            let Ok(socket) = cluster.socket(&manager.name) else { continue };
+            for (path, name) in [
+                ("/nodes", "/Description/Hostname"),
+                ("/services", "/Spec/Name"),
+                ("/networks", "/Name"),
+                ("/secrets", "/Spec/Name"),
+                ("/configs", "/Spec/Name"),
+            ] {
+                let answer = api::call(&socket, "GET", path, None, TIMEOUT).unwrap_or_default();
+                for object in answer.as_array().into_iter().flatten() {
+                    let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
+                    if let (Some(id), Some(name)) = (id, object.pointer(name).and_then(Value::as_str)) {
+                        names.insert(id.to_owned(), name.to_owned());
+                    }
+                }
+            }
+            if !names.is_empty() {
+                break;
+            }
+        }
+        Self(names)
+    }
+
+    /// The text with every id that has a name replaced by it.
+    fn put(&self, text: &str) -> String {
+        let mut out = String::with_capacity(text.len());
+        let mut word = String::new();
+        for c in text.chars().chain(std::iter::once('\0')) {
+            if c.is_ascii_alphanumeric() {
+                word.push(c);
+                continue;
+            }
+            out.push_str(self.0.get(&word).unwrap_or(&word));
+            word.clear();
+            if c != '\0' {
+                out.push(c);
+            }
+        }
+        out
+    }
+}
+
+/// Puts names into what a check says; they are only asked for where there is an id.
+pub fn substitute<'n>(result: &mut CheckResult, names: &dyn Fn() -> &'n Names) {
+    for text in [&mut result.seen, &mut result.expected] {
+        let has_id = |text: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.len() == ID);
+        if has_id(text) {
+            *text = names().put(text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_ids_are_told_by_name_and_others_stay() {
+        let names = Names([("7h8sbovyjcujj83exq3k4q9ze".to_owned(), "worker2".to_owned())].into());
+        let text = "[\"7h8sbovyjcujj83exq3k4q9ze\", \"2lotgxjww1m1mm6xbkehuh8ur\"]";
+        assert_eq!(names.put(text), "[\"worker2\", \"2lotgxjww1m1mm6xbkehuh8ur\"]");
+        assert_eq!(names.put("7h8sbovyjcujj83exq3k4q9ze"), "worker2");
+    }
+}

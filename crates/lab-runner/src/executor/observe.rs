@@ -1,0 +1,218 @@
+//! Looks at a cluster as a check asks for it. Nothing here judges, and nothing changes anything.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use lab::{Check, CheckKind, Location, Object, Observation, Ran, RecordKind};
+use serde_json::Value;
+
+use lab_cluster::engine::api::{self, ApiError};
+use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
+use lab_cluster::host_command::down_words;
+use lab_cluster::host_http;
+use lab_cluster::probe::{Answer, ask};
+
+/// Longest time for one answer of the Docker API.
+const API_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The HTTP status of a swarm request to a worker or to a node outside a swarm.
+const NOT_A_MANAGER: u16 = 503;
+
+/// Longest time for reading a file.
+const FILE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Exit code of `docker exec` when the daemon refused, and no program ran.
+const DOCKER_FAILED: i32 = 125;
+
+/// One look at a cluster. Each API path is fetched once, so all checks of a round see the same state.
+pub struct Observer<'c> {
+    cluster: &'c dyn Cluster,
+    /// By node and path: the body, or the observation that stands for its absence.
+    responses: RefCell<BTreeMap<(String, String), Result<Value, Observation>>>,
+}
+
+impl<'c> Observer<'c> {
+    /// Nothing is fetched until a check asks for it.
+    pub fn new(cluster: &'c dyn Cluster) -> Self {
+        Self { cluster, responses: RefCell::default() }
+    }
+
+    /// Observes what `check` asks for. An infrastructure error is an observation too.
+    pub fn observe(&self, check: &Check) -> Observation {
+        let (cluster, node) = (self.cluster, &check.node);
+        if let Some(object) = Object::of(check) {
+            return self.object(node, object);
+        }
+        let seen = match &check.kind {
+            CheckKind::Api { path, .. } => Ok(match self.get(node, path) {
+                Ok(body) => Observation::Response { status: 200, body: body.to_string() },
+                Err(other) => other,
+            }),
+            CheckKind::Command { run, timeout, times, exit, .. } => runs(cluster, node, run, *timeout, *times, *exit),
+            CheckKind::Http { from, url, requests, .. } => replies(cluster, node, from, url, *requests),
+            CheckKind::File { source, path } => file(cluster, node, source, path),
+            CheckKind::Dns { container, name, record } => records(cluster, node, container, name, *record),
+        };
+        seen.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
+    }
+
+    /// Any manager can describe an object, so an answer that demotes the check's node is judged by the others.
+    fn object(&self, node: &str, object: Object<'_>) -> Observation {
+        let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
+        let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
+        let responses = ask(node).or_else(|refusal| match refusal {
+            Observation::Response { status: NOT_A_MANAGER, .. } => {
+                others.find_map(|other| ask(&other.name).ok()).ok_or(refusal)
+            }
+            refusal => Err(refusal),
+        });
+        responses.map_or_else(|refusal| refusal, |responses| object.observe(&responses))
+    }
+
+    fn get(&self, node: &str, path: &str) -> Result<Value, Observation> {
+        let key = (node.to_owned(), path.to_owned());
+        self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path)).clone()
+    }
+}
+
+fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Value, Observation> {
+    let socket = cluster.socket(node).map_err(|error| Observation::Trouble(error.to_string()))?;
+    api::call(&socket, "GET", path, None, API_TIMEOUT).map_err(|error| match error {
+        ApiError::Refused { status, message } => {
+            Observation::Response { status, body: serde_json::json!({ "message": message }).to_string() }
+        }
+        ApiError::Transport(why) => {
+            let down = cluster.broken().unwrap_or_default().nodes.into_iter().find(|down| down.name == *node);
+            Observation::Trouble(down.map_or_else(|| format!("{node}: GET {path}: {why}"), |down| down_words(&down)))
+        }
+    })
+}
+
+fn shell(cluster: &dyn Cluster, node: &str, line: &str, timeout: Duration) -> Result<ExecResult, EngineError> {
+    let options =
+        ExecOptions { timeout, judges: true, output_limit: lab::limits::OUTPUT_BYTES, ..ExecOptions::default() };
+    cluster.exec(node, &Command::Shell(line.to_owned()), &options)
+}
+
+/// Runs a command so often; not further once it ends otherwise than it should.
+fn runs(
+    cluster: &dyn Cluster,
+    node: &str,
+    line: &str,
+    timeout: Duration,
+    times: u32,
+    exit: Option<i32>,
+) -> Result<Observation, EngineError> {
+    let mut all = Vec::new();
+    for _ in 0..times {
+        let done = shell(cluster, node, line, timeout)?;
+        let good = !done.timed_out && exit.is_none_or(|wanted| wanted == done.exit_code);
+        all.push(Ran {
+            exit: done.exit_code,
+            stdout: String::from_utf8_lossy(&done.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&done.stderr).into_owned(),
+            timed_out: done.timed_out,
+        });
+        if !good {
+            break;
+        }
+    }
+    Ok(Observation::Output(all))
+}
+
+fn replies(
+    cluster: &dyn Cluster,
+    node: &str,
+    from: &Location,
+    url: &str,
+    requests: u32,
+) -> Result<Observation, EngineError> {
+    if node == lab::LAB_NODE {
+        return host_http::get(cluster, url, requests).map(Observation::Replies);
+    }
+    let count = requests.to_string();
+    let mut args = vec!["http", url, &count];
+    let id = match from {
+        Location::Node => None,
+        Location::Container(name) => match container_id(cluster, node, name)? {
+            None => return Ok(missing(node, name)),
+            id => id,
+        },
+    };
+    args.extend(id.as_deref());
+    Ok(match ask(cluster, node, &args)? {
+        Answer::Lines(replies) => Observation::Replies(replies),
+        Answer::NoContainer => ended(node),
+        Answer::Trouble(why) => Observation::Trouble(why),
+    })
+}
+
+fn records(
+    cluster: &dyn Cluster,
+    node: &str,
+    container: &str,
+    name: &str,
+    record: RecordKind,
+) -> Result<Observation, EngineError> {
+    let Some(id) = container_id(cluster, node, container)? else {
+        return Ok(missing(node, container));
+    };
+    Ok(match ask(cluster, node, &["dns", &id, record.name(), name])? {
+        Answer::Lines(mut answers) => match answers.pop() {
+            Some(answer) => Observation::Records(answer),
+            None => Observation::Trouble(format!("{node}: the probe of {name} said nothing")),
+        },
+        Answer::NoContainer => ended(node),
+        Answer::Trouble(why) => Observation::Trouble(why),
+    })
+}
+
+fn ended(node: &str) -> Observation {
+    Observation::Missing(format!("the container on {node} has just ended"))
+}
+
+/// The first running container on the node whose name begins so: its id.
+fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
+    let path = "/containers/json";
+    let asked = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
+    let all = asked.map_err(|error| EngineError::Api {
+        node: node.to_owned(),
+        what: format!("GET {path}"),
+        why: error.to_string(),
+    })?;
+    let named = |container: &&serde_json::Value| {
+        let names = container["Names"].as_array().into_iter().flatten().filter_map(|n| n.as_str());
+        names.map(|n| n.trim_start_matches('/')).any(|n| n.starts_with(name))
+    };
+    Ok(all.as_array().into_iter().flatten().find(named).and_then(|c| c["Id"].as_str()).map(str::to_owned))
+}
+
+fn missing(node: &str, container: &str) -> Observation {
+    Observation::Missing(format!("no container whose name begins with `{container}` runs on {node}"))
+}
+
+fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Result<Observation, EngineError> {
+    let at = match source {
+        Location::Node => String::new(),
+        Location::Container(name) => match container_id(cluster, node, name)? {
+            Some(id) => format!("docker exec {id} "),
+            None => return Ok(Observation::File(None)),
+        },
+    };
+    // The parser let no quote into `path`. A pipe or a device would be read for ever, and a huge file for long.
+    let line = format!("{at}test -f '{path}' && {at}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
+    let done = shell(cluster, node, &line, FILE_TIMEOUT)?;
+    let said = String::from_utf8_lossy(&done.stderr).to_lowercase();
+    Ok(match done.exit_code {
+        _ if done.timed_out => {
+            Observation::Trouble(format!("{node}: {path}: not read within {} s", FILE_TIMEOUT.as_secs()))
+        }
+        0 => Observation::File(Some(String::from_utf8_lossy(&done.stdout).into_owned())),
+        // a container may end between the look-up and the reading
+        _ if said.is_empty() || ["not running", "no such container"].iter().any(|gone| said.contains(gone)) => {
+            Observation::File(None)
+        }
+        DOCKER_FAILED => Observation::Trouble(format!("{node}: {path}: {}", said.trim())),
+        _ => Observation::Missing(format!("{path} on {node} cannot be read: {}", said.trim())),
+    })
+}

@@ -1,0 +1,124 @@
+//! Brings a fresh cluster to the start of a step, for a learner (`start --at`, `reset`, `solve`) and for the grader alike.
+
+use std::time::{Duration, Instant};
+
+use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
+
+use super::{Executor, answer, convergence};
+use lab_cluster::engine::EngineError;
+
+/// How long the starting state may take to appear after the steps before it.
+const STARTING_STATE: Duration = Duration::from_secs(20);
+const START_WAIT: WaitPolicy =
+    WaitPolicy::WhileConverging { grace: STARTING_STATE, limit: STARTING_STATE.saturating_mul(3) };
+/// An earlier step's `stable_for` is cut to this: it's there for the reader to watch, and the starting state is checked anyway.
+const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
+/// Between two looks at the nodes.
+const POLL: Duration = Duration::from_millis(200);
+
+/// Why a step can't start.
+#[derive(Debug)]
+pub enum NoStart {
+    /// This engine or machine lacks a feature that it needs.
+    Lacks(String),
+    /// An infrastructure error, or an earlier step that failed.
+    Trouble(String),
+}
+
+impl From<EngineError> for NoStart {
+    fn from(error: EngineError) -> Self {
+        Self::Trouble(error.to_string())
+    }
+}
+
+impl Executor<'_> {
+    /// Runs the steps in `before`, then waits for the starting state of `step`, if there is one. `started` hears of each step as
+    /// it starts. A learner's lab leaves out steps that the engine can't run; an answer can't be graded without them.
+    pub fn prepare(
+        &mut self,
+        before: &[&Step],
+        step: Option<&Step>,
+        started: &mut dyn FnMut(&Step),
+    ) -> Result<(), NoStart> {
+        let mut steps = before.iter().copied().chain(step);
+        if let Some(reason) = steps.find_map(|one| self.skips(&one.skip, &one.requires)).filter(|_| self.grades) {
+            return Err(NoStart::Lacks(reason));
+        }
+        self.saved.extend(answer::patience());
+        // A shorter heartbeat would show in a learner's `docker info`.
+        let mut loses_nodes =
+            self.grades && before.iter().flat_map(|one| one.way()).any(|command| command.node == LAB_NODE);
+        for one in before {
+            started(one);
+            loses_nodes = loses_nodes && !self.quicken();
+            if self.skips(&one.skip, &one.requires).is_none() {
+                let result = self.redo(one)?;
+                let failed = |why| {
+                    NoStart::Trouble(if self.grades {
+                        format!("the earlier step `{}` failed: {why}", one.id)
+                    } else {
+                        why
+                    })
+                };
+                result.map_err(failed)?;
+            }
+        }
+        step.map_or(Ok(()), |step| self.await_start(step))
+    }
+
+    /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
+    pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
+        if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
+            self.await_checks(&brief(last))?;
+        }
+        next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err(why(&missing)))
+    }
+
+    /// Runs an earlier step and waits for its checks. The inner error says why it failed.
+    fn redo(&mut self, step: &Step) -> Result<Result<(), String>, EngineError> {
+        let brief = brief(step);
+        // Output is compared only where nothing else shows that the step has had its effect.
+        if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
+            let report = self.step(&brief, &mut |_| {});
+            let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
+            return Ok(if report.holds() {
+                Ok(())
+            } else {
+                Err(report.reason.clone().or(failed.map(why)).unwrap_or_default())
+            });
+        }
+        if let Err(done) = self.commands(step.way(), step.timeout)? {
+            return Ok(Err(format!("{}$ {}: {}", done.node, done.command, done.output.trim())));
+        }
+        Ok(self.await_checks(&brief))
+    }
+
+    fn await_checks(&self, step: &Step) -> Result<(), String> {
+        self.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure().map(why).map_or(Ok(()), Err)
+    }
+
+    fn await_start(&self, step: &Step) -> Result<(), NoStart> {
+        let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
+        // A reader takes a while to get to an exercise, and by then no node is still changing its role.
+        let end = Instant::now() + STARTING_STATE;
+        while missing.is_none() && step.kind == StepKind::Exercise {
+            let Some(activity) = convergence::of_nodes(self.cluster) else { break };
+            missing = (Instant::now() > end).then_some(activity);
+            std::thread::sleep(POLL);
+        }
+        missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("its starting state didn't appear: {missing}"))))
+    }
+}
+
+/// An earlier step as a demo that takes no longer than it has to.
+fn brief(step: &Step) -> Step {
+    let mut brief = Step { kind: StepKind::Demo, commands: step.way().to_vec(), ..step.clone() };
+    for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
+        rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
+    }
+    brief
+}
+
+fn why(check: &lab::report::CheckReport) -> String {
+    format!("{} Wanted: {}; now: {}", check.words, check.expected, check.seen)
+}

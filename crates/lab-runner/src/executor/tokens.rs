@@ -1,0 +1,77 @@
+//! Join tokens for a step that is done by itself: its commands quote those of the recorded run, and what printed this
+//! cluster's was run by the learner, or days ago.
+
+use std::time::Duration;
+
+use lab::{Lab, Step, recording};
+
+use super::Executor;
+use lab_cluster::engine::api;
+
+/// The tokens of the recorded run that are good when this step begins, and whether each is for managers.
+pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
+    let mut tokens: Vec<(String, bool)> = Vec::new();
+    let before = lab.steps.iter().take_while(|one| one.id != step.id);
+    for command in before.chain([step]).flat_map(|step| &step.commands) {
+        let text = command.recording.as_ref().map(|r| r.text.as_str()).unwrap_or_default();
+        let for_managers = command.line.contains("join-token") && command.line.contains("manager");
+        let printed = recording::values(text).into_iter().map(|(_, value)| value);
+        for token in printed.filter(|value| value.starts_with("SWMTKN-")) {
+            tokens.retain(|(_, role)| *role != for_managers);
+            tokens.push((token, for_managers));
+        }
+    }
+    tokens
+}
+
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Executor<'_> {
+    /// Learns which of the swarm's tokens stand for those in the chapter's recordings when this step begins. One that the
+    /// chapter has replaced by then stands for nothing: it is worthless, and the step may be about that.
+    pub fn know_tokens(&mut self, lab: &Lab, step: &Step) {
+        let answers = self.cluster.nodes().iter().filter_map(|node| {
+            let socket = self.cluster.socket(&node.name).ok()?;
+            api::call(&socket, "GET", "/swarm", None, TIMEOUT).ok()
+        });
+        let Some(swarm) = answers.into_iter().next() else { return };
+        let token = |role: &str| Some(swarm.pointer(&format!("/JoinTokens/{role}"))?.as_str()?.to_owned());
+        let (Some(worker), Some(manager)) = (token("Worker"), token("Manager")) else { return };
+        for (recorded, for_managers) in tokens_at(lab, step) {
+            self.bindings.insert(recorded, if for_managers { manager.clone() } else { worker.clone() });
+        }
+    }
+
+    /// A line as it is to be typed now, with what is known to stand for what was recorded.
+    pub fn as_now(&self, line: &str) -> String {
+        let bindings: Vec<(String, String)> = self.bindings.iter().map(|(a, b)| (a.clone(), b.clone())).collect();
+        recording::substitute(line, &bindings)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_token_that_the_chapter_has_replaced_stands_for_nothing() {
+        let digits = |digit: &str| format!("SWMTKN-1-{}-{}", digit.repeat(50), digit.repeat(25));
+        let (old, new, of_managers) = (digits("a"), digits("b"), digits("c"));
+        let step =
+            |id: &str, line: &str, output: &str| format!("```console {{step={id}}}\nmanager1$ {line}\n{output}\n```\n");
+        let chapter = [
+            "# T\n".to_owned(),
+            step("first", "docker swarm join-token -q worker", &old),
+            step("managers", "docker swarm join-token -q manager", &of_managers),
+            step("rotate", "docker swarm join-token --rotate -q worker", &new),
+            step("refused", &format!("docker swarm join --token {old} manager1:2377"), "refused"),
+        ];
+        let steps = ["first", "managers", "rotate", "refused"].map(|id| format!("[[step]]\nid = \"{id}\"\n")).concat();
+        let text = format!("format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\n{steps}");
+        let lab = lab::parse("c.md", &chapter.concat(), "labs/t/lab.toml", &text).unwrap();
+        let good = |id: &str| tokens_at(&lab, lab.step(id).unwrap());
+        assert_eq!(good("managers"), [(old, false), (of_managers.clone(), true)]);
+        assert_eq!(good("refused"), [(of_managers, true), (new, false)]);
+    }
+}

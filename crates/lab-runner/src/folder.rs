@@ -1,0 +1,226 @@
+//! What lies on the disk: an assignment's folder, and what students have handed in. Links are never followed, and no more is
+//! read than can be used. What it means is the `classroom` crate's to say.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use classroom::submission::{Content, Entry, Parcel};
+use classroom::{Files, csv, due, limits, sheet};
+use jiff::Timestamp;
+use serde::Deserialize;
+
+use crate::error::Failure;
+
+/// The file of an assignment by which its folder is known.
+pub const ASSIGNMENT: &str = "assignment.toml";
+/// When each parcel was handed in, beside the parcels: `name,submitted`.
+const TIMES: &str = "submitted.csv";
+/// What Gradescope tells of a submission, in the folder above it.
+const GRADESCOPE: &str = "submission_metadata.json";
+
+/// The folder of an assignment: the one that was named, or the nearest around one of these folders.
+pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Failure> {
+    if let Some(folder) = named {
+        return match folder.join(ASSIGNMENT).is_file() {
+            true => Ok(folder.to_owned()),
+            false => Err(Failure::usage(format!(
+                "{}: no `{ASSIGNMENT}` in it; `swarmlab class new NAME --chapters 2,3` makes an assignment's folder",
+                folder.display()
+            ))),
+        };
+    }
+    let whole = around.iter().filter_map(|folder| folder.canonicalize().ok()).collect::<Vec<_>>();
+    let found = whole.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
+    found.map(Path::to_owned).ok_or_else(|| {
+        Failure::usage(format!(
+            "no `{ASSIGNMENT}` here or above: name the assignment's folder, or make one with `swarmlab class new`"
+        ))
+    })
+}
+
+/// What belongs to an assignment in its folder; submissions and reports may lie there as well.
+pub fn read(folder: &Path) -> Result<Files, Failure> {
+    let mut files = Files::new();
+    let mut all = Vec::new();
+    for name in [ASSIGNMENT, "roster.csv", "secret.txt"] {
+        if folder.join(name).exists() {
+            all.push((name.to_owned(), entry(&folder.join(name))));
+        }
+    }
+    let mut own = Vec::new();
+    walk(&folder.join("exercises"), "", 0, &mut own);
+    all.extend(own.into_iter().map(|(path, entry)| (format!("exercises/{path}"), entry)));
+    for (path, entry) in all {
+        let Entry::File(content) = entry else {
+            let path = folder.join(path);
+            return Err(Failure::usage(format!(
+                "{}: a link, or not readable; put the file itself there",
+                path.display()
+            )));
+        };
+        let within = folder.display().to_string();
+        files.add(&within, &path, content).map_err(|found| Failure::usage(found.to_string()))?;
+    }
+    Ok(files)
+}
+
+/// What was handed in: every entry of the folder, or the folder itself.
+pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Waiting>, Failure> {
+    let unreadable = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display()));
+    let own = |path: PathBuf, submitted| {
+        let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
+        Waiting { name, path, submitted }
+    };
+    let whole = folder.canonicalize().map_err(unreadable)?;
+    if one {
+        let (by, submitted) = told_by_gradescope(&whole);
+        let mut one = own(whole, submitted);
+        // the folder of a checkout is called as its repository, which only helps where nobody says whose it is
+        one.name = student.map(str::to_owned).or(by).unwrap_or(one.name);
+        return Ok(vec![one]);
+    }
+    let times = times(&whole.join(TIMES))?;
+    let mut all = Vec::new();
+    for entry in fs::read_dir(&whole).map_err(unreadable)? {
+        let path = entry.map_err(unreadable)?.path();
+        let mut one = own(path, None);
+        if !one.name.starts_with('.') && one.name != TIMES {
+            one.submitted = times.get(&one.name).copied();
+            all.push(one);
+        }
+    }
+    all.sort_by(|a, b| a.name.cmp(&b.name));
+    if all.is_empty() {
+        return Err(Failure::usage(format!(
+            "{}: nothing in it; it wants a sheet, a folder or a .zip for each student, as course systems give them",
+            folder.display()
+        )));
+    }
+    Ok(all)
+}
+
+/// A parcel that is not read yet: all of them need not be in memory.
+pub struct Waiting {
+    name: String,
+    path: PathBuf,
+    submitted: Option<Timestamp>,
+}
+
+impl Waiting {
+    /// Reads it.
+    pub fn read(self) -> Parcel {
+        let content = match entry(&self.path) {
+            Entry::File(bytes) => Content::File(bytes),
+            Entry::NoFile if self.path.is_dir() => {
+                let mut entries = Vec::new();
+                walk(&self.path, "", 0, &mut entries);
+                Content::Folder(entries)
+            }
+            other => Content::Folder(vec![(self.name.clone(), other)]),
+        };
+        Parcel { name: self.name, submitted: self.submitted, content }
+    }
+}
+
+/// A file's content, as much of it as can be used.
+fn entry(path: &Path) -> Entry {
+    match fs::symlink_metadata(path) {
+        Ok(data) if data.is_symlink() => return Entry::Link,
+        Ok(data) if data.is_file() => {}
+        _ => return Entry::NoFile,
+    }
+    let mut bytes = Vec::new();
+    let most = limits::FILES_BYTES as u64 + 1;
+    match File::open(path).and_then(|file| file.take(most).read_to_end(&mut bytes)) {
+        Ok(_) => Entry::File(bytes),
+        Err(_) => Entry::NoFile,
+    }
+}
+
+fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)>) {
+    let mut here: Vec<_> = fs::read_dir(folder).into_iter().flatten().flatten().collect();
+    here.sort_by_key(fs::DirEntry::file_name);
+    for one in here {
+        let name = one.file_name().to_string_lossy().into_owned();
+        if all.len() >= limits::ENTRIES || name == ".git" {
+            continue;
+        }
+        let path = format!("{prefix}{name}");
+        if one.file_type().is_ok_and(|kind| kind.is_dir()) && depth < limits::DEPTH {
+            walk(&one.path(), &format!("{path}/"), depth + 1, all);
+        } else {
+            all.push((path, entry(&one.path())));
+        }
+    }
+}
+
+fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
+    let Entry::File(bytes) = entry(path) else { return Ok(BTreeMap::new()) };
+    let file = path.display().to_string();
+    let text = classroom::decode(&file, &bytes).map_err(|found| Failure::usage(found.to_string()))?;
+    let (rows, _) = csv::read(&file, &text);
+    let mut times = BTreeMap::new();
+    for row in rows {
+        let [name, submitted] = row.cells.as_slice() else { continue };
+        match due::moment(submitted) {
+            Some(moment) => drop(times.insert(name.clone(), moment)),
+            None if name == "name" => {}
+            None => {
+                return Err(Failure::usage(format!(
+                    "{file}:{}: `{submitted}`: expected a moment such as 2026-10-05T21:59:00Z",
+                    row.line
+                )));
+            }
+        }
+    }
+    Ok(times)
+}
+
+/// Whose submission this is and when it came, where Gradescope says so.
+fn told_by_gradescope(submission: &Path) -> (Option<String>, Option<Timestamp>) {
+    #[derive(Deserialize)]
+    struct Told {
+        created_at: Option<String>,
+        #[serde(default)]
+        users: Vec<User>,
+    }
+    #[derive(Deserialize)]
+    struct User {
+        email: Option<String>,
+    }
+    let told = submission.parent().map(|above| entry(&above.join(GRADESCOPE)));
+    let Some(Entry::File(bytes)) = told else { return (None, None) };
+    let Ok(told) = serde_json::from_slice::<Told>(&bytes) else { return (None, None) };
+    (told.users.into_iter().next().and_then(|user| user.email), told.created_at.as_deref().and_then(due::moment))
+}
+
+/// Whether this is one submission, not a folder of them. Where one is `expected`, a folder that a student has packed is.
+pub fn is_one(path: &Path, expected: bool) -> bool {
+    let packed = || {
+        let entries = fs::read_dir(path).into_iter().flatten().flatten();
+        entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).count() == 1
+    };
+    path.is_file() || path.join(sheet::FILE).is_file() || (expected && packed())
+}
+
+/// What a student hands in: the sheet and the files beside it, without what came with the handout and what was packed before.
+pub fn beside(folder: &Path, assignment: &str) -> Result<Files, Failure> {
+    let mut all = Vec::new();
+    walk(folder, "", 0, &mut all);
+    let mut files = Files::new();
+    for (path, entry) in all {
+        let packed = path.starts_with(&format!("{assignment}-")) && path.ends_with(".zip");
+        if path.starts_with('.') || path == ASSIGNMENT || path.starts_with("exercises/") || packed {
+            continue;
+        }
+        let Entry::File(content) = entry else {
+            return Err(Failure::usage(format!(
+                "{path}: a link, or not readable: put the file itself there, or remove it"
+            )));
+        };
+        files.add(&folder.display().to_string(), &path, content).map_err(|found| Failure::usage(found.to_string()))?;
+    }
+    Ok(files)
+}

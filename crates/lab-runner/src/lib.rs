@@ -1,0 +1,18 @@
+//! Runs the steps of a lab on a cluster and checks them: finds the content, executes commands, replays answers and writes reports.
+//! The mdBook preprocessor is here too, so that the book shows the same steps that are run.
+//!
+//! This crate knows nothing about a learner's progress.
+
+pub mod assignment;
+pub mod content;
+pub mod digest;
+pub mod error;
+pub mod executor;
+pub mod folder;
+pub mod listener;
+pub mod preprocessor;
+pub mod replay;
+pub mod report;
+pub mod steps;
+pub mod text;
+pub mod worker_pool;

@@ -1,0 +1,319 @@
+//! One answer in a cluster of its own, tried again where the machine stumbles.
+//!
+//! Trouble is the machine's only where an exercise cannot even begin. A cluster that began well, again and again, and breaks
+//! each time by the same commands, was broken by these: that is a fail, and no way to be never graded.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use std::{fs, io};
+
+use classroom::Files;
+use classroom::assignment::Exercise;
+use classroom::grade::Replay;
+use lab::report::CheckReport;
+use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
+
+use crate::content::Content;
+use crate::digest;
+use crate::executor::answer_shell;
+use crate::executor::{Executor, Memory, NoStart, Proof, Snapshot, boot, cluster_spec, verify_step};
+use crate::worker_pool::{self, Gate, Jobs};
+use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
+
+/// How often an answer is replayed at most before what was seen last counts.
+const ATTEMPTS: u32 = 3;
+/// A starting state is saved if at least this many answers need it.
+const SHARED_BY: usize = 3;
+
+/// A grader waits longer than a learner would, because nobody can ask again. DNS and connections converge last.
+fn wait_policy(step: &Step) -> WaitPolicy {
+    let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
+    WaitPolicy::WhileConverging {
+        grace: Duration::from_secs(if only_api { 4 } else { 12 }),
+        limit: Duration::from_secs(60),
+    }
+}
+
+/// Where answers are replayed.
+pub struct Site<'a> {
+    engine: &'a dyn Engine,
+    content: &'a Content,
+    scratch: tempfile::TempDir,
+    /// The folders shown as `/lab`, by what is in them.
+    fixtures: Mutex<BTreeMap<String, Option<PathBuf>>>,
+    boots: Gate,
+    clusters: AtomicUsize,
+    /// Whether clusters are held to a budget, as strangers' commands need.
+    strict: bool,
+    /// Saved starting states, by [`start_key`].
+    starts: BTreeMap<String, (Snapshot, Memory)>,
+}
+
+impl Drop for Site<'_> {
+    fn drop(&mut self) {
+        // They hold files of a sandbox's users, which the temporary directory can't delete.
+        self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
+    }
+}
+
+/// Whether an earlier step waits for a rolling update, which is most of what such a replay costs. Processes start over in a restored
+/// cluster, and an answer follows at once. So the exercise's `given` must probe the running application, not just the API. This is
+/// limited to the book, whose answers `verify` grades in the same way, and it doesn't depend on measured time.
+fn is_worth_saving(exercise: &Exercise) -> bool {
+    let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
+    let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
+    let probes = exercise.step().given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
+    exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.way()).any(waits)
+}
+
+/// Equal for exercises that start from the same state.
+fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
+    let steps =
+        format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), exercise.step().given);
+    let files = fixtures.into_iter().flat_map(Files::iter).flat_map(|(path, content)| [path.as_bytes(), content]);
+    digest::key(&files.chain([steps.as_bytes()]).collect::<Vec<_>>())
+}
+
+/// How long the replay of an answer took.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Took {
+    /// From the boot of a cluster until the exercise began there. Not the wait for other clusters to boot.
+    pub start: Duration,
+    /// All of it.
+    pub all: Duration,
+}
+
+/// An answer to be replayed.
+pub struct Answer<'a> {
+    /// The exercise as its student has it.
+    pub exercise: &'a Exercise,
+    /// The files that nodes see in `/lab`, of an own lab.
+    pub fixtures: Option<&'a Files>,
+    /// The commands.
+    pub commands: &'a [Command],
+    /// The files beside the sheet.
+    pub files: &'a Files,
+}
+
+/// The exercise's step with all its checks, hidden ones too.
+pub fn asked(exercise: &Exercise) -> Step {
+    let checks = exercise.checks.iter().map(|weighed| weighed.check.clone()).collect();
+    Step { checks, ..exercise.step().clone() }
+}
+
+impl<'a> Site<'a> {
+    /// Clusters of this engine; `content` has the files of the book's labs.
+    pub fn new(engine: &'a dyn Engine, content: &'a Content) -> io::Result<Self> {
+        Ok(Self {
+            engine,
+            content,
+            scratch: tempfile::tempdir()?,
+            fixtures: Mutex::default(),
+            boots: Gate::new(worker_pool::processors()),
+            clusters: AtomicUsize::new(0),
+            strict: lab_sandbox::state::privileged() && engine.name() == "embedded",
+            starts: BTreeMap::new(),
+        })
+    }
+
+    /// Saves the starting states that several of these replays share and that are [worth it](is_worth_saving).
+    pub fn expect<'e>(&mut self, replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>, jobs: Jobs) {
+        let mut groups = BTreeMap::new();
+        for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
+            groups.entry(start_key(exercise, fixtures)).or_insert((exercise, fixtures, 0)).2 += 1;
+        }
+        groups.retain(|_, (_, _, count)| *count >= SHARED_BY && self.engine.name() == "embedded");
+        let (groups, mut starts) = (Vec::from_iter(groups), BTreeMap::new());
+        worker_pool::side_by_side(
+            jobs,
+            &groups,
+            |(key, (exercise, fixtures, _))| self.save_start(key, exercise, *fixtures),
+            |(key, _), start| starts.extend(start.map(|start| (key.clone(), start))),
+        );
+        self.starts.append(&mut starts);
+    }
+
+    /// Whatever goes wrong here is met again, and reported, by the replays that then run the steps themselves.
+    fn save_start(&self, key: &str, exercise: &Exercise, fixtures: Option<&Files>) -> Option<(Snapshot, Memory)> {
+        // Only the author's steps run here, and the disks of a strict cluster can't be read from outside.
+        let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
+        let lacks = |feature: &str| self.engine.lacks(feature);
+        let (mut executor, before) = (Executor::for_grades(&*cluster, &lacks), exercise.before());
+        let prepared = executor.prepare(&before, Some(exercise.step()), &mut |_| {});
+        let take = || Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten();
+        let snapshot = prepared.is_ok().then(take).flatten();
+        let _ = cluster.shutdown();
+        Some((snapshot?, executor.memory()))
+    }
+
+    /// Replays an answer until what it shows is sure. Also tells how long that took.
+    pub fn replay(&self, answer: &Answer<'_>) -> (Replay, Took) {
+        let (began, mut took) = (Instant::now(), Took::default());
+        let replay = self.until_sure(answer, &mut took.start);
+        took.all = began.elapsed();
+        (replay, took)
+    }
+
+    /// Adds to `start` how long it took until the exercise began.
+    fn until_sure(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
+        let step = asked(answer.exercise);
+        let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
+        let mut last = blank.clone();
+        for _ in 0..ATTEMPTS {
+            let began = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, took| {
+                *start += took;
+                hand_out(cluster, answer)?;
+                let (commands, ran) = executor.answer(&step, answer.commands);
+                let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
+                let holds = judged.checks.iter().all(|check| check.status == Status::Pass);
+                let sure = holds || (ran && !judged.slow);
+                Ok((commands, judged.checks, sure))
+            });
+            match began {
+                Ok((commands, checks, sure)) => {
+                    let sure = sure && checks.iter().all(|check| check.status != Status::Error);
+                    last = Replay { commands, checks, ..blank.clone() };
+                    if sure {
+                        return last;
+                    }
+                }
+                Err(NoStart::Lacks(reason)) => {
+                    let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
+                    return Replay { checks: step.checks.iter().map(skipped).collect(), ..blank };
+                }
+                Err(NoStart::Trouble(why)) => last = Replay { trouble: Some(why), ..blank.clone() },
+            }
+        }
+        for check in last.checks.iter_mut().filter(|check| check.status == Status::Error) {
+            check.status = Status::Fail;
+        }
+        last
+    }
+
+    /// Proves an exercise as `verify` does a chapter's: its checks fail at its start, and hold after its solution.
+    pub fn prove(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<Vec<Proof>, NoStart> {
+        let step = asked(exercise);
+        self.in_cluster(exercise, fixtures, |executor, _, _| Ok(verify_step(executor, &step, &mut |_| {})))
+    }
+
+    /// Boots a cluster, brings it to where the exercise begins, and ends it after the work, which is told how long that took.
+    fn in_cluster<T>(
+        &self,
+        exercise: &Exercise,
+        fixtures: Option<&Files>,
+        work: impl FnOnce(&mut Executor<'_>, &dyn Cluster, Duration) -> Result<T, EngineError>,
+    ) -> Result<T, NoStart> {
+        let lacks = |feature: &str| self.engine.lacks(feature);
+        let before = exercise.before();
+        let saved = (!self.starts.is_empty()).then(|| self.starts.get(&start_key(exercise, fixtures))).flatten();
+        let restored = saved.and_then(|(snapshot, memory)| {
+            let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
+            let (cluster, began) = self.boot(&spec).ok()?;
+            let executor = Executor::for_grades(&*cluster, &lacks);
+            if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
+                eprintln!("{}: running the earlier steps, because its saved start didn't restore: {why}", exercise.id);
+                let _ = cluster.shutdown();
+                return None;
+            }
+            Some((cluster, began, Some(memory.clone())))
+        });
+        let (cluster, began, memory) = match restored {
+            Some(restored) => restored,
+            None => self.boot(&self.spec(exercise, fixtures)?).map(|(cluster, began)| (cluster, began, None))?,
+        };
+        let mut executor = Executor::for_grades(&*cluster, &lacks);
+        let prepared = match memory {
+            Some(memory) => {
+                executor.recall(memory);
+                Ok(())
+            }
+            None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
+        };
+        let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from));
+        // one that does not end well has nothing to do with the answer; the next boot removes what it left
+        let _ = cluster.shutdown();
+        result
+    }
+
+    /// A new cluster for this exercise, with a name of its own.
+    fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, NoStart> {
+        let trouble = |error: io::Error| NoStart::Trouble(format!("the files of the lab: {error}"));
+        let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
+        let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
+        Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })
+    }
+
+    /// Boots a cluster when it's its turn. Also returns when that was.
+    fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
+        let _pass = self.boots.pass();
+        let began = Instant::now();
+        Ok((boot(self.engine, spec, &mut |_| {})?, began))
+    }
+
+    /// The folder that nodes see as `/lab`.
+    fn fixtures(&self, lab: &str, own: Option<&Files>) -> io::Result<Option<PathBuf>> {
+        let parts: Vec<&[u8]> = own.into_iter().flat_map(Files::iter).flat_map(|(p, c)| [p.as_bytes(), c]).collect();
+        let key = format!("{lab}-{}", digest::key(&parts));
+        let mut all = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(found) = all.get(&key) {
+            return Ok(found.clone());
+        }
+        let folder = self.scratch.path().join(&key);
+        let made = match own {
+            Some(files) => {
+                write(files, &folder)?;
+                (!files.is_empty()).then_some(folder)
+            }
+            None => self.content.fixtures(lab, &folder).map_err(|error| io::Error::other(error.to_string()))?,
+        };
+        all.insert(key, made.clone());
+        Ok(made)
+    }
+}
+
+/// Writes files below a folder; [`Files`] lead nowhere else.
+pub fn write(files: &Files, folder: &Path) -> io::Result<()> {
+    for (path, content) in files.iter() {
+        let to = folder.join(path);
+        fs::create_dir_all(to.parent().unwrap_or(folder))?;
+        fs::write(to, content)?;
+    }
+    Ok(())
+}
+
+/// Puts the files beside the sheet where commands run, on every node that the answer speaks to.
+fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineError> {
+    if answer.files.is_empty() {
+        return Ok(());
+    }
+    let mut archive = tar::Builder::new(Vec::new());
+    for (path, content) in answer.files.iter() {
+        let mut header = tar::Header::new_gnu();
+        header.set_size(content.len() as u64);
+        header.set_mode(0o755);
+        // a path that the format cannot hold is left out, and the command that needs it says so
+        let _ = archive.append_data(&mut header, path, content);
+    }
+    let archive = archive.into_inner().unwrap_or_default();
+    for node in cluster.nodes() {
+        if answer.commands.iter().any(|command| command.node == node.name) {
+            let options = ExecOptions { stdin: Some(archive.clone()), ..ExecOptions::default() };
+            let argv = ["swarmlab", answer_shell::MODE, answer_shell::FILES].map(str::to_owned).into();
+            cluster.exec(&node.name, &engine::Command::Argv(argv), &options)?;
+        }
+    }
+    Ok(())
+}
+
+/// The replay of equal commands in another sheet, where they stand on other lines and may name the ids of another cluster.
+pub fn as_in(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
+    exercise.clone_into(&mut replay.exercise);
+    for (ran, command) in replay.commands.iter_mut().zip(commands) {
+        ran.line = command.source_line;
+        ran.command.clone_from(&command.line);
+    }
+    replay
+}

@@ -1,0 +1,245 @@
+//! Lines while a run goes on: what runs, what was expected, what was seen.
+
+use std::io::{self, IsTerminal, Write};
+use std::time::Duration;
+
+use indicatif::{ProgressBar, ProgressStyle};
+use lab::report::{CheckReport, Report, StepReport};
+use lab::{Lab, Status};
+
+use super::{Format, Paint, count, elapsed};
+use crate::executor::Event;
+use lab_cluster::engine::Progress;
+
+/// Lines of a passing command's output that are shown on a terminal; the whole output is in the JSON report.
+const SHOWN_LINES: usize = 12;
+
+/// Shows events as they come.
+pub struct Live {
+    to_stdout: bool,
+    paint: Paint,
+    /// A check that holds is one short line.
+    brief: bool,
+    spinner: Option<ProgressBar>,
+    /// Test seam: lines are kept here instead of printed.
+    kept: Option<Vec<String>>,
+}
+
+impl Live {
+    /// For this format, on this process's terminal.
+    pub fn new(format: Format) -> Self {
+        let to_stdout = matches!(format, Format::Pretty | Format::Plain);
+        let terminal = if to_stdout { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
+        let moving = terminal && format != Format::Plain && io::stderr().is_terminal();
+        let spinner = moving.then(|| {
+            let bar = ProgressBar::new_spinner();
+            if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
+                bar.set_style(style);
+            }
+            bar.enable_steady_tick(Duration::from_millis(120));
+            bar
+        });
+        let paint = if format == Format::Plain { Paint::never() } else { Paint::when(terminal) };
+        Self { to_stdout, paint, brief: false, spinner, kept: None }
+    }
+
+    /// For a learner, who wants to know of what does not hold, and hears of the rest in one short line each.
+    pub fn brief(mut self) -> Self {
+        self.brief = true;
+        self
+    }
+
+    #[cfg(test)]
+    pub(super) fn kept() -> Self {
+        Self { to_stdout: true, paint: Paint::never(), brief: false, spinner: None, kept: Some(Vec::new()) }
+    }
+
+    #[cfg(test)]
+    pub(super) fn lines(&self) -> &[String] {
+        self.kept.as_deref().unwrap_or_default()
+    }
+
+    fn line(&mut self, line: &str) {
+        if let Some(kept) = &mut self.kept {
+            kept.push(line.to_owned());
+            return;
+        }
+        let print = || {
+            // a reader that closed its end has seen enough
+            let _ = if self.to_stdout { writeln!(io::stdout(), "{line}") } else { writeln!(io::stderr(), "{line}") };
+        };
+        match &self.spinner {
+            Some(bar) => bar.suspend(print),
+            None => print(),
+        }
+    }
+
+    fn doing(&self, what: &str) {
+        if let Some(bar) = &self.spinner {
+            bar.set_message(what.replace('\n', " "));
+        }
+    }
+
+    fn paint(&self, text: &str, code: &str) -> String {
+        self.paint.with(text, code)
+    }
+
+    /// The word for a status, always of one width.
+    fn mark(&self, status: Status) -> String {
+        // only the sixteen colours of the terminal's own palette: they are legible on light and dark alike
+        match status {
+            Status::Pass => self.paint("pass ", "32"),
+            Status::Fail => self.paint("FAIL ", "1;31"),
+            Status::Error => self.paint("error", "1;35"),
+            Status::Skip => self.paint("skip ", "33"),
+        }
+    }
+
+    /// Shows one event.
+    pub fn event(&mut self, event: &Event<'_>) {
+        match event {
+            Event::Chapter(lab) => self.chapter(lab),
+            Event::Boot(progress) => self.boot(progress),
+            Event::Step(step) => {
+                let title = self.paint(&step.title, "1");
+                let kind = if step.kind == lab::StepKind::Exercise { ", exercise" } else { "" };
+                self.line(&format!("\n  {title} ({}{kind})", step.id));
+            }
+            Event::Command(node, line) => self.doing(&format!("{node}$ {line}")),
+            Event::CommandDone(done) => {
+                let command = done.command.replace('\n', "\n    > ");
+                let line = format!("    {} {command}", self.paint(&format!("{}$", done.node), "36"));
+                self.line(&line);
+                self.output(&done.output);
+            }
+            Event::Check(words) => self.doing(&format!("waiting until: {words}")),
+            Event::CheckDone(check) => self.check(check),
+            Event::StepDone(step) => self.step_done(step),
+        }
+    }
+
+    fn chapter(&mut self, lab: &Lab) {
+        let nodes = format!(
+            "{}, {}",
+            count(lab.cluster.managers.into(), "manager"),
+            count(lab.cluster.workers.into(), "worker")
+        );
+        let title = self.paint(&lab.title, "1");
+        self.line(&format!("{}: {title} ({}; {nodes})", lab.id, count(lab.steps.len(), "step")));
+    }
+
+    fn boot(&mut self, progress: &Progress) {
+        match progress {
+            Progress::Sandbox { nodes } => {
+                self.doing(&format!("the sandbox is there; booting {}", count(*nodes, "node")))
+            }
+            Progress::NodeReady { node } => self.doing(&format!("{node} answers")),
+            Progress::Joined { node } => self.doing(&format!("{node} joined the swarm")),
+            Progress::Done { elapsed: time } => {
+                let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+                self.line(&format!("  cluster up in {}", elapsed(ms)));
+            }
+        }
+    }
+
+    fn output(&mut self, output: &str) {
+        let tidy = lab::recording::tidy(output);
+        let lines: Vec<&str> = tidy.lines().collect();
+        for line in lines.iter().take(SHOWN_LINES) {
+            self.line(&format!("    {line}"));
+        }
+        if lines.len() > SHOWN_LINES {
+            self.line(&format!("    ({} more)", count(lines.len() - SHOWN_LINES, "line")));
+        }
+    }
+
+    fn check(&mut self, check: &CheckReport) {
+        let mark = self.mark(check.status);
+        match check.status {
+            Status::Pass if check.kind == "retry" => {
+                self.line(&format!("    {} {} {}", self.paint("retry", "33"), check.words, check.seen));
+            }
+            Status::Pass => {
+                let told = match check.kind.as_str() {
+                    "exit" | "recording" if self.brief => return,
+                    _ if self.brief => check.words.clone(),
+                    "exit" | "recording" => format!("{}: {}", check.kind, check.seen),
+                    _ => format!(
+                        "{}  expected {}; seen {}",
+                        check.words,
+                        check.expected,
+                        check.seen.replace('\n', "\\n")
+                    ),
+                };
+                self.line(&format!("    {mark} {told}"));
+            }
+            Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
+            Status::Fail | Status::Error => {
+                // a learner would read "FAIL" before a fact as "because it is so"
+                let not_yet =
+                    if self.brief && check.status == Status::Fail { self.paint("not yet:", "1;33") } else { mark };
+                self.line(&format!("    {not_yet} {}", check.words));
+                if !self.brief {
+                    self.line(&format!("          asked     {}", check.command));
+                }
+                let (wanted, now) = if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
+                self.line(&format!("          {wanted}  {}", check.expected));
+                self.line(&format!("          {now}  {}", check.seen.replace('\n', "\n            ")));
+                let hint = check.hint.as_deref().unwrap_or_default();
+                for (label, prefix) in [("why ", "why     "), ("look", "look at it yourself: ")] {
+                    if let Some(text) = hint.lines().find_map(|line| line.trim().strip_prefix(prefix)) {
+                        self.line(&format!("          {label}      {text}"));
+                    }
+                }
+            }
+        }
+    }
+
+    fn step_done(&mut self, step: &StepReport) {
+        self.doing("");
+        match (&step.reason, step.status) {
+            (Some(reason), status) => {
+                let line = format!("    {} {reason}", self.mark(status));
+                self.line(&line);
+            }
+            (None, Status::Pass) if step.points > 0 => {
+                let line = format!("    {}", count(step.points as usize, "point"));
+                self.line(&line);
+            }
+            _ => {}
+        }
+    }
+
+    /// The last line of a chapter.
+    pub fn summary(&mut self, report: &Report) {
+        if let Some(bar) = &self.spinner {
+            bar.finish_and_clear();
+        }
+        self.spinner = None;
+        let of = |status: Status| report.steps.iter().filter(|s| s.status == status).count();
+        let checks: usize =
+            report.steps.iter().map(|s| s.checks.iter().filter(|c| c.status == Status::Pass).count()).sum();
+        let mut told = vec![format!("{} of {} passed", of(Status::Pass), count(report.steps.len(), "step"))];
+        for (status, word) in [(Status::Fail, "failed"), (Status::Error, "in trouble"), (Status::Skip, "skipped")] {
+            if of(status) > 0 {
+                told.push(format!("{} {word}", of(status)));
+            }
+        }
+        told.push(format!("{} held", count(checks, "check")));
+        if report.points.possible > 0 {
+            told.push(format!("{} of {} points", report.points.earned, report.points.possible));
+        }
+        if let Some(trouble) = &report.trouble {
+            self.line(&format!("\n  {} {trouble}", self.mark(Status::Error)));
+        }
+        let mark = self.mark(report.status);
+        self.line(&format!("\n{mark} {}: {} in {}\n", report.chapter, told.join(", "), elapsed(report.duration_ms)));
+    }
+
+    /// Ends the live display without a summary.
+    pub fn end(&mut self) {
+        if let Some(bar) = self.spinner.take() {
+            bar.finish_and_clear();
+        }
+    }
+}

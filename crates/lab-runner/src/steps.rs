@@ -1,0 +1,16 @@
+//! Finds a step by the id or number that a user typed.
+
+use lab::{Lab, Step, suggestion};
+
+use crate::error::Failure;
+
+/// The step of this id or number, or the nearest ids.
+pub fn find_step<'l>(lab: &'l Lab, id: &str) -> Result<&'l Step, Failure> {
+    if let Ok(number) = id.parse::<usize>() {
+        let last = lab.steps.len();
+        let step = number.checked_sub(1).and_then(|at| lab.steps.get(at));
+        return step.ok_or_else(|| Failure::usage(format!("no step {number} in {}: they go from 1 to {last}", lab.id)));
+    }
+    let known: Vec<&str> = lab.steps.iter().map(|s| s.id.as_str()).collect();
+    lab.step(id).ok_or_else(|| Failure::usage(format!("no step `{id}` in {}{}", lab.id, suggestion(id, &known))))
+}

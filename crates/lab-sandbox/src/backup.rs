@@ -1,0 +1,206 @@
+//! A node's folder `swarm` as a tar archive, and back: what `tar` does on a real manager whose daemon is stopped.
+//!
+//! sandbox-init does it, for a node that is switched off. The folder holds the swarm's keys and is out of reach of whoever is root
+//! on the node; so is the archive, which is stored beside the lab's disks. What is in the files is the engine's business.
+//!
+//! The archive starts with a manifest that holds the format version and each file's digest, because tar only has checksums for
+//! its headers. Backups from release 0.1.0 have no manifest and count as version 1.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+use crate::{SandboxError, io_error, state};
+use versioned_file::{FileFormat, FormatError, Problem};
+
+const MANIFEST: &str = "backup.json";
+const FORMAT: FileFormat = FileFormat { name: "the backup", version: 1, max_bytes: 16 << 20 };
+/// Limit for the files in an archive together. A sparse file can be far larger than the archive.
+const MAX_UNPACKED_BYTES: u64 = 4 << 30;
+
+#[derive(Serialize, Deserialize)]
+struct Manifest {
+    format_version: u32,
+    /// The SHA-256 digest of each regular file, by its path in the archive.
+    files: BTreeMap<String, String>,
+}
+
+/// Below a daemon's data, with Docker as here.
+const SWARM: &str = "swarm";
+/// Beside it, while an archive is unpacked.
+const UNPACKING: &str = "swarm.restoring";
+
+/// Writes the folder of a node whose daemon keeps its data at `data`. Links are written as links.
+///
+/// # Errors
+/// [`SandboxError::Refused`] where the node has no raft log: it is no manager.
+pub fn pack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> {
+    let swarm = data.join(SWARM);
+    let has_log = fs::read_dir(swarm.join("raft")).is_ok_and(|mut files| files.next().is_some());
+    if !has_log {
+        let why = format!("{node} is no manager, and only managers have the swarm on their disks: take one of them");
+        return Err(SandboxError::Refused(why));
+    }
+    let write = || -> io::Result<()> {
+        let manifest = serde_json::to_vec(&Manifest { format_version: FORMAT.version, files: digests(data)? })?;
+        let mut header = tar::Header::new_gnu();
+        header.set_size(manifest.len() as u64);
+        header.set_mode(0o600);
+        let mut tar = tar::Builder::new(BufWriter::new(archive));
+        tar.follow_symlinks(false);
+        tar.append_data(&mut header, MANIFEST, manifest.as_slice())?;
+        tar.append_dir_all(SWARM, &swarm)?;
+        tar.into_inner()?.flush()
+    };
+    write().map_err(io_error(format!("copy the swarm from {node}'s disk")))
+}
+
+fn digests(data: &Path) -> io::Result<BTreeMap<String, String>> {
+    let (mut files, mut pending) = (BTreeMap::new(), vec![Path::new(SWARM).to_owned()]);
+    while let Some(directory) = pending.pop() {
+        for entry in fs::read_dir(data.join(&directory))? {
+            let entry = entry?;
+            let (path, kind) = (directory.join(entry.file_name()), entry.file_type()?);
+            if kind.is_dir() {
+                pending.push(path);
+            } else if kind.is_file() {
+                files.insert(path.to_string_lossy().into_owned(), digest(File::open(entry.path())?)?);
+            }
+        }
+    }
+    Ok(files)
+}
+
+fn digest(mut contents: impl Read) -> io::Result<String> {
+    let mut digest = Sha256::new();
+    io::copy(&mut contents, &mut digest)?;
+    Ok(format!("{:x}", digest.finalize()))
+}
+
+/// Opens a backup for [`unpack`].
+///
+/// # Errors
+/// [`SandboxError::Refused`] if there is none, or if it is damaged or comes from a newer swarmlab.
+pub fn open(path: &Path) -> Result<File, SandboxError> {
+    let mut archive = File::open(path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound => {
+            SandboxError::Refused("this lab has no backup: `swarmlab backup take MANAGER` makes one".into())
+        }
+        _ => io_error(format!("open the backup {}", path.display()))(error),
+    })?;
+    verify(path, &archive).map_err(|error| refuse(&error))?;
+    archive.rewind().map_err(io_error("read the backup"))?;
+    Ok(archive)
+}
+
+/// Refuses to let a new backup replace one from a newer swarmlab.
+pub fn check_replaceable(path: &Path) -> Result<(), SandboxError> {
+    match File::open(path).map(|archive| verify(path, &archive)) {
+        Ok(Err(error)) if matches!(error.problem, Problem::Newer { .. }) => Err(refuse(&error)),
+        _ => Ok(()),
+    }
+}
+
+fn refuse(error: &FormatError) -> SandboxError {
+    SandboxError::Refused(error.with_remedy("move it away and run `swarmlab backup take MANAGER`"))
+}
+
+fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
+    let damaged = |error: io::Error| FORMAT.damaged(path, error);
+    let mut tar = tar::Archive::new(BufReader::new(archive));
+    let (mut manifest, mut files, mut bytes) = (None::<Manifest>, BTreeMap::new(), 0u64);
+    for entry in tar.entries().map_err(damaged)? {
+        let entry = entry.map_err(damaged)?;
+        let (name, kind) = (String::from_utf8_lossy(&entry.path_bytes()).into_owned(), entry.header().entry_type());
+        bytes = bytes.saturating_add(entry.size());
+        if bytes > MAX_UNPACKED_BYTES {
+            return Err(FORMAT.damaged(path, format!("it unpacks to more than {} GiB", MAX_UNPACKED_BYTES >> 30)));
+        } else if name == MANIFEST {
+            manifest = Some(FORMAT.parse(path, entry)?);
+        } else if kind.is_file() || kind.is_gnu_sparse() {
+            files.insert(name, digest(entry).map_err(damaged)?);
+        }
+    }
+    // An archive ends with two blocks of zeros. The reader stops after the first one, but also at the end of the file.
+    if tar.into_inner().read_exact(&mut [0; 512]).is_err() {
+        return Err(FORMAT.damaged(path, "it is truncated"));
+    }
+    if !files.keys().any(|name| name.starts_with("swarm/raft/")) {
+        return Err(FORMAT.damaged(path, "it contains no Raft log"));
+    }
+    let Some(Manifest { files: listed, .. }) = manifest else { return Ok(()) };
+    match listed.keys().chain(files.keys()).find(|name| listed.get(*name) != files.get(*name)) {
+        Some(name) => Err(FORMAT.damaged(path, format!("{name} doesn't match its checksum"))),
+        None => Ok(()),
+    }
+}
+
+/// Puts what [`pack`] wrote in place of a node's folder. Where it cannot be unpacked, the node keeps the one that it has.
+pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> {
+    let (swarm, unpacking) = (data.join(SWARM), data.join(UNPACKING));
+    let replace = || -> io::Result<()> {
+        state::remove_tree(&unpacking)?;
+        tar::Archive::new(BufReader::new(archive)).unpack(&unpacking)?;
+        let unpacked = unpacking.join(SWARM);
+        if !fs::symlink_metadata(&unpacked).is_ok_and(|found| found.is_dir()) {
+            return Err(io::Error::other("it has no folder `swarm`"));
+        }
+        state::remove_tree(&swarm)?;
+        fs::rename(unpacked, &swarm)
+    };
+    let replaced = replace();
+    let tidied = state::remove_tree(&unpacking);
+    replaced.and(tidied).map_err(io_error(format!("put the backup on {node}'s disk")))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    /// A daemon's data with a raft log of this content.
+    fn manager(log: &str) -> tempfile::TempDir {
+        let data = tempfile::tempdir().unwrap();
+        fs::create_dir_all(data.path().join("swarm/raft")).unwrap();
+        fs::write(data.path().join("swarm/raft/log"), log).unwrap();
+        data
+    }
+
+    #[test]
+    fn a_backup_that_is_truncated_altered_or_newer_is_refused_by_name() {
+        let archive = tempfile::NamedTempFile::new().unwrap();
+        let path = archive.path();
+        pack("one", manager("entries").path(), archive.reopen().unwrap()).unwrap();
+        open(path).unwrap();
+        let whole = String::from_utf8(fs::read(path).unwrap()).unwrap();
+        let refused = |contents: &str, why: &str| {
+            fs::write(path, contents).unwrap();
+            let error = open(path).unwrap_err().to_string();
+            assert!(error.contains(path.to_str().unwrap()) && error.contains(why), "{error}");
+        };
+        for length in (0..whole.len()).step_by(256) {
+            refused(&whole[..length], "is damaged");
+        }
+        refused(&whole.replace("entries", "entrees"), "swarm/raft/log doesn't match its checksum");
+        check_replaceable(path).unwrap();
+        refused(&whole.replace(r#""format_version":1"#, r#""format_version":2"#), "newer swarmlab");
+        check_replaceable(path).unwrap_err();
+    }
+
+    #[test]
+    fn an_archive_that_is_cut_off_or_empty_leaves_the_node_what_it_has() {
+        let (source, target) = (manager(&"new".repeat(2000)), manager("old"));
+        let archive = tempfile::NamedTempFile::new().unwrap();
+        pack("one", source.path(), archive.reopen().unwrap()).unwrap();
+        for length in [5000, 0] {
+            archive.as_file().set_len(length).unwrap();
+            unpack("two", target.path(), archive.reopen().unwrap()).unwrap_err();
+            assert_eq!(fs::read_to_string(target.path().join("swarm/raft/log")).unwrap(), "old");
+            assert!(!target.path().join(UNPACKING).exists());
+        }
+    }
+}

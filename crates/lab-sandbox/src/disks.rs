@@ -1,0 +1,300 @@
+//! Where a learner's lab keeps its disks, so that they survive logout and reboot.
+//!
+//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in the
+//! persistent directory, and the sandbox mounts the disks from there. It is the sandbox's own [state](super::state) directory
+//! if `SWARMLAB_STATE_DIR` is set, if the home directory can't hold disks, or if swarmlab 0.1.0 stopped the lab and it hasn't
+//! been moved yet. Throw-away clusters use only the snapshots of this module.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use nix::sys::statfs::statfs;
+use nix::sys::statvfs::{FsFlags, statvfs};
+use nix::unistd::AccessFlags;
+
+use crate::state::{self, KEPT};
+use crate::tree_copy::copy_tree_as;
+use crate::users::Users;
+use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error};
+
+/// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a snapshot that failed is tried again.
+const SNAPSHOT_ATTEMPTS: u32 = 3;
+/// Prefix of a copy that isn't complete yet.
+const MOVING: &str = ".moving-";
+/// File systems that can be the upper layer of an overlay, by the magic numbers of statfs(2): ext4, XFS, Btrfs, F2FS, bcachefs
+/// and tmpfs. Containers need that, and home directories on NFS or eCryptfs don't offer it.
+const OVERLAY_CAPABLE: [u32; 6] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994];
+
+/// The directories that hold this user's labs.
+pub struct DiskStore {
+    runtime: PathBuf,
+    /// Equal to `runtime` if there is no other place.
+    persistent: PathBuf,
+    /// Why the disks have to stay in the runtime directory, if they do.
+    volatile: Option<String>,
+}
+
+impl DiskStore {
+    /// Finds the directories. The persistent one is created only when a lab needs it.
+    pub fn open() -> Result<Self, SandboxError> {
+        let runtime = state::base_dir()?;
+        let found = if state::configured_dir().is_some() { Ok(runtime.clone()) } else { persistent_dir() };
+        Ok(match found {
+            Ok(persistent) => Self { runtime, persistent, volatile: None },
+            Err(why) => Self { persistent: runtime.clone(), runtime, volatile: Some(why) },
+        })
+    }
+
+    /// The directory in which new labs get their disks.
+    pub fn path(&self) -> &Path {
+        &self.persistent
+    }
+
+    /// Why labs won't survive a logout or reboot, if they won't.
+    pub fn volatile(&self) -> Option<&str> {
+        self.volatile.as_deref()
+    }
+
+    /// The disk directory of a lab, whether or not it exists.
+    pub fn dir_of(&self, name: &str) -> PathBuf {
+        let unmoved = self.runtime.join(name);
+        if unmoved.join(KEPT).exists() { unmoved } else { self.persistent.join(name) }
+    }
+
+    /// The same, unless it is the sandbox's state directory: the value for [`SandboxSpec::disks`](super::SandboxSpec::disks).
+    pub fn separate_dir_of(&self, name: &str) -> Option<PathBuf> {
+        Some(self.dir_of(name)).filter(|dir| *dir != self.runtime.join(name))
+    }
+
+    /// Whether a lab of this name has disks and isn't running.
+    pub fn is_stopped(&self, name: &str) -> bool {
+        self.dir_of(name).join(KEPT).exists() && !state::running(&self.runtime, name)
+    }
+
+    /// Deletes the disks of a lab that isn't running. It is no error if there are none.
+    pub fn discard(&self, name: &str) -> Result<(), SandboxError> {
+        if state::running(&self.runtime, name) {
+            return Ok(());
+        }
+        state::discard(&self.runtime, name)?;
+        match self.separate_dir_of(name).filter(|dir| dir.exists()) {
+            Some(dir) => lock(&dir).and_then(|_lock| state::remove(&dir)),
+            None => Ok(()),
+        }
+    }
+
+    /// The names of the stopped labs that are still in the runtime directory.
+    pub fn unmoved(&self) -> Vec<String> {
+        let mut names = if self.persistent == self.runtime { Vec::new() } else { state::folders(&self.runtime) };
+        names.retain(|name| !name.starts_with('.') && state::is_kept(&self.runtime.join(name)));
+        names
+    }
+
+    /// Moves a stopped lab from the runtime directory to the persistent one. The original is deleted only after a complete copy
+    /// is in place, so this can be interrupted at any point and repeated.
+    ///
+    /// Returns the new path of a different lab with the same name, if one was in the way.
+    pub fn move_lab(&self, name: &str) -> Result<Option<PathBuf>, SandboxError> {
+        let (source, target) = (self.runtime.join(name), self.persistent.join(name));
+        create_private(&self.persistent)?;
+        let _runtime = state::serialize(&self.runtime)?;
+        let _persistent = state::serialize(&self.persistent)?;
+        if !state::is_kept(&source) {
+            return Ok(None);
+        }
+        state::leave_disks(&source)?;
+        // Every boot rewrites this file, and a copy keeps its time. Equal times mean that only the deletion is left to do.
+        let saved_at = |dir: &Path| fs::metadata(dir.join(KEPT)).and_then(|file| file.modified()).ok();
+        if saved_at(&target).is_some_and(|time| Some(time) == saved_at(&source)) {
+            return state::remove(&source).map(|()| None);
+        }
+        let displaced = target.exists().then(|| set_aside(&target)).transpose()?;
+        match fs::rename(&source, &target) {
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => self.copy(&source, &target)?,
+            renamed => renamed.map_err(io_error(format!("rename {}", source.display())))?,
+        }
+        File::open(&self.persistent).and_then(|dir| dir.sync_all()).map_err(io_error("sync the moved lab"))?;
+        state::remove(&source).map(|()| displaced)
+    }
+
+    fn copy(&self, source: &Path, target: &Path) -> Result<(), SandboxError> {
+        let partial = self.persistent.join(format!("{MOVING}{}", std::process::id()));
+        state::remove(&partial)?;
+        let sync = || -> io::Result<()> { Ok(nix::unistd::syncfs(File::open(&partial)?)?) };
+        let copied = guard::copy_as_mapped_root(source, &partial)
+            .and_then(|()| sync().map_err(io_error("sync the copied lab")))
+            .and_then(|()| fs::rename(&partial, target).map_err(io_error(format!("create {}", target.display()))));
+        copied.and(state::remove(&partial))
+    }
+
+    /// Deletes what an interrupted move or deletion left in the persistent directory.
+    pub fn sweep(&self) -> Result<(), SandboxError> {
+        if self.persistent == self.runtime || !self.persistent.exists() {
+            return Ok(());
+        }
+        let _persistent = state::serialize(&self.persistent)?;
+        let mut names = state::folders(&self.persistent);
+        names.retain(|name| name.starts_with(MOVING) || name.starts_with(state::GOING));
+        names.iter().try_for_each(|name| state::remove(&self.persistent.join(name)))
+    }
+}
+
+/// `$XDG_STATE_HOME/swarmlab/labs`, or the reason why it can't hold disks.
+fn persistent_dir() -> Result<PathBuf, String> {
+    let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
+    let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
+    let dir = state.ok_or("neither HOME nor XDG_STATE_HOME is set")?.join("swarmlab/labs");
+    let existing = dir.ancestors().find(|path| path.exists()).unwrap_or(&dir);
+    let unusable = |why: &str| Err(format!("{} {why}", existing.display()));
+    if fs::metadata(&dir).is_ok_and(|found| found.uid() != nix::unistd::geteuid().as_raw()) {
+        return unusable("belongs to another user");
+    }
+    if !existing.is_dir() || nix::unistd::access(existing, AccessFlags::W_OK).is_err() {
+        return unusable("is not a writable directory");
+    }
+    // The type of the magic number differs between platforms; its low 32 bits don't.
+    #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
+    let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
+    if !capable || statvfs(existing).is_ok_and(|found| found.flags().contains(FsFlags::ST_NOEXEC)) {
+        return unusable("is on a file system that containers can't run from");
+    }
+    Ok(dir)
+}
+
+fn create_private(dir: &Path) -> Result<(), SandboxError> {
+    fs::DirBuilder::new().mode(0o700).recursive(true).create(dir).map_err(io_error(format!("create {}", dir.display())))
+}
+
+/// Renames a disk directory to a name that no lab can have.
+fn set_aside(dir: &Path) -> Result<PathBuf, SandboxError> {
+    let _lock = lock(dir)?;
+    let aside = dir.with_extension(format!("replaced-{}", jiff::Timestamp::now().as_second()));
+    fs::rename(dir, &aside).map_err(io_error(format!("rename {}", dir.display())))?;
+    Ok(aside)
+}
+
+/// Creates the missing parts of a disk directory and locks it until every copy of the returned file is closed.
+pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
+    create_private(dir)?;
+    let lock = lock(dir)?;
+    for disk in nodes.iter().flat_map(|node| state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk))) {
+        fs::create_dir_all(&disk).map_err(io_error(format!("create {}", disk.display())))?;
+    }
+    Ok(lock)
+}
+
+/// The state directory has a lock too, but sessions with different runtime directories share the disks.
+fn lock(dir: &Path) -> Result<File, SandboxError> {
+    let open = File::options().create(true).truncate(false).write(true).open(dir.join("lock"));
+    let file = open.map_err(io_error(format!("open {}/lock", dir.display())))?;
+    state::lock_within(file, LOCK_TIMEOUT)?.ok_or_else(|| {
+        SandboxError::Refused(format!(
+            "the disks in {} are in use: this lab is running in a login session with a different XDG_RUNTIME_DIR. \
+             Run `swarmlab stop` in that session first",
+            dir.display()
+        ))
+    })
+}
+
+/// Copies a running lab's disk directory. The copy is what a power cut would leave, provided that the lab is idle.
+pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
+    create_private(to)?;
+    let mut attempts = 0..SNAPSHOT_ATTEMPTS;
+    // A file that a node replaces at this moment fails the copy.
+    while let Err(error) = guard::copy_as_mapped_root(&dir.join("nodes"), &to.join("nodes")) {
+        state::remove(&to.join("nodes"))?;
+        attempts.next().ok_or(error)?;
+    }
+    copy_backup(dir, to)?;
+    state::leave_disks(to)
+}
+
+/// Replaces the empty disks of a sandbox that is about to boot in the state directory `dir` with copies of a [`snapshot`].
+pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), SandboxError> {
+    let (users, target) = (Users::of(dir, spec), spec.disks.as_deref().unwrap_or(dir));
+    for (node, disk) in spec.nodes.iter().flat_map(|node| state::DISKS.map(|disk| (&node.name, disk))) {
+        let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
+        fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
+        match users {
+            Users::SetAside { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
+            Users::Machine | Users::Caller => guard::copy_as_mapped_root(&from, &to)?,
+        }
+    }
+    copy_backup(snapshot, target)
+}
+
+fn copy_backup(from: &Path, to: &Path) -> Result<(), SandboxError> {
+    match fs::copy(from.join(state::BACKUP), to.join(state::BACKUP)) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("copy the backup")(error)),
+        _ => Ok(()),
+    }
+}
+
+/// Deletes a separate disk directory whose sandbox has exited, unless its disks are to be kept.
+pub fn release(dir: &Path) -> Result<(), SandboxError> {
+    if dir.join(KEPT).exists() { Ok(()) } else { state::remove(dir) }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    const NOTE: &str = "nodes/manager1/home/note";
+
+    fn store(top: &Path) -> DiskStore {
+        DiskStore { runtime: top.join("run"), persistent: top.join("labs"), volatile: None }
+    }
+
+    fn stopped_lab(dir: &Path, note: &str, saved_at: u64) {
+        fs::create_dir_all(dir.join(NOTE).parent().unwrap()).unwrap();
+        fs::write(dir.join(NOTE), note).unwrap();
+        File::create(dir.join(KEPT))
+            .unwrap()
+            .set_modified(std::time::UNIX_EPOCH + Duration::from_secs(saved_at))
+            .unwrap();
+    }
+
+    fn note(dir: &Path) -> String {
+        fs::read_to_string(dir.join(NOTE)).unwrap()
+    }
+
+    #[test]
+    fn a_move_that_was_interrupted_while_copying_starts_over() {
+        let top = tempfile::tempdir().unwrap();
+        let store = store(top.path());
+        stopped_lab(&store.runtime.join("lab"), "whole", 1);
+        stopped_lab(&store.persistent.join(format!("{MOVING}1")), "wh", 1);
+        assert_eq!(note(&store.dir_of("lab")), "whole");
+        store.sweep().unwrap();
+        assert_eq!(store.move_lab("lab").unwrap(), None);
+        assert_eq!(note(&store.persistent.join("lab")), "whole");
+        assert_eq!((state::folders(&store.runtime), state::folders(&store.persistent)), (vec![], vec!["lab".into()]));
+    }
+
+    #[test]
+    fn a_move_that_was_interrupted_after_copying_deletes_the_original() {
+        let top = tempfile::tempdir().unwrap();
+        let store = store(top.path());
+        stopped_lab(&store.runtime.join("lab"), "same", 1);
+        stopped_lab(&store.persistent.join("lab"), "same", 1);
+        assert_eq!(store.move_lab("lab").unwrap(), None);
+        assert_eq!((state::folders(&store.runtime), state::folders(&store.persistent)), (vec![], vec!["lab".into()]));
+    }
+
+    #[test]
+    fn a_move_keeps_a_different_lab_with_the_same_name() {
+        let top = tempfile::tempdir().unwrap();
+        let store = store(top.path());
+        stopped_lab(&store.runtime.join("lab"), "after a downgrade", 2);
+        stopped_lab(&store.persistent.join("lab"), "before", 1);
+        let aside = store.move_lab("lab").unwrap().unwrap();
+        store.sweep().unwrap();
+        assert_eq!((note(&aside), note(&store.dir_of("lab"))), ("before".into(), "after a downgrade".into()));
+    }
+}

@@ -1,0 +1,40 @@
+//! The book and the labs that are compiled into the binary.
+//!
+//! Only the binary includes them, so editing the book rebuilds no other crate. It [registers](register) them here because the
+//! sandbox erases them from the copy of the program that runs in the nodes, where they would reveal solutions.
+
+use std::sync::OnceLock;
+
+/// The embedded files, stored as one block so that they can be erased from a copy of the program.
+#[derive(Debug)]
+pub struct Archive {
+    /// Each file's path, with its start and end offset in `bytes`.
+    pub index: &'static [(&'static str, usize, usize)],
+    /// The contents of all files.
+    pub bytes: &'static [u8],
+    /// What `bytes` starts with, unless it has been erased.
+    pub magic: &'static [u8],
+}
+
+static ARCHIVE: OnceLock<Archive> = OnceLock::new();
+
+/// Makes the binary's files available. Call it first in `main`; later calls are ignored.
+pub fn register(archive: Archive) {
+    let _ = ARCHIVE.set(archive);
+}
+
+/// Returns each file's path, with its start and end offset in [`bytes`].
+pub fn index() -> &'static [(&'static str, usize, usize)] {
+    ARCHIVE.get().map_or(&[], |archive| archive.index)
+}
+
+/// Returns the contents of all files.
+pub fn bytes() -> &'static [u8] {
+    // The compiler must not assume that it knows these bytes: they may have been erased since the build.
+    std::hint::black_box(ARCHIVE.get().map_or(&[], |archive| archive.bytes))
+}
+
+/// Returns `true` if there are no files, as in a lab's nodes.
+pub fn is_empty() -> bool {
+    ARCHIVE.get().is_none_or(|archive| !bytes().starts_with(archive.magic))
+}

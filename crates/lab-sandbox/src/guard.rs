@@ -1,0 +1,253 @@
+//! The guard: the sandbox's one process outside of it. It makes the namespaces, maps the users, waits for
+//! sandbox-init's end and then removes what the kernel does not remove by itself: cgroups and files.
+//!
+//! It runs as `swarmlab sandbox-init guard DIR`, single-threaded, with two inherited files: [`SOCKET_FD`], on which
+//! the runner sends the spec and hears whether the boot went well, and [`LOCK_FD`], the state folder's lock. The lock of a
+//! separate disk directory comes with the spec.
+
+use std::ffi::OsString;
+use std::fs;
+use std::io::{Read, Write};
+use std::os::fd::{AsFd, FromRawFd, OwnedFd};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, Instant};
+
+use nix::libc;
+use nix::sys::signal::Signal;
+use nix::sys::wait::waitpid;
+use nix::unistd::Pid;
+
+use crate::budget::Budget;
+use crate::protocol::Reply;
+use crate::users::{self, Users};
+use crate::{
+    SandboxError, SandboxSpec, cgroup, disks, init, io_error, mounts, probe, protocol, share, state, tree_copy,
+};
+
+/// Inherited: the runner's socket.
+pub const SOCKET_FD: i32 = 3;
+/// Inherited: the open, locked lock file.
+pub const LOCK_FD: i32 = 4;
+
+/// How often the guard of a lab checks that the state folder still exists. Inotify wouldn't report that: at logout the runtime
+/// directory is unmounted lazily, and the sandbox keeps it alive.
+const ORPHAN_CHECK: Duration = Duration::from_secs(1);
+
+/// The mode `swarmlab sandbox-init ...`. `args` are those after `sandbox-init`.
+pub fn main(args: &[OsString]) -> ExitCode {
+    let dir = args.get(1).map(PathBuf::from);
+    match (args.first().and_then(|mode| mode.to_str()), dir) {
+        (Some("guard"), Some(dir)) => guard(&dir),
+        (Some("machine"), Some(doors)) => share::machine(&doors),
+        (Some("probe"), Some(dir)) => probe::main(&dir),
+        (Some("remove"), Some(dir)) => exit_code(state::remove_tree(&dir).map_err(io_error(dir.display().to_string()))),
+        (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
+        _ => {
+            eprintln!("swarmlab sandbox-init is started by swarmlab itself");
+            ExitCode::from(2)
+        }
+    }
+}
+
+fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode {
+    result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+/// The two inherited files; nothing where the runner is not ours. To be called once.
+pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
+    // SAFETY: the runner hands exactly these two descriptors over; nobody else in this process knows them.
+    let (socket, lock) = unsafe { (OwnedFd::from_raw_fd(SOCKET_FD), OwnedFd::from_raw_fd(LOCK_FD)) };
+    for fd in [&socket, &lock] {
+        let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
+        if nix::fcntl::fcntl(fd, flags).is_err() {
+            eprintln!("swarmlab sandbox-init is started by swarmlab itself");
+            return None;
+        }
+    }
+    Some((socket, lock))
+}
+
+fn guard(dir: &Path) -> ExitCode {
+    let Some((socket, lock)) = inherited() else { return ExitCode::from(2) };
+    let Ok(Some((spec, disk_lock))) = protocol::recv::<SandboxSpec>(socket.as_fd()) else {
+        // The runner has exited.
+        return exit_code(state::bury(dir));
+    };
+    let disk_dir = spec.disks.clone();
+    let launched = launch(dir, spec, &socket).inspect_err(|error| {
+        let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+    });
+    // sandbox-init alone holds it now: the runner sees its end as end of file
+    drop(socket);
+    let lock = fs::File::from(lock);
+    if let Ok((child, groups)) = launched {
+        let orphaned = disk_dir.is_some() && outlives_state_folder(child, dir, &lock);
+        if orphaned {
+            // Nobody can reach the sandbox without its sockets, and it would block the next boot from its disks.
+            let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
+        }
+        while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
+        if orphaned {
+            // The record of the cgroups is gone, and a folder at that path would belong to another sandbox.
+            return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
+        }
+    }
+    let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
+    let code = exit_code(released.and(state::bury(dir)));
+    drop((disk_lock, lock));
+    code
+}
+
+/// Waits until sandbox-init exits (false) or its state folder is deleted, as at logout (true).
+fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
+    let identity = |file: fs::Metadata| (file.dev(), file.ino());
+    let ours = lock.metadata().map(identity).ok();
+    while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
+        if fs::metadata(dir.join("lock")).map(identity).ok() != ours {
+            return true;
+        }
+    }
+    false
+}
+
+/// Makes sandbox-init in its namespaces. Returns it and its cgroups when it may go on.
+fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
+    let root = state::privileged();
+    if root {
+        mounts::open_sys();
+    }
+    let groups = if root { cgroup::create(dir, &cgroup::id_of(dir))? } else { Vec::new() };
+    let budget = spec.budget.unwrap_or_else(Budget::of_machine);
+    if let Err(error) = budget.limit_groups(&groups) {
+        if spec.budget.is_some() {
+            return Err(error);
+        }
+        if root {
+            eprintln!("{error}");
+        }
+    }
+    let users = Users::of(dir, &spec);
+    users.own(dir, &spec, &groups)?;
+    // the lab's users cannot reach the folder by its path, but they are in it
+    let shown = match users {
+        Users::SetAside { .. } => Some(users::Shown::to_all(dir, &mut spec)?),
+        Users::Machine | Users::Caller => None,
+    };
+    let flags = users.namespace()
+        | libc::CLONE_NEWNS
+        | libc::CLONE_NEWPID
+        | libc::CLONE_NEWNET
+        | libc::CLONE_NEWUTS
+        | libc::CLONE_NEWIPC;
+    let (mut go_read, go_write) = pipe()?;
+    let child = match clone_process(flags).map_err(io_error("create namespaces"))? {
+        None => {
+            drop(go_write);
+            let mut go = [0u8; 1];
+            // end of file: the guard failed or ended before the users were mapped
+            if go_read.read(&mut go).unwrap_or(0) == 1 {
+                // genuine dockerd's containers count together with the machine's own processes
+                let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
+                if let Err(error) = users.become_root().and_then(|()| limit()) {
+                    let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+                    // SAFETY: as below.
+                    unsafe { libc::_exit(1) }
+                }
+                let with_cgroups = !groups.is_empty();
+                let dir = if shown.is_some() { Path::new(".") } else { dir };
+                init::main(dir, &spec, socket, with_cgroups);
+            }
+            // SAFETY: ends this forked process without running the guard's cleanup.
+            unsafe { libc::_exit(1) }
+        }
+        Some(child) => child,
+    };
+    drop((go_read, shown));
+    let prepared = users
+        .map(child)
+        .and_then(|()| cgroup::enter(&groups, child.as_raw()))
+        .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::plug_in(share, child)))
+        .and_then(|()| fs::File::from(go_write).write_all(b"g").map_err(io_error("wake sandbox-init")));
+    if let Err(error) = prepared {
+        let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
+        let _ = waitpid(child, None);
+        return Err(error);
+    }
+    Ok((child, groups))
+}
+
+/// A pipe whose ends close on exec.
+pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
+    let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))?;
+    Ok((fs::File::from(read), write))
+}
+
+/// As fork, into new namespaces. Only for single-threaded processes, where everything stays usable in the child.
+pub fn clone_process(flags: i32) -> nix::Result<Option<Pid>> {
+    let flags = libc::c_ulong::try_from(flags | libc::SIGCHLD).unwrap_or_default();
+    // SAFETY: no new stack and no pointers: the child goes on with a copy, exactly as after fork.
+    let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
+    let pid = nix::errno::Errno::result(pid)?;
+    Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
+}
+
+/// Removes a folder that may hold files of any of a sandbox's users.
+pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
+    if state::privileged() {
+        return state::remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
+    }
+    run_as_mapped_root("remove", &[dir])
+}
+
+/// Copies a folder that may hold files of any of a sandbox's users, and keeps their owners.
+pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
+    if state::privileged() {
+        return tree_copy::copy_tree(from, to).map_err(io_error("copy"));
+    }
+    run_as_mapped_root("copy", &[from, to])
+}
+
+/// Runs a mode of [`main`] in a helper process that is root of a user namespace with the same users as a sandbox.
+fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
+    use std::os::unix::process::CommandExt;
+    let failed = |why: String| SandboxError::Remote(format!("{mode}: {why}"));
+    let (ready_read, ready_write) = pipe()?;
+    let (go_read, go_write) = pipe()?;
+    let (ready_fd, go_fd) = (std::os::fd::AsRawFd::as_raw_fd(&ready_write), std::os::fd::AsRawFd::as_raw_fd(&go_read));
+    let mut command = std::process::Command::new("/proc/self/exe");
+    command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear().stdin(std::process::Stdio::null());
+    // SAFETY: between fork and exec only unshare, read, write and getpid, all async-signal-safe.
+    unsafe {
+        command.pre_exec(move || {
+            if libc::unshare(libc::CLONE_NEWUSER) != 0 {
+                return Err(std::io::Error::last_os_error());
+            }
+            let pid = libc::getpid().to_ne_bytes();
+            libc::write(ready_fd, pid.as_ptr().cast(), pid.len());
+            let mut go = 0u8;
+            libc::read(go_fd, (&raw mut go).cast(), 1);
+            Ok(())
+        });
+    }
+    // `output` returns only after the child's exec, which waits for the mapping: so it waits in a thread, which
+    // also closes the child's ends if there is no child: then the read below ends
+    let child = std::thread::spawn(move || {
+        let result = command.output();
+        drop((ready_write, go_read));
+        result
+    });
+    let mut pid = [0u8; 4];
+    let mut ready_read = ready_read;
+    if ready_read.read_exact(&mut pid).is_ok() {
+        users::map_caller(Pid::from_raw(i32::from_ne_bytes(pid)))?;
+    }
+    let _ = fs::File::from(go_write).write_all(b"g");
+    match child.join() {
+        Ok(Ok(output)) if output.status.success() => Ok(()),
+        Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
+        Ok(Err(error)) => Err(failed(error.to_string())),
+        Err(_) => Err(failed("helper thread panicked".into())),
+    }
+}

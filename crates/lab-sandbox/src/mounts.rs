@@ -1,0 +1,111 @@
+//! Mounting, with errors that say what was being mounted.
+
+use std::fs;
+use std::io;
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+
+use crate::{SandboxError, io_error};
+
+/// Makes the mount at `root` this process's `/` and lets go of the old one.
+pub fn pivot(root: &Path) -> Result<(), SandboxError> {
+    nix::unistd::chdir(root).map_err(io_error("enter new root"))?;
+    // the old root is put over the new one and taken off again: no folder for it is needed
+    nix::unistd::pivot_root(".", ".").map_err(io_error("change root"))?;
+    umount2(".", MntFlags::MNT_DETACH).map_err(io_error("leave old root"))?;
+    nix::unistd::chdir("/").map_err(io_error("enter new root"))
+}
+
+/// Changes how a mount passes on what is mounted below it.
+pub fn change_mount(path: &Path, flags: MsFlags) -> Result<(), SandboxError> {
+    mount(None::<&str>, path, None::<&str>, flags, None::<&str>)
+        .map_err(io_error(format!("change mount {}", path.display())))
+}
+
+pub fn mount_tmpfs(path: &Path, options: &str) -> Result<(), SandboxError> {
+    mount(Some("tmpfs"), path, Some("tmpfs"), MsFlags::MS_NOSUID | MsFlags::MS_NODEV, Some(options))
+        .map_err(io_error(format!("mount tmpfs at {}", path.display())))
+}
+
+pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
+    mount(Some(kind), path, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC, None::<&str>)
+        .map_err(io_error(format!("mount {kind} at {}", path.display())))
+}
+
+/// Makes /sys writable where this is the root of a container, whose runtime made it read-only: no user namespace in it could have
+/// one of its own otherwise. Who is root there can write to it no more than before.
+pub fn open_sys() {
+    use nix::sys::statvfs::{FsFlags, statvfs};
+    let sys = Path::new("/sys");
+    if statvfs(sys).is_ok_and(|sys| sys.flags().contains(FsFlags::ST_RDONLY)) {
+        // a sandbox that misses it says so itself
+        let _ = mount(None::<&str>, sys, None::<&str>, MsFlags::MS_REMOUNT, None::<&str>);
+    }
+}
+
+pub fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SandboxError> {
+    mount(
+        Some(source),
+        target,
+        None::<&str>,
+        // a user namespace may only bind a tree whole: what the machine covers must stay covered
+        MsFlags::MS_BIND | MsFlags::MS_REC | more,
+        None::<&str>,
+    )
+    .map_err(io_error(format!("show {} at {}", source.display(), target.display())))
+}
+
+pub fn bind_read_only(source: &Path, target: &Path) -> Result<(), SandboxError> {
+    bind(source, target, MsFlags::empty())?;
+    make_read_only(target, MsFlags::empty())
+}
+
+/// Makes a mount and all below it read-only, and changes how it passes on what is mounted there (`MS_SLAVE` ...), if that is
+/// given.
+pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), SandboxError> {
+    let path = std::ffi::CString::new(target.as_os_str().as_encoded_bytes())
+        .map_err(|error| io_error("mount path")(io::Error::other(error)))?;
+    let attributes = nix::libc::mount_attr {
+        attr_set: nix::libc::MOUNT_ATTR_RDONLY,
+        attr_clr: 0,
+        #[allow(clippy::useless_conversion)] // a machine's word, which has 32 bits elsewhere
+        propagation: u64::from(propagation.bits()),
+        userns_fd: 0,
+    };
+    // SAFETY: path and attributes live through the call and have the size that is passed.
+    let result = unsafe {
+        nix::libc::syscall(
+            nix::libc::SYS_mount_setattr,
+            nix::libc::AT_FDCWD,
+            path.as_ptr(),
+            nix::libc::AT_RECURSIVE,
+            &raw const attributes,
+            size_of::<nix::libc::mount_attr>(),
+        )
+    };
+    nix::errno::Errno::result(result)
+        .map(drop)
+        .map_err(io_error(format!("make {} read-only (needs Linux 5.12)", target.display())))
+}
+
+pub fn below(root: &Path, absolute: &Path) -> PathBuf {
+    root.join(absolute.strip_prefix("/").unwrap_or(absolute))
+}
+
+pub fn make_dir(path: &Path) -> Result<(), SandboxError> {
+    fs::create_dir_all(path).map_err(io_error(format!("make {}", path.display())))
+}
+
+pub fn make_dir_unless_there(path: &Path) -> Result<(), SandboxError> {
+    if path.is_dir() { Ok(()) } else { make_dir(path) }
+}
+
+pub fn link(target: &str, at: &str) -> Result<(), SandboxError> {
+    link_at(Path::new(target), Path::new(at))
+}
+
+pub fn link_at(target: &Path, at: &Path) -> Result<(), SandboxError> {
+    symlink(target, at).map_err(io_error(format!("link {}", at.display())))
+}

@@ -1,0 +1,420 @@
+//! A node's init: PID 1 of one node's namespaces. Finishes the node from within, then runs programs in it for whoever
+//! connects to `init.sock` in the node's state folder, and collects the dead.
+//!
+//! One connection runs one program: `Spawn` with its files, then `Started`, and `Exited` at the end. Closing the
+//! connection kills the program's session, unless it was started to be kept.
+
+use std::ffi::CString;
+use std::io::Write;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd, RawFd};
+use std::path::PathBuf;
+
+use container_runtime::close_all_but;
+use nix::errno::Errno;
+use nix::libc;
+use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::sched::CloneFlags;
+use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+use crate::cgroup::Hierarchy;
+use crate::host::{self, Host};
+use crate::node_root::{self, Part};
+use crate::protocol::{Reply, Request, Who};
+use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, protocol, root};
+
+/// What the init sends on its ready pipe: first that its network namespace is there, then that all is. Anything else is an
+/// error's text.
+pub const PLUG: u8 = b'~';
+pub const READY: u8 = b'+';
+const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
+/// Never returns.
+pub fn main(
+    spec: &SandboxSpec,
+    node: &NodeSpec,
+    hierarchies: Option<&[Hierarchy]>,
+    listener: OwnedFd,
+    go: std::fs::File,
+    ready: OwnedFd,
+) -> ! {
+    let mut ready = std::fs::File::from(ready);
+    let code = match prepare(spec, node, hierarchies, listener, go, &ready) {
+        Ok(mut server) => {
+            let _ = ready.write_all(&[READY]);
+            drop(ready);
+            container_runtime::memory::give_back();
+            server.serve();
+            0
+        }
+        Err(error) => {
+            let _ = ready.write_all(error.to_string().as_bytes());
+            1
+        }
+    };
+    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    unsafe { libc::_exit(code) }
+}
+
+fn prepare(
+    spec: &SandboxSpec,
+    node: &NodeSpec,
+    hierarchies: Option<&[Hierarchy]>,
+    listener: OwnedFd,
+    go: std::fs::File,
+    mut ready: &std::fs::File,
+) -> Result<Server, SandboxError> {
+    close_all_but(&[2, listener.as_raw_fd(), go.as_raw_fd(), ready.as_raw_fd()]);
+    open_null()?;
+    await_go(&go)?;
+    if hierarchies.is_some() {
+        nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create cgroup namespace"))?;
+    }
+    node_root::prepare(node, hierarchies)?;
+    if let Some(hierarchies) = hierarchies {
+        root::make_way_in_cgroups(hierarchies)?;
+    }
+    let mut host = None;
+    if spec.trusted {
+        nix::unistd::sethostname(&node.name).map_err(io_error("set hostname"))?;
+    } else {
+        host = Some(Host::start(spec, node)?);
+    }
+    ready.write_all(&[PLUG]).map_err(io_error("ask for the node's network"))?;
+    await_go(&go)?;
+    drop(go);
+    node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
+    if let Some(host) = &mut host {
+        host.await_ready()?;
+    }
+    let mut mask = SigSet::empty();
+    mask.add(Signal::SIGCHLD);
+    nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
+    let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
+        .map_err(io_error("create signal file"))?;
+    let data = spec.data_at.clone();
+    Ok(Server { hostname: node.name.clone(), host, data, signals, listener, clients: Vec::new() })
+}
+
+fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
+    match std::io::Read::read(&mut go, &mut [0u8; 1]) {
+        Ok(1) => Ok(()),
+        _ => Err(SandboxError::Remote("sandbox-init has ended".into())),
+    }
+}
+
+/// Opens standard input and output anew, as nothing.
+pub(super) fn open_null() -> Result<(), SandboxError> {
+    let null = std::fs::File::options().read(true).write(true).open("/dev/null").map_err(io_error("open /dev/null"))?;
+    for fd in [0, 1] {
+        // SAFETY: 0 and 1 were closed just before and belong to nobody.
+        if unsafe { libc::dup2(null.as_raw_fd(), fd) } < 0 {
+            return Err(io_error("open /dev/null")(Errno::last()));
+        }
+    }
+    // it may itself have become 0 or 1, which must stay open
+    if null.as_raw_fd() <= 1 {
+        std::mem::forget(null);
+    }
+    Ok(())
+}
+
+struct Client {
+    socket: OwnedFd,
+    program: Option<Pid>,
+    keep: bool,
+}
+
+struct Server {
+    hostname: String,
+    /// Where the node has a part of its own for people.
+    host: Option<Host>,
+    /// The daemon's files.
+    data: PathBuf,
+    signals: SignalFd,
+    listener: OwnedFd,
+    clients: Vec<Client>,
+}
+
+impl Server {
+    fn serve(&mut self) {
+        loop {
+            let mut fds = vec![
+                PollFd::new(self.signals.as_fd(), PollFlags::POLLIN),
+                PollFd::new(self.listener.as_fd(), PollFlags::POLLIN),
+            ];
+            for client in &self.clients {
+                fds.push(PollFd::new(client.socket.as_fd(), PollFlags::POLLIN));
+            }
+            match nix::poll::poll(&mut fds, PollTimeout::NONE) {
+                Ok(_) => {}
+                Err(Errno::EINTR) => continue,
+                Err(_) => return,
+            }
+            let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+            let clients = std::mem::take(&mut self.clients);
+            for (mut client, readable) in clients.into_iter().zip(&ready[2..]) {
+                if !readable || self.on_client(&mut client) {
+                    self.clients.push(client);
+                } else if let (Some(pid), false) = (client.program, client.keep) {
+                    let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
+                }
+            }
+            if ready[0] {
+                self.collect();
+            }
+            if ready[1]
+                && let Ok(socket) = protocol::accept(self.listener.as_fd())
+            {
+                self.clients.push(Client { socket, program: None, keep: false });
+            }
+        }
+    }
+
+    /// Whether the connection stays open.
+    fn on_client(&mut self, client: &mut Client) -> bool {
+        let (request, files) = match protocol::recv::<Request>(client.socket.as_fd()) {
+            Ok(Some(received)) => received,
+            Ok(None) | Err(_) => return false,
+        };
+        let socket = client.socket.as_fd();
+        match request {
+            Request::Spawn { argv, env, cwd, who, tty, keep } if client.program.is_none() => {
+                let host = self.host.as_ref();
+                let program = Program { argv, env, cwd, who, host, data: &self.data, hostname: &self.hostname };
+                match program.start(tty, &files) {
+                    Ok((pid, master)) => {
+                        client.program = Some(pid);
+                        client.keep = keep;
+                        let files: Vec<_> = master.iter().map(AsFd::as_fd).collect();
+                        protocol::send(socket, &Reply::Started { fresh: true }, &files).is_ok()
+                    }
+                    Err(error) => {
+                        let message = error.to_string();
+                        protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
+                    }
+                }
+            }
+            Request::Signal { signal } => {
+                if let (Some(pid), Ok(signal)) = (client.program, Signal::try_from(signal)) {
+                    let _ = nix::sys::signal::killpg(pid, signal);
+                }
+                true
+            }
+            _ => {
+                let message = "a node's init only runs programs, one per connection".to_owned();
+                protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
+            }
+        }
+    }
+
+    fn collect(&mut self) {
+        while let Ok(Some(_)) = self.signals.read_signal() {}
+        while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+            let (pid, code) = match status {
+                WaitStatus::Exited(pid, code) => (pid, code),
+                WaitStatus::Signaled(pid, signal, _) => (pid, 128 + signal as i32),
+                WaitStatus::StillAlive => break,
+                _ => continue,
+            };
+            if let Some(at) = self.clients.iter().position(|c| c.program == Some(pid)) {
+                let client = self.clients.swap_remove(at);
+                let _ = protocol::send(client.socket.as_fd(), &Reply::Exited { code }, &[]);
+            }
+        }
+    }
+}
+
+struct Program<'a> {
+    argv: Vec<String>,
+    env: Vec<(String, String)>,
+    cwd: PathBuf,
+    who: Who,
+    host: Option<&'a Host>,
+    data: &'a std::path::Path,
+    hostname: &'a str,
+}
+
+impl Program<'_> {
+    /// Forks and executes; returns when the program really runs, or the reason why not.
+    fn start(&self, tty: Option<(u16, u16)>, files: &[OwnedFd]) -> Result<(Pid, Option<OwnedFd>), SandboxError> {
+        let name = self.argv.first().map(String::as_str).unwrap_or_default();
+        let environment = self.environment();
+        let argv = c_strings(self.argv.iter().map(String::as_str))?;
+        let envp = c_strings(environment.iter().map(String::as_str))?;
+        let path = environment.iter().find_map(|entry| entry.strip_prefix("PATH=")).unwrap_or(PATH);
+        let candidates: Vec<String> = if name.contains('/') {
+            vec![name.to_owned()]
+        } else {
+            path.split(':').map(|dir| format!("{dir}/{name}")).collect()
+        };
+        let candidates = c_strings(candidates.iter().map(String::as_str))?;
+        let cwd = c_string(&self.cwd.to_string_lossy())?;
+        let pty = match tty {
+            Some((rows, columns)) => Some(open_pty(rows, columns)?),
+            None => None,
+        };
+        let stdio: Vec<RawFd> = match &pty {
+            Some(pty) => vec![pty.slave.as_raw_fd(); 3],
+            None => files.iter().map(AsRawFd::as_raw_fd).collect(),
+        };
+        if stdio.len() < 3 {
+            return Err(SandboxError::Remote("three files are needed".into()));
+        }
+        let (mut failure, failure_write) = guard::pipe()?;
+        let (mut number, number_write) = guard::pipe()?;
+        let Some(child) = guard::clone_process(0).map_err(io_error("fork"))? else {
+            // above every number that the program's own files get
+            // SAFETY: duplicates a descriptor of this process.
+            let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
+            let errno = match self.take_place(number_write) {
+                Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
+                Err(errno) => errno,
+            };
+            let code = (errno as i32).to_ne_bytes();
+            // SAFETY: writes four bytes that live here; the forked copy must not go on as a second init.
+            unsafe {
+                libc::write(report, code.as_ptr().cast(), code.len());
+                libc::_exit(127)
+            }
+        };
+        drop((failure_write, number_write));
+        let mut code = [0u8; 4];
+        let mut pid = child;
+        if std::io::Read::read_exact(&mut number, &mut code).is_ok() {
+            // the program is the child's child, but ours to wait for
+            let _ = waitpid(child, None);
+            pid = Pid::from_raw(i32::from_ne_bytes(code));
+        }
+        if std::io::Read::read_exact(&mut failure, &mut code).is_ok() {
+            let _ = waitpid(pid, None);
+            let errno = Errno::from_raw(i32::from_ne_bytes(code));
+            return Err(io_error(format!("run {name:?}"))(errno));
+        }
+        Ok((pid, pty.map(|pty| pty.master)))
+    }
+
+    /// Moves the forked process to where its program belongs. A guest's number is told, since there another process goes on:
+    /// only children are in another pid namespace.
+    fn take_place(&self, number: OwnedFd) -> Result<(), Errno> {
+        let Some(host) = self.host else { return Ok(()) };
+        match self.who {
+            Who::Daemon => Ok(()),
+            Who::Judge => host::judge(host.handle(), self.data),
+            Who::Guest => {
+                host::enter(host.handle())?;
+                if let Some(pid) = guard::clone_process(libc::CLONE_PARENT)? {
+                    nix::unistd::write(&number, &pid.as_raw().to_ne_bytes())?;
+                    // SAFETY: ends the process between; the program's own goes on.
+                    unsafe { libc::_exit(0) }
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn environment(&self) -> Vec<String> {
+        let mut all: Vec<(String, String)> = [
+            ("PATH", PATH),
+            ("HOME", "/root"),
+            ("USER", "root"),
+            ("LOGNAME", "root"),
+            ("SHELL", "/bin/sh"),
+            ("LANG", "C.UTF-8"),
+            ("HOSTNAME", self.hostname),
+        ]
+        .map(|(key, value)| (key.to_owned(), value.to_owned()))
+        .into();
+        if let (Some(host), Who::Daemon | Who::Judge) = (self.host, self.who) {
+            // the home on the host is not theirs: what lies there must not change what they do
+            all.retain(|(key, _)| key != "HOME");
+            all.push(("HOME".into(), "/".into()));
+            all.push((container_runtime::HOST.into(), host.pid.to_string()));
+        }
+        for (key, value) in &self.env {
+            all.retain(|(known, _)| known != key);
+            all.push((key.clone(), value.clone()));
+        }
+        all.into_iter().map(|(k, v)| format!("{k}={v}")).collect()
+    }
+}
+
+/// In the forked child. Returns only when it failed.
+fn execute(
+    candidates: &[CString],
+    argv: &[CString],
+    envp: &[CString],
+    cwd: &CString,
+    stdio: &[RawFd],
+    tty: bool,
+) -> Errno {
+    // SAFETY: a single-threaded child that only makes system calls on its own descriptors before exec.
+    unsafe {
+        if libc::setsid() < 0 {
+            return Errno::last();
+        }
+        // out of the way of the numbers that they are to get
+        let mut lifted = Vec::with_capacity(stdio.len());
+        for fd in stdio {
+            let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, 64);
+            if fd < 0 {
+                return Errno::last();
+            }
+            lifted.push(fd);
+        }
+        for (number, fd) in lifted.iter().enumerate() {
+            if libc::dup2(*fd, i32::try_from(number).unwrap_or(i32::MAX)) < 0 {
+                return Errno::last();
+            }
+        }
+        if tty && libc::ioctl(0, libc::TIOCSCTTY, 0) < 0 {
+            return Errno::last();
+        }
+        if libc::chdir(cwd.as_ptr()) < 0 {
+            return Errno::last();
+        }
+        // Rust ignores SIGPIPE and we block SIGCHLD; programs expect neither
+        // A script's `&` and `nohup` make these ignored, which every descendant inherits: Ctrl-C would then do nothing on a node.
+        for signal in [libc::SIGPIPE, libc::SIGINT, libc::SIGQUIT, libc::SIGHUP] {
+            libc::signal(signal, libc::SIG_DFL);
+        }
+        let mut none: libc::sigset_t = std::mem::zeroed();
+        libc::sigemptyset(&raw mut none);
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const none, std::ptr::null_mut());
+    }
+    let mut last = Errno::ENOENT;
+    for candidate in candidates {
+        let Err(errno) = nix::unistd::execve(candidate, argv, envp);
+        // as a shell: go on looking, but remember that something was there which cannot be run
+        if !matches!(errno, Errno::ENOENT | Errno::ENOTDIR) {
+            last = errno;
+        }
+    }
+    last
+}
+
+struct Pty {
+    master: OwnedFd,
+    slave: OwnedFd,
+}
+
+/// A terminal of this node's own /dev/pts.
+fn open_pty(rows: u16, columns: u16) -> Result<Pty, SandboxError> {
+    let size = nix::pty::Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
+    let pty = nix::pty::openpty(&size, None).map_err(io_error("open a terminal"))?;
+    for fd in [&pty.master, &pty.slave] {
+        let flag = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
+        nix::fcntl::fcntl(fd, flag).map_err(io_error("open a terminal"))?;
+    }
+    Ok(Pty { master: pty.master, slave: pty.slave })
+}
+
+fn c_string(text: &str) -> Result<CString, SandboxError> {
+    CString::new(text).map_err(|_| SandboxError::Refused(format!("{text:?} holds a zero byte, which no command can")))
+}
+
+fn c_strings<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<CString>, SandboxError> {
+    texts.map(c_string).collect()
+}

@@ -1,0 +1,235 @@
+//! What the programs of a node see: a root of its own, made from a copy of the sandbox's, with fresh /etc (writable, over the
+//! machine's), /run, /tmp, /var, /home and /root.
+//!
+//! A node has two parts with a root each. People and containers are on its host. The daemon, and what judges a lab, are where
+//! nobody on the host can reach them.
+
+use std::fs;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::Path;
+
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+
+use crate::cgroup::Hierarchy;
+use crate::mounts::{
+    below, bind, bind_read_only, change_mount, link, link_at, make_dir, make_read_only, mount_kernel, mount_tmpfs,
+    pivot,
+};
+use crate::root::{CGROUP, HANDED, NODE_STATE, STATE, TOOLS, appears, make_dev, mount_cgroups, mount_devpts};
+use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
+
+/// Where Docker gives the namespaces of its networks names.
+const NAMESPACES: &str = "/run/docker/netns";
+/// Below [`HANDED`]: these names as the daemon has them, and as the host sees them.
+const NAMED: &str = "netns";
+const SEEN: &str = "netns-seen";
+/// Below the daemon's state.
+const VOLUMES: &str = "volumes";
+
+/// Part of a node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Part {
+    /// Both in one: whoever is root there is as powerful as the daemon.
+    Whole,
+    /// Where people and containers are.
+    Host,
+    /// Where the daemon is, and what judges.
+    Daemon,
+}
+
+/// In the node's own namespaces, before those of its host are made from them: what both parts have, and what the host may see
+/// and not change. Such mounts are locked for whoever gets a copy of them and is less powerful.
+pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
+    change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
+    mount_kernel(Path::new("/proc"), "proc")?;
+    mount_devpts(Path::new("/dev"))?;
+    mount_cgroups(Path::new(CGROUP), cgroups)?;
+    let state = state::node_dir(Path::new(STATE), &node.name);
+    make_dir(&state.join("data").join(VOLUMES))?;
+    let handed = Path::new(HANDED);
+    mount_tmpfs(handed, "mode=755")?;
+    for name in [state::INSIDE, NAMED, SEEN] {
+        make_dir(&handed.join(name))?;
+    }
+    bind_read_only(&state.join(state::INSIDE), &handed.join(state::INSIDE))?;
+    // the daemon mounts namespaces there as long as it runs; the host sees them appear and go
+    mount_tmpfs(&handed.join(NAMED), "mode=755")?;
+    change_mount(&handed.join(NAMED), MsFlags::MS_SHARED)?;
+    bind(&handed.join(NAMED), &handed.join(SEEN), MsFlags::empty())?;
+    make_read_only(&handed.join(SEEN), MsFlags::MS_SLAVE)
+}
+
+/// Makes the root of a part of the node that [`prepare`] has prepared, and moves this process into it.
+pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
+    let (state, handed) = (state::node_dir(Path::new(STATE), &node.name), Path::new(HANDED));
+    start_root(spec)?;
+    mount_tmpfs(Path::new("/dev/shm"), "mode=1777")?;
+    for (path, options) in [("/run", "mode=755"), ("/tmp", "mode=1777"), ("/var", "mode=755"), ("/home", "mode=755")] {
+        mount_tmpfs(Path::new(path), options)?;
+    }
+    for name in ["lib", "log", "cache", "spool", "tmp"] {
+        make_dir(&Path::new("/var").join(name))?;
+    }
+    let _ = fs::set_permissions("/var/tmp", fs::Permissions::from_mode(0o1777));
+    make_dir(Path::new("/run/lock"))?;
+    link("/run", "/var/run")?;
+    link("/run/lock", "/var/lock")?;
+    make_dir(Path::new(NODE_STATE))?;
+    let inside = if part == Part::Host { handed } else { &*state };
+    bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
+    link(&format!("{NODE_STATE}/docker.sock"), "/run/docker.sock")?;
+    show_data(spec, &state.join("data"), part)?;
+    if part != Part::Whole {
+        make_dir(Path::new(NAMESPACES))?;
+        let names = if part == Part::Host { SEEN } else { NAMED };
+        bind(&handed.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
+    }
+    make_etc(spec, node)?;
+    // a disk as well: what is written there survives the node's power cut, as do the commands that were typed
+    let (home, root) = (state.join("home"), Path::new("/root"));
+    if part == Part::Daemon {
+        bind_read_only(&home, root)?;
+    } else {
+        bind(&home, root, MsFlags::empty())?;
+        fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
+    }
+    // other nodes' files are none of this node's business
+    for gone in [STATE, HANDED] {
+        umount2(gone, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {gone}")))?;
+    }
+    Ok(())
+}
+
+/// The daemon's disk. The host sees the volumes of it, at the same path.
+fn show_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
+    make_dir(&spec.data_at)?;
+    if part != Part::Whole {
+        let volumes = spec.data_at.join(VOLUMES);
+        make_dir(&volumes)?;
+        bind(&data.join(VOLUMES), &volumes, MsFlags::empty())?;
+    }
+    // Over the volumes, which are there as well: whoever judges takes this away, see `hide_data`.
+    if part == Part::Host { Ok(()) } else { bind(data, &spec.data_at, MsFlags::empty()) }
+}
+
+/// Starts the new root, and lets go of the sandbox's with all that is mounted there: whoever unmounts something finds nothing
+/// below it, and what is written to / or /dev is nobody else's.
+fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
+    let root = Path::new("/mnt");
+    mount_tmpfs(root, "mode=755")?;
+    for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
+        let name = entry.file_name();
+        let Some(name) = name.to_str() else { continue };
+        let (there, here) = (entry.path(), root.join(name));
+        match fs::read_link(&there) {
+            Ok(target) => symlink(target, &here).map_err(io_error(format!("link /{name}")))?,
+            Err(_) => make_dir(&here)?,
+        }
+        let handed = [STATE, HANDED].map(Path::new).contains(&&*there);
+        if !here.is_symlink() && (appears(name) || handed) {
+            bind(&there, &here, MsFlags::empty())?;
+        }
+    }
+    for (_, inside) in &spec.binds {
+        make_dir(&below(root, inside))?;
+        bind(inside, &below(root, inside), MsFlags::empty())?;
+    }
+    copy_tools(Path::new(TOOLS), &below(root, Path::new(TOOLS)))?;
+    let dev = root.join("dev");
+    make_dev(Path::new(STATE), &dev)?;
+    bind(Path::new("/dev/pts"), &dev.join("pts"), MsFlags::empty())?;
+    mount_kernel(&root.join("proc"), "proc")?;
+    mount_kernel(&root.join("sys"), "sysfs")?;
+    let groups = below(root, Path::new(CGROUP));
+    if groups.is_dir() {
+        bind(Path::new(CGROUP), &groups, MsFlags::empty())?;
+    }
+    pivot(root)
+}
+
+/// Our binary is shown, the links to it are made anew.
+fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
+    make_dir(to)?;
+    for entry in fs::read_dir(from).map_err(io_error("list the tools"))?.flatten() {
+        let here = to.join(entry.file_name());
+        match fs::read_link(entry.path()) {
+            Ok(target) => link_at(&target, &here)?,
+            Err(_) => {
+                fs::write(&here, b"").map_err(io_error("place our binary"))?;
+                bind(&entry.path(), &here, MsFlags::empty())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// The part of a node's `.bashrc` that records commands.
+///
+/// Bash expands `PS0` just before it runs a command. The `docker` function copies what a student types into
+/// `docker secret create NAME -`, which a replay would otherwise lack.
+const JOURNAL_HOOKS: &str = r#"_journal() {
+  local code=$?
+  [ -d /root/.swarmlab ] && /swarmlab/bin/swarmlab journal "$1" $$ $code "$(HISTTIMEFORMAT='' history 1)"
+  return $code
+}
+PS0='$(_journal begin)'
+PROMPT_COMMAND="_journal end; $PROMPT_COMMAND"
+[ -d /root/.swarmlab ] && docker() {
+  if [ -t 0 ] && [ "$2" = create ] && [ "${!#}" = - ]; then
+    tee "/root/.swarmlab/input-$$" | command docker "$@"
+  else
+    command docker "$@"
+  fi
+}
+"#;
+
+/// What an interactive shell in a node begins with: its prompt, a history that is kept, the journal's hooks, and `docker` completed by Tab.
+fn bashrc(node: &str) -> String {
+    format!(
+        "PS1='{node}$ '\n\
+         HISTFILE=/root/.bash_history HISTCONTROL=ignoredups\n\
+         shopt -s histappend\n\
+         PROMPT_COMMAND='history -a'\n{}{}",
+        JOURNAL_HOOKS,
+        include_str!("completion.bash")
+    )
+}
+
+/// /etc is the machine's with a writable layer over it, so that hosts, hostname and resolv.conf are the node's own.
+fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
+    let mut hosts = String::from("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n");
+    for other in &spec.nodes {
+        hosts.push_str(&format!("{}\t{}\n", other.address, other.name));
+    }
+    let files = [
+        ("hosts", hosts),
+        ("hostname", format!("{}\n", node.name)),
+        // There is no name server: a query to a closed local port fails at once instead of hanging.
+        ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned()),
+    ];
+    let layer = Path::new("/run/.etc");
+    make_dir(layer)?;
+    mount_tmpfs(layer, "mode=755")?;
+    for name in ["upper", "work"] {
+        make_dir(&layer.join(name))?;
+    }
+    for (name, text) in &files {
+        fs::write(layer.join("upper").join(name), text).map_err(io_error(format!("write {name}")))?;
+    }
+    let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
+    let overlay =
+        |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
+    // `userxattr` is for user namespaces; root of the machine does without on kernels that refuse it there
+    if overlay(options(",userxattr")).or_else(|_| overlay(options(""))).is_err() {
+        // no overlayfs: the files alone, over those of the machine where it has them
+        for (name, _) in &files {
+            let target = Path::new("/etc").join(name);
+            if target.exists() {
+                bind(&layer.join("upper").join(name), &target, MsFlags::empty())?;
+            }
+        }
+        return Ok(());
+    }
+    umount2(layer, MntFlags::MNT_DETACH).map_err(io_error("hide /run/.etc"))?;
+    fs::remove_dir(layer).map_err(io_error("hide /run/.etc"))
+}

@@ -1,0 +1,181 @@
+//! The machine itself as a node: its own network and files, and nobody set apart from anybody. Only the processes have a namespace
+//! of theirs, so that all of them end with who started the node, however that ends. What the daemon is told is not decided here.
+
+use std::fs;
+use std::io::Read;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use nix::errno::Errno;
+use nix::fcntl::{FcntlArg, FdFlag, fcntl};
+use nix::libc;
+use nix::mount::{MsFlags, mount};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::signalfd::{SfdFlags, SignalFd};
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use nix::unistd::Pid;
+
+use crate::{SandboxError, cgroup, guard, io_error};
+
+/// Names the descriptor on which the daemon says that it answers.
+const READY_FD: &str = "SWARMLAB_READY_FD";
+
+/// Where the daemon pins the namespaces of its networks. They must not outlive it, and Docker pins its own there.
+const PINS: &str = "/var/run/docker/netns";
+
+const GROUPS: &str = "/sys/fs/cgroup";
+
+/// What ends the node. The second time it does not wait for the daemon.
+const ENDS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
+
+/// Runs the daemon until it ends, or until this process is told to; calls `answers` once it does. Then no process of it is left, and
+/// no container's. The daemon's exit code, or 128 + N where signal N ended it.
+///
+/// Only for a process with one thread, whose signals stay blocked.
+///
+/// # Errors
+/// Where the namespaces cannot be made. What keeps the daemon from starting is told on the error output.
+pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxError> {
+    fs::create_dir_all(PINS).map_err(io_error(format!("make {PINS}")))?;
+    let mut signals: SigSet = ENDS.into_iter().collect();
+    signals.add(Signal::SIGCHLD);
+    signals.thread_block().map_err(io_error("block signals"))?;
+    let heard = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
+    let (said, say) = guard::pipe()?;
+    let first = guard::clone_process(libc::CLONE_NEWNS | libc::CLONE_NEWPID);
+    let Some(first) = first.map_err(io_error("create the namespaces of the node's processes"))? else {
+        drop(said);
+        be_first(daemon, say, &signals);
+    };
+    drop(say);
+    let (mut said, mut told) = (Some(said), false);
+    loop {
+        let mut fds = vec![PollFd::new(heard.as_fd(), PollFlags::POLLIN)];
+        fds.extend(said.as_ref().map(|said| PollFd::new(said.as_fd(), PollFlags::POLLIN)));
+        match poll(&mut fds, PollTimeout::NONE) {
+            Ok(_) | Err(Errno::EINTR) => {}
+            Err(errno) => return Err(io_error("wait for the daemon")(errno)),
+        }
+        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+        // nothing to read: it has ended, which a signal tells as well
+        if ready.get(1) == Some(&true)
+            && let Some(mut said) = said.take()
+            && said.read(&mut [0]).is_ok_and(|count| count == 1)
+        {
+            answers();
+        }
+        if !ready[0] {
+            continue;
+        }
+        let signal = heard.read_signal().map_err(io_error("listen for signals"))?;
+        if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
+            let _ = kill(first, if told { Signal::SIGKILL } else { Signal::SIGTERM });
+            told = true;
+        } else if let Some(code) = waitpid(first, Some(WaitPidFlag::WNOHANG)).ok().and_then(exit_code) {
+            return Ok(code);
+        }
+    }
+}
+
+fn exit_code(status: WaitStatus) -> Option<i32> {
+    match status {
+        WaitStatus::Exited(_, code) => Some(code),
+        WaitStatus::Signaled(_, signal, _) => Some(128 + signal as i32),
+        _ => None,
+    }
+}
+
+/// The first process of the namespace: with it all others end.
+fn be_first(daemon: Command, say: OwnedFd, signals: &SigSet) -> ! {
+    let code = look_after(daemon, say, signals).unwrap_or_else(|error| {
+        eprintln!("swarmlab: {error}");
+        1
+    });
+    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    unsafe { libc::_exit(code) }
+}
+
+/// Starts the daemon, hands on that it shall end, and waits for processes that nobody else waits for.
+fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("end with who started the node"))?;
+    // keys of the terminal are for who started the node, who hands them on
+    nix::unistd::setsid().map_err(io_error("begin a session"))?;
+    let none = None::<&str>;
+    // what is plugged in later is seen here, and what is mounted here stays here
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("keep mounts apart"))?;
+    let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+    mount(Some("proc"), "/proc", Some("proc"), plain, none).map_err(io_error("mount /proc"))?;
+    mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
+        .map_err(io_error(format!("mount {PINS}")))?;
+
+    fcntl(&say, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("hand a pipe to the daemon"))?;
+    daemon.env(READY_FD, say.as_raw_fd().to_string());
+    // SAFETY: one system call between fork and exec.
+    unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
+    let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
+    drop(say);
+    let daemon = Pid::from_raw(child.id().cast_signed());
+    loop {
+        if signals.wait() != Ok(Signal::SIGCHLD) {
+            let _ = kill(daemon, Signal::SIGTERM);
+            continue;
+        }
+        loop {
+            match waitpid(None, Some(WaitPidFlag::WNOHANG)) {
+                Ok(WaitStatus::StillAlive) | Err(_) => break,
+                Ok(status) if status.pid() == Some(daemon) => {
+                    if let Some(code) = exit_code(status) {
+                        return Ok(code);
+                    }
+                }
+                Ok(_) => {}
+            }
+        }
+    }
+}
+
+/// The control groups above those of a node's containers. Dropping them removes them.
+pub struct Groups {
+    name: String,
+    made: Vec<PathBuf>,
+}
+
+impl Groups {
+    /// Makes them, for the node that keeps its state there; none where the machine does not let us, as in most containers.
+    pub fn make(state: &Path) -> Option<Self> {
+        let top = Path::new(GROUPS);
+        let hierarchies: Vec<PathBuf> = match top.join("cgroup.controllers").exists() {
+            true => vec![top.to_owned()],
+            false => {
+                let folders = fs::read_dir(top).into_iter().flatten().flatten();
+                let folders = folders.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+                folders.map(|entry| entry.path()).filter(|path| path.join("cgroup.procs").exists()).collect()
+            }
+        };
+        let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::number_of(state)), made: Vec::new() };
+        for hierarchy in hierarchies {
+            let group = hierarchy.join(&groups.name);
+            cgroup::make_group(&group).ok()?;
+            groups.made.push(group);
+        }
+        (!groups.made.is_empty()).then_some(groups)
+    }
+
+    /// Their path in each hierarchy.
+    pub fn path(&self) -> String {
+        format!("/{}", self.name)
+    }
+}
+
+impl Drop for Groups {
+    fn drop(&mut self) {
+        for group in &self.made {
+            if let Err(error) = cgroup::remove_group(group) {
+                eprintln!("control group {} not removed: {error}", group.display());
+            }
+        }
+    }
+}

@@ -1,0 +1,314 @@
+//! The switch of a lab whose nodes are machines of their own: listens where sandbox-init would, and has each machine's
+//! [sandbox](super::share) do its part. Whoever uses the lab cannot tell the difference. How machines are made is the caller's.
+
+use std::fs;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use nix::poll::{PollFd, PollFlags, PollTimeout};
+
+use crate::fault::Fault;
+use crate::forwarded::Forwards;
+use crate::protocol::{self, Broken, Reply, Request};
+use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, open_to_all};
+use crate::{SandboxError, SandboxSpec, etc, guard, io_error, program, root, state};
+
+/// Longest time for a machine to come up and connect, and for its sandbox to be made.
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest wait for a machine's answer: it may have to start its node.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
+
+/// What machines call the folder of their doors.
+pub const DOORS: &str = "/doors";
+/// Where they find the program that makes their sandbox.
+pub const PROGRAM: &str = "/machine/swarmlab";
+
+/// Who makes the machines.
+pub trait Machines {
+    /// Makes one for each node. In it `swarmlab sandbox-init machine` runs with that folder of doors. What it is to show its node
+    /// is in the spec, which says where it finds that.
+    fn start(&mut self, spec: &mut SandboxSpec, doors: &[(String, PathBuf)]) -> Result<(), SandboxError>;
+
+    /// Removes every trace of them.
+    fn remove(&mut self);
+}
+
+/// The lab in `dir`, from the runner's word to its end. `uplink`: what machines call the interface to each other.
+pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::process::ExitCode {
+    let Some((runner, lock)) = guard::inherited() else { return std::process::ExitCode::from(2) };
+    let mut begin = || -> Result<(Switch, OwnedFd), SandboxError> {
+        let Some((mut spec, _)) = protocol::recv::<SandboxSpec>(runner.as_fd())? else {
+            return Err(SandboxError::Remote("the runner has ended".into()));
+        };
+        let switch = Switch::start(dir, uplink, &mut spec, machines)?;
+        Ok((switch, protocol::listen_at(&dir.join("init.sock"))?))
+    };
+    match begin() {
+        Ok((switch, listener)) => {
+            if protocol::send(runner.as_fd(), &Reply::Done, &[]).is_ok() {
+                serve(&Arc::new(switch), &listener, &runner);
+            }
+            machines.remove();
+        }
+        Err(error) => {
+            // whoever hears of the failure may try again at once
+            machines.remove();
+            let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+        }
+    }
+    let buried = state::bury(dir);
+    drop((runner, lock));
+    match buried {
+        Ok(()) => std::process::ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("state folder not removed: {error}");
+            std::process::ExitCode::FAILURE
+        }
+    }
+}
+
+struct Machine {
+    node: String,
+    doors: PathBuf,
+    /// Its closing ends the machine.
+    held: OwnedFd,
+}
+
+struct Switch {
+    machines: Vec<Machine>,
+    /// What the forwarder told, and by which connection.
+    forwards: Mutex<Option<(i32, Forwards)>>,
+}
+
+impl Switch {
+    fn start(
+        dir: &Path,
+        uplink: &str,
+        spec: &mut SandboxSpec,
+        machines: &mut dyn Machines,
+    ) -> Result<Self, SandboxError> {
+        let mut doors = Vec::new();
+        let mut listeners = Vec::new();
+        for node in &spec.nodes {
+            let folder = make_doors(&state::node_dir(dir, &node.name))?;
+            let listener = protocol::listen_at(&folder.join(SWITCH_SOCKET))?;
+            open_to_all(&folder.join(SWITCH_SOCKET))?;
+            listeners.push(listener);
+            doors.push((node.name.clone(), folder));
+        }
+        machines.start(spec, &doors)?;
+        let mut started = Vec::new();
+        for (number, ((node, doors), listener)) in doors.into_iter().zip(&listeners).enumerate() {
+            if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
+                return Err(SandboxError::Remote(format!("the machine of {node} does not come up: {}", said(&doors))));
+            }
+            let held = protocol::accept(listener.as_fd()).map_err(io_error("hear from a machine"))?;
+            // the same place in every machine
+            let there = PathBuf::from(DOORS);
+            let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: there };
+            let own = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
+            protocol::send(held.as_fd(), &own, &[])?;
+            started.push(Machine { node, doors, held });
+        }
+        for machine in &started {
+            let why = match protocol::recv_timeout::<Reply>(machine.held.as_fd(), MACHINE_TIMEOUT)? {
+                Some((Reply::Done, _)) => continue,
+                Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
+                _ => said(&machine.doors),
+            };
+            return Err(SandboxError::Remote(format!("the machine of {}: {}", machine.node, why.trim())));
+        }
+        Ok(Self { machines: started, forwards: Mutex::default() })
+    }
+
+    /// Asks the sandbox of a machine.
+    fn ask(&self, node: &str, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+        self.ask_with(node, request, &[])
+    }
+
+    fn ask_with(
+        &self,
+        node: &str,
+        request: &Request,
+        files: &[OwnedFd],
+    ) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+        let machine = self.machines.iter().find(|machine| machine.node == node);
+        let machine = machine.ok_or_else(|| SandboxError::Remote(format!("no node named {node:?}")))?;
+        let socket = protocol::connect(&machine.doors.join(SANDBOX_SOCKET))
+            .map_err(io_error(format!("reach the machine of {node} (has it ended?)")))?;
+        protocol::send(socket.as_fd(), request, &files.iter().map(AsFd::as_fd).collect::<Vec<_>>())?;
+        match protocol::recv_timeout::<Reply>(socket.as_fd(), ANSWER_TIMEOUT)? {
+            Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
+            Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
+            Some(answer) => Ok(answer),
+            None => Err(SandboxError::Remote(format!("the machine of {node} has ended"))),
+        }
+    }
+
+    fn answer(&self, by: i32, request: &Request, files: &[OwnedFd]) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+        let done = (Reply::Done, Vec::new());
+        match request {
+            Request::KillNode { node } | Request::PauseNode { node } | Request::StartNode { node } => {
+                self.ask(node, request)
+            }
+            Request::BackUp { node } | Request::Restore { node } => self.ask_with(node, request, files),
+            // the gateway is at the first
+            Request::Socket { .. } => self.ask(&self.machines[0].node, request),
+            Request::Fault { fault } => self.change(fault.at(), request).map(|()| done),
+            Request::Heal { .. } => self.change(None, request).map(|()| done),
+            Request::Faults => Ok((Reply::Faults(self.broken()?), Vec::new())),
+            Request::SetForwards { forwards } => {
+                *self.forwards.lock().unwrap_or_else(PoisonError::into_inner) = Some((by, forwards.clone()));
+                Ok(done)
+            }
+            Request::Forwards => {
+                let forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
+                Ok((Reply::Forwards(forwards.as_ref().map(|(_, told)| told.clone())), Vec::new()))
+            }
+            Request::Shutdown => Ok(done),
+            Request::Detach => Err(SandboxError::Remote("only who boots a sandbox can let go of it".into())),
+            Request::Spawn { .. } | Request::Signal { .. } => {
+                Err(SandboxError::Remote("programs are run by the nodes, not by the switch".into()))
+            }
+        }
+    }
+
+    fn broken(&self) -> Result<Broken, SandboxError> {
+        let mut all = Broken::default();
+        for machine in &self.machines {
+            if let (Reply::Faults(broken), _) = self.ask(&machine.node, &Request::Faults)? {
+                // all know the same ones
+                all.faults = broken.faults;
+                all.nodes.extend(broken.nodes);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Has every machine change its faults, first the one that is most concerned. Where one refuses, those before it go back to
+    /// what was.
+    fn change(&self, first: Option<&str>, request: &Request) -> Result<(), SandboxError> {
+        let before: Vec<Fault> = self.broken()?.faults;
+        let mut nodes: Vec<&str> = self.machines.iter().map(|machine| machine.node.as_str()).collect();
+        nodes.sort_by_key(|node| Some(*node) != first);
+        for (done, node) in nodes.iter().enumerate() {
+            let Err(error) = self.ask(node, request) else { continue };
+            for node in &nodes[..done] {
+                // what could be done before can be done again; if not, the first error says more
+                let _ = self.ask(node, &Request::Heal { node: None });
+                for fault in &before {
+                    let _ = self.ask(node, &Request::Fault { fault: fault.clone() });
+                }
+            }
+            return Err(error);
+        }
+        Ok(())
+    }
+}
+
+/// What a machine has said of its troubles.
+fn said(doors: &Path) -> String {
+    fs::read_to_string(doors.join(LOG)).unwrap_or_default().trim().to_owned()
+}
+
+/// The folder where a machine's sockets will be, in that of its node. The machine is another user; nobody else gets as far as here.
+fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
+    let doors = node.join("doors");
+    fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("make a folder for sockets"))?;
+    open_to_all(&doors)?;
+    // where everybody looks for it
+    symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock")).map_err(io_error("name a socket"))?;
+    Ok(doors)
+}
+
+/// Until told to end, or until the runner does that has not let go.
+fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
+    let Ok((end, told_to_end)) = guard::pipe() else { return };
+    let told_to_end = Arc::new(told_to_end);
+    let mut tied = true;
+    loop {
+        let mut fds =
+            vec![PollFd::new(end.as_fd(), PollFlags::POLLIN), PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
+        if tied {
+            fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
+        }
+        match nix::poll::poll(&mut fds, PollTimeout::NONE) {
+            Ok(_) => {}
+            Err(nix::errno::Errno::EINTR) => continue,
+            Err(_) => return,
+        }
+        let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+        if ready[0] {
+            return;
+        }
+        if tied && ready[2] {
+            let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
+            tied = false;
+            let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
+        }
+        if ready[1]
+            && let Ok(client) = protocol::accept(listener.as_fd())
+        {
+            let (switch, told_to_end) = (Arc::clone(switch), Arc::clone(&told_to_end));
+            std::thread::spawn(move || serve_client(&switch, &client, &told_to_end));
+        }
+    }
+}
+
+fn serve_client(switch: &Switch, client: &OwnedFd, told_to_end: &OwnedFd) {
+    while let Ok(Some((request, files))) = protocol::recv::<Request>(client.as_fd()) {
+        let (reply, files) = switch.answer(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
+            SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
+            error => (Reply::Failed { message: error.to_string() }, Vec::new()),
+        });
+        let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
+        let sent = protocol::send(client.as_fd(), &reply, &files);
+        if matches!(request, Request::Shutdown) {
+            let _ = nix::unistd::write(told_to_end, b"e");
+        }
+        if sent.is_err() {
+            break;
+        }
+    }
+    let mut forwards = switch.forwards.lock().unwrap_or_else(PoisonError::into_inner);
+    forwards.take_if(|(by, _)| *by == client.as_raw_fd());
+}
+
+/// What a machine needs of this one.
+pub struct Parts {
+    /// Files and folders, all to be read only: (here, there).
+    pub shown: Vec<(PathBuf, PathBuf)>,
+    /// Links: (their name, where they lead).
+    pub links: Vec<(PathBuf, PathBuf)>,
+}
+
+/// The machine's programs and libraries, what they need of /etc, and the program of the lab with this state folder.
+pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
+    let mut parts = Parts { shown: Vec::new(), links: Vec::new() };
+    for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
+        let (path, name) = (entry.path(), entry.file_name());
+        if !name.to_str().is_some_and(|name| root::appears(name) && !matches!(name, "etc" | "opt")) {
+            continue;
+        }
+        match fs::read_link(&path) {
+            Ok(target) => parts.links.push((path, target)),
+            Err(_) => parts.shown.push((path.clone(), path)),
+        }
+    }
+    let etc = dir.join("etc");
+    fs::create_dir(&etc)
+        .and_then(|()| etc::copy(Path::new("/etc"), &etc))
+        // Docker puts files of its own over these
+        .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
+        .map_err(io_error("copy what programs need of /etc"))?;
+    parts.shown.push((etc, "/etc".into()));
+    let program =
+        [dir.join(program::PROGRAM), "/proc/self/exe".into()].into_iter().find_map(|path| path.canonicalize().ok());
+    let program =
+        program.ok_or_else(|| SandboxError::Refused("this program's own file was removed: start it anew".into()))?;
+    parts.shown.push((program, PROGRAM.into()));
+    Ok(parts)
+}

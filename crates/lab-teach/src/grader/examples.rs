@@ -1,0 +1,138 @@
+//! Grades an exercise's example answers and mutants, for `verify` and `class verify`. They take the same path as a student's
+//! answer, so what is proved here is what a teacher gets.
+
+use classroom::Files;
+use classroom::assignment::Exercise;
+use lab::report::CheckReport;
+use lab::{Example, Status};
+
+use lab_runner::replay::{Answer, Site};
+use lab_runner::worker_pool::{self, Jobs};
+
+/// A mutant that leaves a service unable to converge blocks its command until this timeout. The judge still waits afterwards for
+/// anything that is converging.
+const MUTANT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
+
+/// An example answer to an exercise.
+pub struct Trial<'a> {
+    /// The exercise.
+    pub exercise: &'a Exercise,
+    /// The files that nodes see in `/lab`, for a teacher's own exercise.
+    pub fixtures: Option<&'a Files>,
+    /// The answer.
+    pub example: Example,
+}
+
+/// How a trial ended.
+#[derive(Debug, Clone)]
+pub struct Outcome {
+    /// The exercise's id.
+    pub exercise: String,
+    /// The answer.
+    pub example: Example,
+    /// The exercise's checks after the answer.
+    pub checks: Vec<CheckReport>,
+    /// Why this isn't the verdict that the answer must get.
+    pub objection: Option<String>,
+    /// What each command printed, for those that failed.
+    pub refusals: Vec<String>,
+}
+
+impl Outcome {
+    /// The answer's verdict.
+    pub fn status(&self) -> Status {
+        Status::of_all(self.checks.iter().map(|check| check.status))
+    }
+}
+
+/// Grades every trial `repeat` times. The outcomes are in the trials' order; `done` hears of each replay as it ends.
+pub fn run(
+    site: &Site<'_>,
+    trials: &[Trial<'_>],
+    repeat: usize,
+    jobs: Jobs,
+    mut done: impl FnMut(&Outcome),
+) -> Vec<Outcome> {
+    let order: Vec<usize> = (0..repeat).flat_map(|_| 0..trials.len()).collect();
+    let mut outcomes: Vec<Option<Outcome>> = vec![None; trials.len()];
+    worker_pool::side_by_side(
+        jobs,
+        &order,
+        |at| grade(site, &trials[*at]),
+        |at, outcome| {
+            done(&outcome);
+            match &mut outcomes[*at] {
+                Some(first) if first.objection.is_none() && outcome.objection.is_none() => {
+                    first.objection = difference(&first.checks, &outcome.checks);
+                }
+                Some(first) if first.objection.is_some() => {}
+                slot => *slot = Some(outcome),
+            }
+        },
+    );
+    outcomes.into_iter().flatten().collect()
+}
+
+/// Marks are shares of the checks that pass, so every check must have the same status in every replay.
+fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
+    let (first, again) = first.iter().zip(again).find(|(first, again)| first.status != again.status)?;
+    Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, again.seen))
+}
+
+/// Grades one trial once.
+pub fn grade(site: &Site<'_>, trial: &Trial<'_>) -> Outcome {
+    let Trial { exercise, fixtures, example } = trial;
+    let mut exercise = (*exercise).clone();
+    if matches!(example.kind, lab::ExampleKind::Mutant { .. }) {
+        let steps = &mut std::sync::Arc::make_mut(&mut exercise.lab).steps;
+        for step in steps.iter_mut().filter(|step| step.id == exercise.step) {
+            step.timeout = step.timeout.min(MUTANT_TIMEOUT);
+        }
+    }
+    let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
+    let (replay, _) = site.replay(&answer);
+    let objection = match replay.trouble {
+        Some(why) => Some(format!("it couldn't be graded: {why}")),
+        None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,
+        None => example.objection(&replay.checks),
+    };
+    let failed = replay.commands.iter().filter(|ran| ran.end != classroom::grade::End::Exit(0));
+    let last_line = |output: &str| output.trim().lines().last().unwrap_or_default().to_owned();
+    let refusals = failed.map(|ran| format!("{}$ {}: {}", ran.node, ran.command, last_line(&ran.output))).collect();
+    Outcome { exercise: exercise.id, example: example.clone(), checks: replay.checks, objection, refusals }
+}
+
+/// What `verify` prints for an outcome: its verdict and what a learner would read about each failing check.
+pub fn lines(outcome: &Outcome) -> String {
+    let Outcome { exercise, example, checks, objection, refusals } = outcome;
+    let mut out = format!("{exercise}: {} \"{}\": {}", example.kind.name(), example.name, outcome.status().name());
+    let mut add = |text: &str| out.push_str(&format!("\n    {}", text.replace('\n', "\n    ")));
+    match &example.kind {
+        lab::ExampleKind::Mutant { correct_because: Some(why) } if outcome.status() == Status::Pass => {
+            add(&format!("correct: {why}"));
+        }
+        lab::ExampleKind::Mutant { .. } => {}
+        _ => {
+            for (at, check) in checks.iter().enumerate() {
+                check.hint.iter().for_each(|hint| add(&format!("check {}: {hint}", at + 1)));
+            }
+        }
+    }
+    if let Some(objection) = objection {
+        refusals.iter().for_each(|refusal| add(&format!("failed: {refusal}")));
+        add(&format!("WRONG: {objection}"));
+    }
+    out
+}
+
+/// `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`
+pub fn summary(outcomes: &[Outcome]) -> String {
+    use lab_runner::report::count;
+    let of = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);
+    let mut parts = vec![count(of("wrong").count(), "wrong answer"), count(of("alternative").count(), "alternative")];
+    if of("mutant").next().is_some() {
+        let survivors = of("mutant").filter(|outcome| outcome.status() == Status::Pass);
+        parts.extend([count(of("mutant").count(), "mutant"), count(survivors.count(), "survivor")]);
+    }
+    parts.join(", ")
+}

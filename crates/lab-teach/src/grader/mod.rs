@@ -1,0 +1,232 @@
+//! Grades what a class has handed in: every answer is replayed in a fresh cluster, where its exercise begins.
+//!
+//! ```text
+//! folder --> parcels --classroom::collect--> submissions --> answers --site, side by side--> replays (kept)
+//!     --Assignment::grade--> grades --> reports
+//! ```
+//!
+//! Equal answers to the same exercise are replayed once: whoever types the same gets the same. What is asked, what it is worth
+//! and how it is told is the `classroom` crate's; how a cluster gets to where an exercise begins is the executor's.
+
+pub mod ci;
+pub mod examples;
+pub mod progress;
+pub mod proof;
+mod replay_cache;
+pub mod reports;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use classroom::Files;
+use classroom::assignment::{Edition, Exercise};
+use classroom::grade::{Grade, Replay};
+use classroom::report::ClassGrades;
+use classroom::submission::{Submission, collect};
+use lab::{Command, Diagnostic, Lab, recording};
+
+use lab_cluster::engine::Engine;
+use lab_runner::assignment::Class;
+use lab_runner::content::Content;
+use lab_runner::digest::key;
+use lab_runner::error::Failure;
+use lab_runner::folder;
+use lab_runner::replay::{Answer, Site, as_in, write};
+use lab_runner::worker_pool::{self, Jobs};
+use progress::Progress;
+use replay_cache::Kept;
+
+/// What is to be graded, and how.
+#[derive(Debug)]
+pub struct Order {
+    /// The folder of submissions, or one submission.
+    pub folder: PathBuf,
+    /// Where replays are kept.
+    pub kept: PathBuf,
+    /// Whether it is one submission, not a folder of them.
+    pub one: bool,
+    /// Only this student's.
+    pub student: Option<String>,
+    /// Only this exercise.
+    pub exercise: Option<String>,
+    /// Whether what is kept is replayed anew.
+    pub again: bool,
+    /// So many clusters at the same time.
+    pub jobs: Jobs,
+}
+
+/// What came of it.
+pub struct Graded {
+    /// The grades.
+    pub grades: ClassGrades,
+    /// The answers that were not replayed, since only some were asked for.
+    pub left_out: usize,
+}
+
+/// One answer that counts.
+struct Task<'a> {
+    answer: Answer<'a>,
+    key: String,
+}
+
+/// Grades a folder of submissions.
+pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Content) -> Result<Graded, Failure> {
+    let Class { assignment, any, roster, notes } = class;
+    let wrong = |found: Vec<Diagnostic>| Failure::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
+    let parcels = folder::parcels(&order.folder, order.one, order.student.as_deref())?;
+    let submissions = collect(assignment, any, roster, parcels.into_iter().map(folder::Waiting::read));
+    let counting: Vec<&Submission> = submissions.iter().filter(|submission| submission.counts).collect();
+    let editions: Result<Vec<Edition>, _> =
+        counting.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
+    let editions = editions.map_err(wrong)?;
+    let io = Failure::io("the folder of replays");
+    let kept = Kept::open(order.kept.clone()).map_err(&io)?;
+    // tasks by key, so that equal answers are replayed once; those that begin late in a chapter first, since they take longest
+    let mut labs = Labs::default();
+    let mut own: Vec<Vec<Task<'_>>> = Vec::new();
+    let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
+    let mut waiting: BTreeSet<String> = BTreeSet::new();
+    let mut left_out = 0;
+    for (submission, edition) in counting.iter().zip(&editions) {
+        let mut tasks = Vec::new();
+        for exercise in &edition.exercises {
+            let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
+            let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
+            let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
+            let answer = Answer { exercise, fixtures, commands, files: &submission.files };
+            let key = labs.key(&answer);
+            let chosen = order.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
+                && order.exercise.as_ref().is_none_or(|id| exercise.id == *id);
+            let known = if order.again && chosen { None } else { kept.get(&key) };
+            match known {
+                Some(replay) => drop(replays.insert(key.clone(), replay)),
+                None if chosen => drop(waiting.insert(key.clone())),
+                None => left_out += 1,
+            }
+            tasks.push(Task { answer, key });
+        }
+        own.push(tasks);
+    }
+    let mut todo: Vec<&Task<'_>> = Vec::new();
+    todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
+    todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
+    if !todo.is_empty() {
+        let mut site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+        let mut progress = Progress::new(todo.len(), order.jobs);
+        site.expect(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), order.jobs);
+        let mut unkept = None;
+        let work = |task: &&Task<'_>| site.replay(&task.answer);
+        worker_pool::side_by_side(order.jobs, &todo, work, |task, (replay, took)| {
+            progress.done(&task.answer.exercise.id, took);
+            if replay.trouble.is_none()
+                && let Err(error) = kept.put(&task.key, &replay)
+            {
+                unkept = Some(error);
+            }
+            replays.insert(task.key.clone(), replay);
+        });
+        progress.end();
+        if let Some(error) = unkept {
+            eprintln!("swarmlab: {}: replays could not be kept: {error}", order.kept.display());
+        }
+    }
+    let variants = assignment.variants(roster);
+    let mut grades: Vec<Grade> = Vec::new();
+    for ((submission, edition), tasks) in counting.iter().zip(&editions).zip(&own) {
+        let found = tasks.iter().filter_map(|task| {
+            let replay = replays.get(&task.key)?.clone();
+            Some(as_in(replay, &task.answer.exercise.id, task.answer.commands))
+        });
+        grades.push(assignment.grade(edition, &variants, submission, &found.collect::<Vec<_>>()));
+    }
+    let mut grades = ClassGrades::new(assignment, any, roster, &submissions, grades);
+    grades.alike = classroom::alike::alike(assignment, any, &submissions);
+    grades.notes.extend(notes.iter().cloned());
+    Ok(Graded { grades, left_out })
+}
+
+/// How long an exercise takes, against others: so much is done before it begins, and machines that break take longest.
+fn weight(exercise: &Exercise) -> usize {
+    let before = exercise.before();
+    before.iter().map(|step| 1 + 10 * step.faults().count()).sum()
+}
+
+/// What labs are, in a word; each is written out once.
+#[derive(Default)]
+struct Labs(Vec<(Arc<Lab>, String)>);
+
+impl Labs {
+    /// Changes with anything that the replay of an answer depends on.
+    fn key(&mut self, answer: &Answer<'_>) -> String {
+        let Answer { exercise, fixtures, commands, files } = answer;
+        let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, word)| word.clone());
+        let lab = known.unwrap_or_else(|| {
+            let word = key(&[format!("{:?}", exercise.lab).as_bytes()]);
+            self.0.push((Arc::clone(&exercise.lab), word.clone()));
+            word
+        });
+        // a check is the same wherever it stands in its file
+        let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
+        let checks = format!("{:?}", checks.collect::<Vec<_>>());
+        let lines = with_numbered_ids(commands);
+        // The judge and the engine change between builds that have the same version number.
+        let mut parts: Vec<&[u8]> =
+            vec![lab_sandbox::build_identity().as_bytes(), lab.as_bytes(), exercise.step.as_bytes()];
+        parts.push(checks.as_bytes());
+        parts.extend(lines.iter().map(String::as_bytes));
+        for files in fixtures.iter().copied().chain([*files]) {
+            parts.push(b"files");
+            parts.extend(files.iter().flat_map(|(path, content)| [path.as_bytes(), content]));
+        }
+        key(&parts)
+    }
+}
+
+/// The commands, with a number instead of each id and token that was copied from a student's own cluster. A replay puts its
+/// own values there, so two answers that differ in nothing else are equal.
+fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
+    let mut known: Vec<String> = Vec::new();
+    let line = |command: &Command| {
+        let mut line = command.line.clone();
+        for (class, value) in recording::values(&command.line) {
+            let number = known.iter().position(|one| *one == value).unwrap_or_else(|| {
+                known.push(value.clone());
+                known.len() - 1
+            });
+            line = line.replace(&value, &format!("<{class} {number}>"));
+        }
+        format!("{}$ {line}", command.node)
+    };
+    commands.iter().map(line).collect()
+}
+
+/// The files of a handout or a report, written below a folder that is made.
+pub fn put(files: &Files, folder: &Path) -> Result<(), Failure> {
+    write(files, folder).map_err(|error| Failure::usage(format!("{}: {error}", folder.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answers_that_differ_only_in_what_was_copied_from_a_cluster_are_equal() {
+        let command = |line: &str| Command {
+            node: "manager1".into(),
+            line: line.into(),
+            source_line: 1,
+            exit: 0,
+            save: None,
+            recording: None,
+        };
+        let numbered = |lines: &[&str]| with_numbered_ids(&lines.iter().map(|line| command(line)).collect::<Vec<_>>());
+        let (one, other) = ("x6m2rkqz1c7dnvg0t8wlbe4fy", "p3a9sjh5u0ko2mtx7qyd6wvc1");
+        let answer = |first: &str, second: &str| {
+            numbered(&[&format!("docker node rm {first}"), &format!("docker node inspect {second}")])
+        };
+        assert_eq!(answer(one, one), answer(other, other));
+        assert_ne!(answer(one, one), answer(one, other));
+        assert_ne!(numbered(&["docker node rm worker1"]), numbered(&["docker node rm worker2"]));
+    }
+}

@@ -1,0 +1,90 @@
+//! How far the replays are, and how long it will take: a line that moves on a terminal, else one now and then.
+
+use std::collections::BTreeMap;
+use std::io::IsTerminal;
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+
+use lab_runner::replay::Took;
+use lab_runner::report::count;
+use lab_runner::worker_pool::Jobs;
+
+/// The pause between two lines where nothing can move.
+const PAUSE: Duration = Duration::from_secs(20);
+
+/// Follows the replays.
+pub struct Progress {
+    bar: Option<ProgressBar>,
+    all: usize,
+    done: usize,
+    jobs: Jobs,
+    began: Instant,
+    told: Instant,
+    /// How many of an exercise there were, and how long they took together.
+    took: BTreeMap<String, (u32, Took)>,
+}
+
+impl Progress {
+    /// For so many answers.
+    pub fn new(all: usize, jobs: Jobs) -> Self {
+        let or_more = if jobs.most > jobs.always && all > jobs.always { " or more" } else { "" };
+        eprintln!("Replaying {}, {}{or_more} at a time.", count(all, "answer"), jobs.always.min(all));
+        let bar = std::io::stderr().is_terminal().then(|| {
+            let bar = ProgressBar::with_draw_target(u64::try_from(all).ok(), ProgressDrawTarget::stderr());
+            if let Ok(style) = ProgressStyle::with_template("  {bar:30} {pos} of {len}  {wide_msg}") {
+                bar.set_style(style);
+            }
+            bar.enable_steady_tick(Duration::from_millis(200));
+            bar
+        });
+        Self { bar, all, done: 0, jobs, began: Instant::now(), told: Instant::now(), took: BTreeMap::new() }
+    }
+
+    /// An answer to this exercise was replayed.
+    pub fn done(&mut self, exercise: &str, took: Took) {
+        self.done += 1;
+        let (count, sum) = self.took.entry(exercise.to_owned()).or_default();
+        (*count, sum.start, sum.all) = (*count + 1, sum.start + took.start, sum.all + took.all);
+        let left = self.left();
+        match &self.bar {
+            Some(bar) => {
+                bar.inc(1);
+                bar.set_message(left);
+            }
+            None if self.told.elapsed() >= PAUSE => {
+                self.told = Instant::now();
+                eprintln!("  {} of {}, {left}", self.done, self.all);
+            }
+            None => {}
+        }
+    }
+
+    /// The longest come first, so the pace so far is no promise: the average of what ran is, divided among as many as ran at a
+    /// time.
+    fn left(&self) -> String {
+        let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
+        let each = sum / count.max(1);
+        let rest = u32::try_from(self.all - self.done).unwrap_or(u32::MAX);
+        let at_a_time = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
+        match (each * rest).div_f64(at_a_time.max(self.jobs.always as f64).max(1.0)).as_secs() {
+            0..=9 => "a moment left".to_owned(),
+            seconds @ 10..=89 => format!("{} s left", seconds.div_ceil(10) * 10),
+            seconds => format!("{} min left", seconds.div_ceil(60)),
+        }
+    }
+
+    /// All are through.
+    pub fn end(&self) {
+        if let Some(bar) = &self.bar {
+            bar.finish_and_clear();
+        }
+        eprintln!("  {} in {:.0} s; on average", self.done, self.began.elapsed().as_secs_f32());
+        let width = self.took.keys().map(String::len).max().unwrap_or(0);
+        for (exercise, (count, took)) in &self.took {
+            let each = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
+            let (start, all) = (each(took.start), each(took.all));
+            eprintln!("    {exercise:width$}  {all:5.1} s, of which {start:.1} s until it began");
+        }
+    }
+}

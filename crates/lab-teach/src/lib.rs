@@ -1,0 +1,4 @@
+//! The teacher's tools: the grader, and the server for a live class. The rules for both are in the `classroom` crate.
+
+pub mod grader;
+pub mod live_class;

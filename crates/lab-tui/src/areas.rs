@@ -1,0 +1,87 @@
+//! Where things are in the window. Pure.
+
+use ratatui::layout::{Position, Rect};
+
+use crate::model::{Hands, Model};
+
+/// The smallest window (columns, rows) that the workbook fits in.
+pub const SMALLEST: (u16, u16) = (56, 14);
+/// From so many columns on text and shell stand side by side.
+const WIDE: u16 = 126;
+/// From so many rows on they stand one above the other.
+const HIGH: u16 = 30;
+
+/// The parts of the window; one without rows or columns is not shown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Areas {
+    /// The chapter's title.
+    pub title: Rect,
+    /// The text.
+    pub text: Rect,
+    /// The step with its checks.
+    pub step: Rect,
+    /// The names of the shells.
+    pub tabs: Rect,
+    /// The shell in view.
+    pub shell: Rect,
+    /// The line between two sides.
+    pub between: Rect,
+    /// Keys and progress.
+    pub foot: Rect,
+}
+
+/// Divides a window; `step` is how many rows the step's part asks for.
+pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
+    if Areas::too_small(window) {
+        return Areas::default();
+    }
+    let Rect { width, height, .. } = window;
+    let row = |x, y, width, height| Rect::new(window.x + x, window.y + y, width, height);
+    let foot = row(0, height - 1, width, 1);
+    let height = height - 1;
+    let book = |x, y, width, height: u16| {
+        let step = step.min(height.saturating_sub(1) / 2).max(2);
+        (row(x, y, width, 1), row(x, y + 1, width, height - 1 - step), row(x, y + height - step, width, step))
+    };
+    if !model.zoomed && width >= WIDE {
+        let left = (width * 2 / 5).clamp(50, 72);
+        let (title, text, step) = book(0, 0, left, height);
+        // a line, and a blank
+        let right = width - left - 2;
+        let (tabs, shell) = (row(left + 2, 0, right, 1), row(left + 2, 1, right, height - 1));
+        let between = row(left, 0, 1, height);
+        return Areas { title, text, step, tabs, shell, between, foot };
+    }
+    if !model.zoomed && height + 1 >= HIGH {
+        let upper = height / 2;
+        let (title, text, step) = book(0, 0, width, upper);
+        let (tabs, shell) = (row(0, upper, width, 1), row(0, upper + 1, width, height - upper - 1));
+        return Areas { title, text, step, tabs, shell, foot, ..Areas::default() };
+    }
+    if model.hands == Hands::Book {
+        let (title, text, step) = book(0, 0, width, height);
+        return Areas { title, text, step, foot, ..Areas::default() };
+    }
+    // the step's own line stays in view
+    let (step, tabs, shell) = (row(0, 0, width, 1), row(0, 1, width, 1), row(0, 2, width, height - 2));
+    Areas { step, tabs, shell, foot, ..Areas::default() }
+}
+
+impl Areas {
+    /// Whether there is too little room for anything.
+    pub fn too_small(window: Rect) -> bool {
+        window.width < SMALLEST.0 || window.height < SMALLEST.1
+    }
+
+    /// The cell of the shell that a cell of the window shows, if it does.
+    pub fn in_shell(&self, column: u16, row: u16) -> Option<(u16, u16)> {
+        let inside = self.shell.contains(Position::new(column, row));
+        inside.then(|| (column - self.shell.x, row - self.shell.y))
+    }
+
+    /// Whether a cell belongs to the book.
+    pub fn in_book(&self, column: u16, row: u16) -> bool {
+        let at = Position::new(column, row);
+        [self.title, self.text, self.step].iter().any(|area| area.contains(at))
+    }
+}

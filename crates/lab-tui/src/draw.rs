@@ -1,0 +1,235 @@
+//! Draws the workbook. Reads the state and changes nothing.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::{Position, Rect};
+use ratatui::style::{Color, Modifier, Style};
+use ratatui::text::{Line, Span};
+
+use crate::areas::{self, Areas};
+use crate::emulator::Emulator;
+use crate::model::{Hands, Model};
+use crate::theme::{self, Signs};
+use crate::wrap::{columns, cut};
+use crate::{overlay, panel};
+use lab_learner::terminal::tab::Kind;
+use lab_runner::report::count;
+
+/// Columns for `↑ 5000 lines back`.
+const BESIDE_TABS: usize = 18;
+
+/// From so many columns on there is room for more than keys in the last line.
+const ROOMY: u16 = 96;
+
+/// What is drawn besides the state.
+pub struct View<'v> {
+    /// The chapter's text, laid out for its area.
+    pub text: &'v [Line<'static>],
+    /// The lines of the step's part.
+    pub step: &'v [Line<'static>],
+    /// The terminal of the shell in view.
+    pub shell: Option<&'v Emulator>,
+    /// The signs that the terminal knows.
+    pub signs: &'v Signs,
+    /// Whether colours are welcome.
+    pub colours: bool,
+}
+
+/// Draws everything; where the cursor belongs.
+pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) -> Option<Position> {
+    let window = buffer.area;
+    if Areas::too_small(window) {
+        too_small(window, buffer);
+        return None;
+    }
+    let signs = view.signs;
+    title(model, areas.title, signs, buffer);
+    for (line, row) in view.text.iter().skip(model.top).zip(areas.text.rows()) {
+        buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
+    }
+    step(model, areas, view, buffer);
+    for cell in areas.between.positions() {
+        if let Some(cell) = buffer.cell_mut(cell) {
+            cell.set_symbol(signs.down).set_style(theme::FAINT);
+        }
+    }
+    tabs(model, areas.tabs, view, buffer);
+    let cursor = view.shell.filter(|_| !areas.shell.is_empty()).and_then(|shell| shell.draw(areas.shell, buffer));
+    foot(model, areas.foot, signs, buffer);
+    let covered = overlay::draw(model, signs, buffer);
+    if !view.colours {
+        for cell in &mut buffer.content {
+            (cell.fg, cell.bg) = (Color::Reset, Color::Reset);
+        }
+    }
+    cursor.filter(|_| model.hands == Hands::Shell && !covered)
+}
+
+fn too_small(window: Rect, buffer: &mut Buffer) {
+    let (columns, rows) = areas::SMALLEST;
+    let text = format!(
+        "This window has {} columns and {} rows; the workbook needs {columns} and {rows}. Make it larger, or leave with \
+         Ctrl-G q: the lab goes on.",
+        window.width, window.height
+    );
+    let pieces = [(text, theme::PLAIN)];
+    let lines = super::wrap::wrap(&pieces, window.width.into(), &Vec::new(), &Vec::new());
+    for (line, row) in lines.iter().zip(window.rows()) {
+        buffer.set_line(row.x, row.y, line, row.width);
+    }
+}
+
+/// A line with something at its left and its right end; the left one gives way.
+pub fn ends(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut Buffer, cut_off: &str) {
+    let width = usize::from(area.width);
+    let right_width = right.width().min(width);
+    let room = width.saturating_sub(right_width + usize::from(right_width > 0));
+    let mut used = 0;
+    let mut spans = Vec::new();
+    for span in left.spans {
+        let text = cut(&span.content, room.saturating_sub(used), cut_off);
+        used += columns(&text);
+        spans.push(Span::styled(text, span.style));
+        if used >= room {
+            break;
+        }
+    }
+    buffer.set_line(area.x, area.y, &Line::from(spans).style(left.style), area.width);
+    let x = area.right() - u16::try_from(right_width).unwrap_or(0);
+    buffer.set_line(x, area.y, &right, area.width);
+}
+
+fn title(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let mut left = vec![Span::styled(format!(" {}", model.lab.title), theme::STRONG)];
+    if !model.step().section.is_empty() {
+        left.push(Span::styled(format!("  {}", model.step().section), theme::FAINT));
+    }
+    let above = if model.top > 0 { format!("{} more ", signs.above) } else { String::new() };
+    ends(area, Line::from(left), Line::styled(above, theme::FAINT), buffer, signs.cut);
+    if model.hands == Hands::Book {
+        buffer.set_style(area, theme::ACTIVE.remove_modifier(Modifier::DIM));
+    }
+}
+
+fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
+    let (area, signs) = (areas.step, view.signs);
+    if area.is_empty() {
+        return;
+    }
+    let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
+    if rest.is_empty() {
+        // beside the shell in a small window: one line has to say it all
+        ends(first, panel::short(model, signs), panel::marks(model, signs), buffer, signs.cut);
+        return;
+    }
+    let below = model.top + model.page.seen < model.page.lines;
+    let below = if below { format!(" {} more ", signs.below) } else { String::new() };
+    let room = usize::from(first.width).saturating_sub(columns(&below) + 4);
+    let heading = format!(" {} ", cut(&panel::heading(model), room, signs.cut));
+    let rule = usize::from(first.width).saturating_sub(columns(&heading) + columns(&below) + 1);
+    let line = Line::from(vec![
+        Span::styled(signs.across, theme::FAINT),
+        Span::styled(heading, theme::STRONG),
+        Span::styled(signs.across.repeat(rule), theme::FAINT),
+        Span::styled(below, theme::FAINT),
+    ]);
+    buffer.set_line(first.x, first.y, &line, first.width);
+    for (line, row) in view.step.iter().zip(rest.rows()) {
+        buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
+    }
+    if view.step.len() > usize::from(rest.height) {
+        let more = format!("{} {}", signs.cut, count(view.step.len() + 1 - usize::from(rest.height), "more line"));
+        let last = rest.bottom() - 1;
+        buffer.set_string(rest.x, last, " ".repeat(rest.width.into()), theme::PLAIN);
+        buffer.set_string(rest.x + 1, last, more, theme::FAINT);
+    }
+}
+
+fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
+    if area.is_empty() {
+        return;
+    }
+    let signs = view.signs;
+    let style = |at: usize| match (at == model.tab, model.hands) {
+        (true, Hands::Book) => theme::TITLE,
+        (true, _) => theme::ACTIVE.patch(theme::STRONG),
+        _ if model.tabs[at].ended.is_some() => theme::FAINT,
+        _ => Style::new(),
+    };
+    let (from, to) = tabs_in_view(model, area);
+    let mut spans = Vec::new();
+    if from > 0 {
+        spans.push(Span::styled(signs.cut, theme::FAINT));
+    }
+    spans.extend((from..to).map(|at| Span::styled(tab_name(model, at), style(at))));
+    if to < model.tabs.len() {
+        spans.push(Span::styled(signs.cut, theme::FAINT));
+    }
+    let back = view.shell.map_or(0, Emulator::back);
+    let right = if back > 0 { format!("{} {} back ", signs.above, count(back, "line")) } else { String::new() };
+    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, signs.cut);
+}
+
+fn tab_name(model: &Model, at: usize) -> String {
+    model.tabs.get(at).map_or_else(String::new, |tab| format!(" {} ", tab.name()))
+}
+
+/// The shells around the one in view whose names fit; the room for what is told beside them is always left.
+fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
+    let width = |from: usize, to: usize| (from..to).map(|at| columns(&tab_name(model, at))).sum::<usize>() + 2;
+    let room = usize::from(area.width).saturating_sub(BESIDE_TABS);
+    let (mut from, mut to) = (0, model.tabs.len());
+    while width(from, to) > room && to - from > 1 {
+        if model.tab - from > to - 1 - model.tab { from += 1 } else { to -= 1 }
+    }
+    (from, to)
+}
+
+/// The shell whose name is at a column of the window.
+pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
+    let (from, to) = tabs_in_view(model, area);
+    let mut end = usize::from(area.x) + usize::from(from > 0);
+    (from..to).find(|at| {
+        end += columns(&tab_name(model, *at));
+        usize::from(column) < end
+    })
+}
+
+/// What can be pressed now, as much as there is room for, and how far one is.
+fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
+    let (earned, possible) = model.points();
+    let points = match possible > 0 && area.width >= ROOMY {
+        true => format!(", {earned} of {possible} points"),
+        false => String::new(),
+    };
+    let right = format!(" step {} of {}{points} ", model.at + 1, model.lab.steps.len());
+    let ended = model.tabs.get(model.tab).filter(|tab| tab.ended.is_some());
+    let command = model.next_command();
+    let command = command.as_deref().map(|command| ("Enter", command));
+    let fixed: &[(&str, &str)] = match (model.hands, ended) {
+        (Hands::Earlier, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "back to now")],
+        (Hands::Shell, Some(tab)) if matches!(tab.kind, Kind::Work(..)) => &[("Enter", "back to the step")],
+        (Hands::Shell, Some(_)) => &[("Enter", "a new shell"), ("Ctrl-G", "the book")],
+        (Hands::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
+        (Hands::Book, _) => {
+            &[("n p", "next, previous"), ("?", "keys"), ("Esc", "to the shell"), ("h", "hint"), ("Up Down", "scroll")]
+        }
+    };
+    let lead = (model.hands == Hands::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
+    let command = command.filter(|_| lead.is_some() || model.hands == Hands::Book);
+    let keys = lead.into_iter().chain(command).chain(fixed.iter().copied());
+    let mut room = usize::from(area.width).saturating_sub(columns(&right) + 1);
+    let mut spans = Vec::new();
+    for (at, (key, does)) in keys.enumerate() {
+        let takes = columns(key) + columns(does) + 3;
+        if takes > room && at > 0 {
+            break;
+        }
+        spans.push(Span::styled(format!(" {key}"), theme::STRONG));
+        spans.push(Span::styled(format!(" {does} "), theme::PLAIN));
+        room = room.saturating_sub(takes);
+    }
+    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, signs.cut);
+}

@@ -1,0 +1,355 @@
+//! The terminal that a shell runs on: takes in what programs print, and knows what a screen would show.
+//!
+//! `alacritty_terminal` does the work. What programs print may be anything, and an emulator that gives up over it must
+//! not take the workbook with it: it is then replaced by an empty one.
+
+use std::cell::Cell as ThreadCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::mpsc::Sender;
+
+use alacritty_terminal::event::{Event, EventListener};
+use alacritty_terminal::grid::{Dimensions, Scroll};
+use alacritty_terminal::index::{Column, Line, Point, Side};
+use alacritty_terminal::selection::{Selection, SelectionType};
+use alacritty_terminal::term::cell::{Cell, Flags};
+use alacritty_terminal::term::{Config, Term, TermMode, viewport_to_point};
+use alacritty_terminal::vte::ansi::{Color as Painted, CursorShape, Processor, Timeout};
+use ratatui::buffer::Buffer;
+use ratatui::layout::{Position, Rect};
+use ratatui::style::{Color, Modifier, Style};
+
+use crate::key_bytes::Asked;
+
+/// Lines that can be scrolled back to.
+const HISTORY: usize = 5_000;
+/// A terminal is never made smaller than this: programs, and the emulator, are not prepared for it.
+const SMALLEST: (u16, u16) = (2, 10);
+
+thread_local! {
+    static GUARDED: ThreadCell<bool> = const { ThreadCell::new(false) };
+}
+
+/// Whether this thread is where a panic is expected and taken care of.
+pub fn is_guarded() -> bool {
+    GUARDED.get()
+}
+
+/// A terminal.
+pub struct Emulator {
+    term: Term<Answers>,
+    parser: Processor<AtOnce>,
+    answers: Sender<Vec<u8>>,
+}
+
+/// Sends what a program asked the terminal for.
+struct Answers(Sender<Vec<u8>>);
+
+impl EventListener for Answers {
+    fn send_event(&self, event: Event) {
+        if let Event::PtyWrite(text) = event {
+            // the shell has ended
+            let _ = self.0.send(text.into_bytes());
+        }
+    }
+}
+
+/// Shows what is printed at once, also between the marks of a program that would have it shown together: one that ends
+/// between them would leave the screen as it was.
+#[derive(Default)]
+struct AtOnce;
+
+impl Timeout for AtOnce {
+    fn set_timeout(&mut self, _: std::time::Duration) {}
+
+    fn clear_timeout(&mut self) {}
+
+    fn pending_timeout(&self) -> bool {
+        false
+    }
+}
+
+struct Size {
+    rows: usize,
+    columns: usize,
+}
+
+impl Size {
+    fn of((rows, columns): (u16, u16)) -> Self {
+        Self { rows: rows.max(SMALLEST.0).into(), columns: columns.max(SMALLEST.1).into() }
+    }
+}
+
+impl Dimensions for Size {
+    fn total_lines(&self) -> usize {
+        self.rows
+    }
+
+    fn screen_lines(&self) -> usize {
+        self.rows
+    }
+
+    fn columns(&self) -> usize {
+        self.columns
+    }
+}
+
+impl Emulator {
+    /// A terminal of (rows, columns). What it answers to programs goes to `answers`.
+    pub fn new(size: (u16, u16), answers: Sender<Vec<u8>>) -> Self {
+        let config = Config { scrolling_history: HISTORY, ..Config::default() };
+        let term = Term::new(config, &Size::of(size), Answers(answers.clone()));
+        Self { term, parser: Processor::new(), answers }
+    }
+
+    /// Takes in what a program printed.
+    pub fn print(&mut self, bytes: &[u8]) {
+        self.guard(|own| own.parser.advance(&mut own.term, bytes));
+    }
+
+    /// Changes the size to (rows, columns); lines that were broken are put together again.
+    pub fn resize(&mut self, size: (u16, u16)) {
+        self.guard(|own| own.term.resize(Size::of(size)));
+    }
+
+    fn guard(&mut self, work: impl FnOnce(&mut Self)) {
+        let size = self.size();
+        GUARDED.set(true);
+        let done = catch_unwind(AssertUnwindSafe(|| work(self)));
+        GUARDED.set(false);
+        if done.is_err() {
+            *self = Self::new(size, self.answers.clone());
+        } else if self.back() > self.term.history_size() {
+            // what was looked at is gone, and the emulator has not noticed
+            self.scroll_to_end();
+        }
+    }
+
+    /// Its rows and columns.
+    pub fn size(&self) -> (u16, u16) {
+        let side = |side: usize| u16::try_from(side).unwrap_or(u16::MAX);
+        (side(self.term.screen_lines()), side(self.term.columns()))
+    }
+
+    /// What programs have asked for.
+    pub fn asked(&self) -> Asked {
+        let mode = *self.term.mode();
+        Asked {
+            application_cursor: mode.contains(TermMode::APP_CURSOR),
+            bracketed_paste: mode.contains(TermMode::BRACKETED_PASTE),
+            whole_screen: mode.contains(TermMode::ALT_SCREEN),
+            mouse: mode.intersects(TermMode::MOUSE_MODE) && mode.contains(TermMode::SGR_MOUSE),
+        }
+    }
+
+    /// How many lines the view is scrolled back.
+    pub fn back(&self) -> usize {
+        self.term.grid().display_offset()
+    }
+
+    /// Scrolls by so many lines, back where positive.
+    pub fn scroll(&mut self, lines: i32) {
+        let most = i32::try_from(HISTORY).unwrap_or(i32::MAX);
+        self.term.scroll_display(Scroll::Delta(lines.clamp(-most, most)));
+    }
+
+    /// Scrolls to what is printed now.
+    pub fn scroll_to_end(&mut self) {
+        self.term.scroll_display(Scroll::Bottom);
+    }
+
+    /// Begins to select at a cell of the view, (column, row) from 0.
+    pub fn select_from(&mut self, at: (u16, u16)) {
+        self.term.selection = Some(Selection::new(SelectionType::Simple, self.point(at), Side::Left));
+    }
+
+    /// Selects up to and with a cell of the view.
+    pub fn select_to(&mut self, at: (u16, u16)) {
+        let point = self.point(at);
+        if let Some(selection) = &mut self.term.selection {
+            selection.update(point, Side::Right);
+        }
+    }
+
+    /// The text that is selected. It stays marked until something else is, or the text changes.
+    pub fn selected(&self) -> Option<String> {
+        self.term.selection_to_string().filter(|text| !text.is_empty())
+    }
+
+    /// Whether anything was printed yet: a shell's first prompt.
+    pub fn has_begun(&self) -> bool {
+        let cursor = self.term.grid().cursor.point;
+        cursor != Point::new(Line(0), Column(0)) || self.term.history_size() > 0
+    }
+
+    fn point(&self, (column, row): (u16, u16)) -> Point {
+        let row = usize::from(row).min(self.term.screen_lines() - 1);
+        let column = usize::from(column).min(self.term.columns() - 1);
+        viewport_to_point(self.back(), Point::new(row, Column(column)))
+    }
+
+    /// Draws the view; where its cursor is, if it shows one.
+    pub fn draw(&self, area: Rect, buffer: &mut Buffer) -> Option<Position> {
+        let content = self.term.renderable_content();
+        let offset = i32::try_from(content.display_offset).unwrap_or(0);
+        let in_view = |point: Point| {
+            let (row, column) = (u16::try_from(point.line.0 + offset).ok()?, u16::try_from(point.column.0).ok()?);
+            (row < area.height && column < area.width).then(|| Position::new(area.x + column, area.y + row))
+        };
+        for cell in content.display_iter {
+            let Some(at) = in_view(cell.point) else { continue };
+            if cell.flags.intersects(Flags::WIDE_CHAR_SPACER | Flags::LEADING_WIDE_CHAR_SPACER) {
+                continue;
+            }
+            let chosen = content.selection.is_some_and(|selection| selection.contains(cell.point));
+            let style = if chosen { style(cell.cell).add_modifier(Modifier::REVERSED) } else { style(cell.cell) };
+            let mut text = String::from(if cell.c.is_control() { ' ' } else { cell.c });
+            text.extend(cell.zerowidth().into_iter().flatten());
+            if cell.flags.contains(Flags::WIDE_CHAR) && at.x + 1 >= area.right() {
+                // only its half would fit
+                text = " ".to_owned();
+            }
+            if let Some(target) = buffer.cell_mut(at) {
+                target.set_symbol(&text).set_style(style);
+            }
+        }
+        let shown = content.cursor.shape != CursorShape::Hidden && content.display_offset == 0;
+        in_view(content.cursor.point).filter(|_| shown)
+    }
+
+    /// What the view shows, as text.
+    #[cfg(test)]
+    pub fn text(&self) -> String {
+        let end = Point::new(Line(self.term.screen_lines() as i32 - 1), self.term.last_column());
+        self.term.bounds_to_string(Point::new(Line(0), Column(0)), end)
+    }
+}
+
+fn style(cell: &Cell) -> Style {
+    let mut style = Style::new().fg(colour(cell.fg)).bg(colour(cell.bg));
+    for (flag, modifier) in [
+        (Flags::BOLD, Modifier::BOLD),
+        (Flags::DIM, Modifier::DIM),
+        (Flags::ITALIC, Modifier::ITALIC),
+        (Flags::INVERSE, Modifier::REVERSED),
+        (Flags::HIDDEN, Modifier::HIDDEN),
+        (Flags::STRIKEOUT, Modifier::CROSSED_OUT),
+    ] {
+        if cell.flags.contains(flag) {
+            style = style.add_modifier(modifier);
+        }
+    }
+    if cell.flags.intersects(Flags::ALL_UNDERLINES) {
+        style = style.add_modifier(Modifier::UNDERLINED);
+    }
+    style
+}
+
+/// A program's colours are its own choice, and handed on.
+fn colour(colour: Painted) -> Color {
+    match colour {
+        Painted::Named(name) if (name as usize) < 16 => Color::Indexed(name as u8),
+        Painted::Named(_) => Color::Reset,
+        Painted::Indexed(index) => Color::Indexed(index),
+        Painted::Spec(rgb) => Color::Rgb(rgb.r, rgb.g, rgb.b),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::sync::mpsc::channel;
+
+    use super::*;
+
+    fn emulator(size: (u16, u16)) -> (Emulator, std::sync::mpsc::Receiver<Vec<u8>>) {
+        let (answers, answered) = channel();
+        (Emulator::new(size, answers), answered)
+    }
+
+    fn drawn(emulator: &Emulator, width: u16, height: u16) -> Vec<String> {
+        let area = Rect::new(0, 0, width, height);
+        let mut buffer = Buffer::empty(area);
+        emulator.draw(area, &mut buffer);
+        let row = |y| (0..width).map(|x| buffer[(x, y)].symbol().to_owned()).collect::<String>();
+        (0..height).map(|y| row(y).trim_end().to_owned()).collect()
+    }
+
+    #[test]
+    fn a_long_line_is_whole_again_on_a_wider_terminal() {
+        let (mut emulator, _) = emulator((4, 10));
+        emulator.print(b"0123456789abcd\r\n$ ");
+        assert_eq!(drawn(&emulator, 10, 4), ["0123456789", "abcd", "$", ""]);
+        emulator.resize((4, 20));
+        assert_eq!(drawn(&emulator, 20, 4), ["0123456789abcd", "$", "", ""]);
+    }
+
+    #[test]
+    fn an_editor_leaves_the_screen_as_it_was() {
+        let (mut emulator, _) = emulator((3, 20));
+        emulator.print("$ vim\r\n\x1b[?1049h\x1b[H\x1b[2J~ 世界".as_bytes());
+        assert!(emulator.asked().whole_screen);
+        assert_eq!(drawn(&emulator, 20, 3)[0], "~ 世 界");
+        emulator.print(b"\x1b[?1049l$ ");
+        assert_eq!(drawn(&emulator, 20, 3), ["$ vim", "$", ""]);
+    }
+
+    #[test]
+    fn programs_are_answered() {
+        let (mut emulator, answered) = emulator((3, 20));
+        emulator.print(b"ab\x1b[6n");
+        assert_eq!(answered.try_recv().unwrap(), b"\x1b[1;3R");
+    }
+
+    #[test]
+    fn what_is_selected_has_no_breaks_that_the_terminal_made() {
+        let (mut emulator, _) = emulator((3, 10));
+        emulator.print(b"SWMTKN-1-0123456789 ok");
+        emulator.select_from((0, 0));
+        emulator.select_to((8, 1));
+        assert_eq!(emulator.selected().unwrap(), "SWMTKN-1-0123456789");
+        emulator.select_from((3, 2));
+        assert_eq!(emulator.selected(), None);
+    }
+
+    #[test]
+    fn no_bytes_bring_it_down() {
+        // the same on every run
+        let mut seed = 7u64;
+        let mut next = |below: u64| {
+            seed ^= seed << 13;
+            seed ^= seed >> 7;
+            seed ^= seed << 17;
+            seed % below
+        };
+        let parts = [
+            "\x1b[?1049h",
+            "\x1b[?1049l",
+            "\x1b[2J",
+            "\x1b[L",
+            "\x1b[M",
+            "\x1b[9T",
+            "世",
+            "❤️",
+            "\n",
+            "\x1bM",
+            "long text ",
+        ];
+        let (mut emulator, _answered) = emulator((5, 20));
+        for _ in 0..4_000 {
+            match next(10) {
+                0 => emulator.resize((next(12) as u16, next(40) as u16)),
+                1 => emulator.scroll(next(20) as i32 - 10),
+                2 => emulator.scroll(i32::MAX),
+                3 => emulator.select_from((next(50) as u16, next(20) as u16)),
+                4 => emulator.select_to((next(50) as u16, next(20) as u16)),
+                5 => emulator.print(&[next(256) as u8]),
+                6 => emulator.print(format!("\x1b[{};{}r\x1b[{}S", next(9), next(20), next(30)).as_bytes()),
+                part => emulator.print(parts[(part + next(7)) as usize % parts.len()].as_bytes()),
+            }
+            let _ = emulator.selected();
+            drawn(&emulator, 20, 5);
+        }
+        emulator.print(b"\x1bcstill here");
+        assert!(emulator.text().contains("still here"));
+    }
+}

@@ -1,0 +1,125 @@
+//! What lies over the workbook for a moment: all keys, all steps, a question. Pure.
+
+use ratatui::buffer::Buffer;
+use ratatui::layout::Rect;
+use ratatui::style::Style;
+use ratatui::text::{Line, Span};
+
+use crate::keys;
+use crate::model::{Model, Over};
+use crate::theme::{self, Signs};
+use crate::wrap::{columns, cut, wrap};
+use lab_learner::session::StepState;
+use lab_learner::terminal::tab::Work;
+
+/// Draws it, if there is anything; whether there was.
+pub fn draw(model: &Model, signs: &Signs, buffer: &mut Buffer) -> bool {
+    let window = buffer.area;
+    let room = usize::from(window.height.saturating_sub(4));
+    let width = usize::from(window.width.saturating_sub(8)).min(72);
+    let (title, lines) = match model.over {
+        None => return false,
+        Some(Over::Help) => ("Keys", help()),
+        Some(Over::Steps(at)) => ("Steps: Enter goes there", steps(model, at, width, room, signs)),
+        Some(Over::Ask(work)) => ("Really?", ask(model, work, width)),
+    };
+    frame(title, &lines, signs, buffer);
+    true
+}
+
+fn help() -> Vec<Line<'static>> {
+    let text = " brings the keys to the book; else all are the shell's.";
+    let mut lines = vec![Line::from(vec![Span::styled("Ctrl-G", theme::STRONG), Span::raw(text)])];
+    for (group, keys) in keys::HELP {
+        lines.push(Line::styled(group, theme::TITLE));
+        for (key, does) in keys {
+            lines.push(Line::from(vec![Span::styled(format!("{key:>18}  "), theme::STRONG), Span::raw(*does)]));
+        }
+    }
+    lines
+}
+
+fn steps(model: &Model, chosen: usize, width: usize, room: usize, signs: &Signs) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    let mut line_of_chosen = 0;
+    let mut section = "";
+    for (at, step) in model.lab.steps.iter().enumerate() {
+        if step.section != section {
+            section = &step.section;
+            lines.push(Line::styled(cut(section, width, signs.cut), theme::STRONG));
+        }
+        let sign = match model.state(at) {
+            StepState::Done => signs.done,
+            StepState::Skipped => signs.skipped,
+            StepState::Open | StepState::PassedBy => " ",
+        };
+        let points = if step.points > 0 {
+            format!("  {}", lab_runner::report::count(step.points as usize, "point"))
+        } else {
+            String::new()
+        };
+        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, step.title), width, signs.cut);
+        if at == chosen {
+            line_of_chosen = lines.len();
+        }
+        let style = if at == chosen { theme::ACTIVE } else { Style::new() };
+        lines.push(Line::styled(format!("{text:width$}"), style));
+    }
+    // the chosen one in the middle, as far as there are lines on both sides
+    let first = line_of_chosen.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
+    lines.into_iter().skip(first).take(room).collect()
+}
+
+fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
+    let title = &model.step().title;
+    let text = match work {
+        Work::Solve => {
+            format!(
+                "Have \"{title}\" done for you? It counts as skipped. Often trying once more teaches more. Where it \
+                 needs fresh machines, what you made besides the steps is lost."
+            )
+        }
+        Work::Reset => {
+            format!("Undo \"{title}\", to try it again? What you made in the lab besides the steps may be lost.")
+        }
+    };
+    let mut lines = wrap(&[(text, theme::PLAIN)], width.min(56), &Vec::new(), &Vec::new());
+    lines.push(Line::default());
+    lines.push(Line::from(vec![
+        Span::styled("y", theme::STRONG),
+        Span::raw(" yes   "),
+        Span::styled("any other key", theme::STRONG),
+        Span::raw(" no"),
+    ]));
+    lines
+}
+
+/// A box in the middle, as large as what is in it.
+fn frame(title: &str, lines: &[Line<'_>], signs: &Signs, buffer: &mut Buffer) {
+    let window = buffer.area;
+    let inner = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
+    let width = u16::try_from(inner + 4).unwrap_or(u16::MAX).min(window.width);
+    let height = u16::try_from(lines.len() + 2).unwrap_or(u16::MAX).min(window.height);
+    let area = Rect::new((window.width - width) / 2, (window.height - height) / 2, width, height);
+    for at in area.positions() {
+        if let Some(cell) = buffer.cell_mut(at) {
+            cell.reset();
+        }
+    }
+    let across = signs.across.repeat(usize::from(width).saturating_sub(2));
+    let corners = if signs.down == "|" { ["+", "+", "+", "+"] } else { ["┌", "┐", "└", "┘"] };
+    let bottom = area.bottom() - 1;
+    buffer.set_string(area.x, area.y, format!("{}{across}{}", corners[0], corners[1]), theme::FAINT);
+    buffer.set_string(area.x, bottom, format!("{}{across}{}", corners[2], corners[3]), theme::FAINT);
+    buffer.set_string(area.x + 2, area.y, format!(" {title} "), theme::STRONG);
+    for y in area.y + 1..bottom {
+        buffer.set_string(area.x, y, signs.down, theme::FAINT);
+        buffer.set_string(area.right() - 1, y, signs.down, theme::FAINT);
+    }
+    for (line, y) in lines.iter().zip(area.y + 1..bottom) {
+        buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
+    }
+    if lines.len() > usize::from(height).saturating_sub(2) {
+        buffer.set_string(area.x + 2, bottom, format!(" {} more in a larger window ", signs.cut), theme::FAINT);
+    }
+}

@@ -1,0 +1,216 @@
+//! The workbook in lines: for screen readers, and where nothing can be drawn. Says a step, then what comes true, and takes
+//! simple words.
+
+use std::io::{Write, stdin, stdout};
+use std::sync::mpsc::{Receiver, Sender, channel};
+
+use lab::report::CheckReport;
+use lab::{Step, StepKind};
+
+use crate::page::{self, Block, Item};
+use crate::prose::{self, Setting};
+use crate::theme::TYPED;
+use lab_learner::active_lab::{Lesson, heading};
+use lab_learner::session::StepState;
+use lab_learner::terminal::host_shell;
+use lab_learner::terminal::tab::Work;
+use lab_learner::watcher::Watcher;
+use lab_learner::watcher::event::{News, for_nothing, holds};
+use lab_runner::error::Failure;
+use lab_runner::steps::find_step;
+
+/// Columns of the text.
+const WIDTH: usize = 80;
+const WORDS: &str = "next, back, step NUMBER, check, hint, solve, reset, shell NODE, answers, quit";
+
+enum Event {
+    News(News),
+    /// A line that was typed; none at the end of the input.
+    Line(Option<String>),
+}
+
+struct Reader {
+    lesson: Lesson,
+    chapter: Vec<Item>,
+    at: usize,
+    checks: Vec<CheckReport>,
+    busy: Option<String>,
+    /// The verdict was asked for before there was one.
+    asked: bool,
+    watcher: Watcher,
+}
+
+/// Tells the chapter from a step on, until the learner leaves it.
+pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
+    let (events, happened) = channel();
+    let tell = events.clone();
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let chapter = page::chapter(chapter, &lesson.lab);
+    let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
+    say(&format!("{}. Say one of: {WORDS}.", reader.lesson.lab.title));
+    reader.tell();
+    reader.listen(&events, &happened)
+}
+
+fn say(text: &str) {
+    // a reader that closed its end has seen enough
+    let _ = writeln!(stdout(), "{text}");
+}
+
+/// Reads one line, and no byte more: what follows may be for a shell.
+fn read_line(events: Sender<Event>) {
+    std::thread::spawn(move || {
+        let (mut line, mut byte) = (Vec::new(), [0]);
+        while !line.ends_with(b"\n") && nix::unistd::read(stdin(), &mut byte) == Ok(1) {
+            line.push(byte[0]);
+        }
+        let line = (!line.is_empty()).then(|| String::from_utf8_lossy(&line).trim().to_owned());
+        let _ = events.send(Event::Line(line));
+    });
+}
+
+impl Reader {
+    fn listen(&mut self, events: &Sender<Event>, happened: &Receiver<Event>) -> Result<(), Failure> {
+        read_line(events.clone());
+        while let Ok(event) = happened.recv() {
+            match event {
+                Event::News(news) => self.news(news),
+                Event::Line(None) => return Ok(()),
+                Event::Line(Some(line)) => {
+                    match self.obey(&line) {
+                        Ok(true) => {}
+                        Ok(false) => return Ok(()),
+                        Err(failure) => say(&failure.to_string()),
+                    }
+                    read_line(events.clone());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn step(&self) -> &Step {
+        &self.lesson.lab.steps[self.at]
+    }
+
+    /// `false` at the end.
+    fn obey(&mut self, line: &str) -> Result<bool, Failure> {
+        let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
+        let id = self.step().id.clone();
+        match word {
+            "" => {}
+            "next" | "n" if self.at + 1 == self.lesson.lab.steps.len() => say("This is the last step."),
+            "next" | "n" => {
+                let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
+                if all && self.step().kind == StepKind::Demo {
+                    let step = self.step().clone();
+                    self.lesson.move_past(&step)?;
+                }
+                self.go_to(self.at + 1);
+            }
+            "back" | "b" => self.go_to(self.at.saturating_sub(1)),
+            "step" => self.go_to(find_step(&self.lesson.lab, rest)?.number - 1),
+            "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.asked = true,
+            "check" => self.tell_checks(),
+            "hint" => self.run("hint", &id),
+            "solve" => self.work(Work::Solve, &id),
+            "reset" => self.work(Work::Reset, &id),
+            "shell" => {
+                let node = if rest.is_empty() { "manager1" } else { rest };
+                say(&format!("A shell on {node}; `exit` comes back here."));
+                self.lesson.cluster()?.shell(node)?;
+                say("Back in the book.");
+            }
+            "answers" => self.answers(),
+            "quit" | "q" | "exit" => return Ok(false),
+            _ => say(&format!("Say one of: {WORDS}.")),
+        }
+        Ok(true)
+    }
+
+    /// Has another command of swarmlab do it, which tells of it in its own words.
+    fn run(&self, command: &str, step: &str) {
+        if let Err(error) = host_shell::own(command, step).status() {
+            say(&format!("swarmlab {command}: {error}"));
+        }
+    }
+
+    /// As [`run`](Self::run), and what it does is not taken for the learner's doing.
+    fn work(&self, work: Work, step: &str) {
+        self.watcher.look_at(None);
+        self.run(work.name(), step);
+        self.watcher.look_at(Some(self.at));
+    }
+
+    fn go_to(&mut self, at: usize) {
+        (self.at, self.checks, self.busy) = (at, Vec::new(), None);
+        self.watcher.look_at(Some(at));
+        self.tell();
+    }
+
+    /// The text that leads to the step, and the step.
+    fn tell(&self) {
+        let state = |_: &Step| StepState::Open;
+        let how =
+            Setting { width: WIDTH, signs: &TYPED.colourless(), fold: Some("say answers"), at: None, state: &state };
+        let sheet = prose::set(&self.chapter, &self.lesson.lab, &how);
+        let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
+        say("");
+        for line in sheet.lines.get(lines.from..lines.head).unwrap_or_default() {
+            say(line.to_string().trim_end());
+        }
+        let step = self.step();
+        say(&heading(step));
+        match step.kind {
+            StepKind::Demo => {
+                for command in &step.commands {
+                    say(&format!("  {}$ {}", command.node, command.line.replace('\n', "\n  > ")));
+                }
+            }
+            StepKind::Exercise => say(&step.task),
+        }
+    }
+
+    fn tell_checks(&self) {
+        for check in &self.checks {
+            say(&format!("{}: {}", if holds(check) { "holds" } else { "not yet" }, check.words));
+        }
+        if let Some(busy) = &self.busy {
+            say(&format!("under way: {busy}"));
+        }
+    }
+
+    fn answers(&self) {
+        for item in self.chapter.iter().filter(|item| item.folded) {
+            if let Block::Text(runs) = &item.block {
+                say(&runs.iter().map(|run| run.text.as_str()).collect::<String>());
+            }
+        }
+    }
+
+    fn news(&mut self, news: News) {
+        match news {
+            News::Checks(at, checks, busy) if at == self.at => {
+                for (before, now) in self.checks.iter().zip(&checks) {
+                    if !holds(before) && holds(now) {
+                        say(&format!("Holds now: {}", now.words));
+                    }
+                }
+                (self.checks, self.busy) = (checks, busy);
+                if std::mem::take(&mut self.asked) {
+                    self.tell_checks();
+                }
+            }
+            News::Done(at) if at == self.at => say(&format!("Done: {}. Say next to go on.", self.step().title)),
+            News::ForNothing(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
+                say(&for_nothing(&missing));
+                self.busy = Some(missing);
+            }
+            News::Trouble(why) if self.busy.as_ref() != Some(&why) => {
+                say(&why);
+                self.busy = Some(why);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! A chapter's blocks as lines of a width, and where its steps stand in them. Pure.
+
+use lab::{Command, Lab, Step, StepKind};
+use ratatui::style::Style;
+use ratatui::text::{Line, Span};
+
+use crate::page::{self, Block, Item, Look, Run};
+use crate::theme::{self, Signs};
+use crate::wrap::{Pieces, columns, cut, wrap};
+use lab_learner::session::StepState;
+use lab_runner::report::count;
+
+/// Text is not set wider than this: longer lines are hard to read.
+const WIDEST: usize = 92;
+/// Of a recorded output so many lines are shown; the real one is in the shell.
+const OUTPUT_LINES: usize = 10;
+
+/// How the text is to be set.
+pub struct Setting<'s> {
+    /// Columns.
+    pub width: usize,
+    /// The signs that the terminal knows.
+    pub signs: &'s Signs,
+    /// How one gets to see folded text; none where it is shown.
+    pub fold: Option<&'s str>,
+    /// The index of the step that the reader is at.
+    pub at: Option<usize>,
+    /// How far each step is.
+    pub state: &'s dyn Fn(&Step) -> StepState,
+}
+
+/// The text, set.
+#[derive(Debug, Default)]
+pub struct Sheet {
+    /// Its lines.
+    pub lines: Vec<Line<'static>>,
+    /// Where each step stands.
+    pub steps: Vec<StepLines>,
+}
+
+/// Where a step stands, in lines.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct StepLines {
+    /// Where the text begins that leads to it: after the step before it.
+    pub from: usize,
+    /// Its own first line.
+    pub head: usize,
+    /// The line after its last.
+    pub end: usize,
+}
+
+/// Sets a chapter.
+pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
+    let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
+    let width = how.width.min(WIDEST);
+    let mut from = 0;
+    for item in items.iter().filter(|item| how.fold.is_none() || !item.folded) {
+        if !item.close && !sheet.lines.is_empty() {
+            sheet.lines.push(Line::default());
+        }
+        if let Block::Step(at) = item.block {
+            let head = sheet.lines.len();
+            sheet.lines.extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(step, at, width, how)));
+            let end = sheet.lines.len();
+            if let Some(lines) = sheet.steps.get_mut(at) {
+                *lines = StepLines { from: from.min(head), head, end };
+            }
+            from = end + 1;
+        } else {
+            sheet.lines.extend(block(item, width, how.signs));
+        }
+        if let (Block::Fold(_), Some(fold), Some(line)) = (&item.block, how.fold, sheet.lines.last_mut()) {
+            line.spans.push(Span::styled(format!(": {fold}"), theme::FAINT));
+        }
+    }
+    sheet
+}
+
+/// Sets a piece of Markdown, such as a hint.
+pub fn piece(text: &str, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    for item in page::piece(text) {
+        if !item.close && !lines.is_empty() {
+            lines.push(Line::default());
+        }
+        lines.extend(block(&item, width, signs));
+    }
+    lines
+}
+
+/// The pieces of a line of Markdown, each with this style besides its own.
+pub fn pieces(runs: &[Run], style: Style, signs: &Signs) -> Pieces {
+    let text = |run: &Run| match run.look {
+        Look::Code => format!("{0}{1}{0}", signs.code, run.text),
+        _ => run.text.clone(),
+    };
+    runs.iter().map(|run| (text(run), theme::of(run.look).patch(style))).collect()
+}
+
+fn block(item: &Item, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+    let depth = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
+    let marker = item.marker.as_ref().map_or_else(String::new, |marker| format!("{marker} "));
+    let hang = if item.depth > 0 { columns(&marker).max(2) } else { 0 };
+    let first = vec![(format!("{}{marker:hang$}", " ".repeat(depth)), theme::PLAIN)];
+    let next = vec![(" ".repeat(depth + hang), theme::PLAIN)];
+    match &item.block {
+        Block::Heading(level, runs) => {
+            let style = if *level <= 2 { theme::TITLE } else { theme::STRONG };
+            wrap(&pieces(runs, style, signs), width, &first, &next)
+        }
+        Block::Text(runs) => wrap(&pieces(runs, theme::PLAIN, signs), width, &first, &next),
+        Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, signs), width, &first, &next),
+        Block::Picture(words) => wrap(&[(format!("[{words}]"), theme::FAINT)], width, &first, &next),
+        Block::Code(code) => {
+            let indent = depth + hang + 2;
+            let line = |line: &str| {
+                let text = cut(line, width.saturating_sub(indent), signs.cut);
+                Line::from(vec![Span::raw(" ".repeat(indent)), Span::styled(text, theme::TYPED_TEXT)])
+            };
+            code.lines().map(line).collect()
+        }
+        Block::Table(rows) => table(rows, width, signs),
+        Block::Step(_) => Vec::new(),
+    }
+}
+
+/// Columns as wide as their cells, or narrower, with broken cells, where all of them do not fit.
+fn table(rows: &[Vec<Vec<Run>>], width: usize, signs: &Signs) -> Vec<Line<'static>> {
+    let long = |cell: &Vec<Run>| pieces(cell, theme::PLAIN, signs).iter().map(|(text, _)| columns(text)).sum::<usize>();
+    let count = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let mut widths: Vec<usize> =
+        (0..count).map(|at| rows.iter().filter_map(|row| row.get(at)).map(long).max().unwrap_or(0)).collect();
+    let room = width.saturating_sub(2 * count.saturating_sub(1)).max(count);
+    while widths.iter().sum::<usize>() > room {
+        if let Some(widest) = widths.iter_mut().max_by_key(|width| **width) {
+            *widest -= 1;
+        }
+    }
+    let mut lines = Vec::new();
+    for (number, row) in rows.iter().enumerate() {
+        let cells: Vec<Vec<Line<'static>>> = (row.iter().zip(&widths))
+            .map(|(cell, width)| {
+                let style = if number == 0 { theme::STRONG } else { theme::PLAIN };
+                wrap(&pieces(cell, style, signs), *width, &Vec::new(), &Vec::new())
+            })
+            .collect();
+        for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
+            let mut spans = Vec::new();
+            for (cell, width) in cells.iter().zip(&widths) {
+                let line = cell.get(at).cloned().unwrap_or_default();
+                let missing = width.saturating_sub(line.width()) + 2;
+                spans.extend(line.spans);
+                spans.push(Span::raw(" ".repeat(missing)));
+            }
+            lines.push(Line::from(spans));
+        }
+        if number == 0 {
+            let rule = widths.iter().map(|width| signs.across.repeat(*width)).collect::<Vec<_>>().join("  ");
+            lines.push(Line::styled(rule, theme::FAINT));
+        }
+    }
+    lines
+}
+
+fn step(step: &Step, at: usize, width: usize, how: &Setting<'_>) -> Vec<Line<'static>> {
+    let here = how.at == Some(at);
+    let bar = match here {
+        true => Span::styled(format!("{} ", how.signs.here), theme::STRONG),
+        false => Span::styled(format!("{} ", how.signs.bar), theme::FAINT),
+    };
+    let width = width.saturating_sub(2);
+    let mut lines = wrap(&head(step, how), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
+    match step.kind {
+        StepKind::Demo => {
+            for command in &step.commands {
+                lines.extend(self::command(command, width));
+                lines.extend(output(command, width, how.signs));
+            }
+        }
+        StepKind::Exercise => lines.extend(piece(&step.task, width, how.signs)),
+    }
+    for line in &mut lines {
+        line.spans.insert(0, bar.clone());
+    }
+    lines
+}
+
+/// `Exercise 14: Eight at once (2 points), done`
+pub fn head(step: &Step, how: &Setting<'_>) -> Pieces {
+    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
+    let mut head = vec![(format!("{kind} {}: {}", step.number, step.title), theme::STRONG)];
+    if step.points > 0 {
+        head.push((format!(" ({})", count(step.points as usize, "point")), theme::PLAIN));
+    }
+    match (how.state)(step) {
+        StepState::Open | StepState::PassedBy => {}
+        StepState::Done => head.push((format!(" {} done", how.signs.done), theme::GOOD)),
+        StepState::Skipped => head.push((format!(" {} skipped", how.signs.skipped), theme::FAINT)),
+    }
+    head
+}
+
+/// A command with its prompt, as one types it.
+pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
+    for (at, line) in command.line.lines().enumerate() {
+        let prompt = if at == 0 { format!("{}$ ", command.node) } else { "> ".to_owned() };
+        let first = vec![(prompt, theme::TYPED_TEXT)];
+        lines.extend(wrap(
+            &[(line.to_owned(), theme::STRONG)],
+            width,
+            &first,
+            &vec![("    ".to_owned(), theme::PLAIN)],
+        ));
+    }
+    lines
+}
+
+fn output(command: &Command, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+    let text = command.recording.as_ref().map(|recording| recording.text.as_str()).unwrap_or_default();
+    let shown = if text.lines().count() > OUTPUT_LINES + 1 { OUTPUT_LINES } else { OUTPUT_LINES + 1 };
+    let line = |line: &str| {
+        let text = line.replace("[..]", signs.cut).replace('\t', "  ");
+        Line::from(Span::styled(cut(&text, width, signs.cut), theme::FAINT))
+    };
+    let mut lines: Vec<Line<'static>> = text.lines().take(shown).map(line).collect();
+    let left = text.lines().count().saturating_sub(shown);
+    if left > 0 {
+        lines.push(Line::from(Span::styled(format!("{} {}", signs.cut, count(left, "more line")), theme::FAINT)));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHAPTER: &str = include_str!("../../lab/tests/fixtures/sample/chapter.md");
+    const LAB: &str = include_str!("../../lab/tests/fixtures/sample/lab.toml");
+
+    fn sheet(width: usize) -> (Lab, Sheet) {
+        let lab =
+            lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+        let state = |_: &Step| StepState::Open;
+        let how = Setting { width, signs: &theme::DRAWN, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
+        let sheet = set(&page::chapter(CHAPTER, &lab), &lab, &how);
+        (lab, sheet)
+    }
+
+    #[test]
+    fn every_step_stands_where_the_sheet_says() {
+        let (lab, sheet) = sheet(60);
+        for (step, lines) in lab.steps.iter().zip(&sheet.steps) {
+            let head = sheet.lines[lines.head].to_string();
+            assert!(head.contains(&format!("{}: {}", step.number, step.title)), "{head}");
+            assert!(lines.from <= lines.head && lines.head < lines.end, "{lines:?}");
+        }
+    }
+
+    #[test]
+    fn no_line_is_wider_than_the_page() {
+        for width in [20, 33, 60, 200] {
+            let (_, sheet) = sheet(width);
+            for line in &sheet.lines {
+                assert!(line.width() <= width, "{width}: {line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_table_that_is_too_wide_breaks_its_cells() {
+        let lines = piece("| a | long one |\n|---|---|\n| x | one two three four |\n", 12, &theme::DRAWN);
+        let told: Vec<String> = lines.iter().map(|line| line.to_string().trim_end().to_owned()).collect();
+        assert_eq!(told, ["a  long one", "─  ─────────", "x  one two", "   three", "   four"]);
+    }
+}

@@ -1,0 +1,215 @@
+#![allow(clippy::unwrap_used)]
+
+use std::sync::Arc;
+
+use lab::report::CheckReport;
+use lab::{Lab, Status, Step};
+use ratatui::Terminal;
+use ratatui::backend::TestBackend;
+use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
+use ratatui::layout::Rect;
+
+use crate::areas::{self, Areas};
+use crate::draw::{View, draw};
+use crate::emulator::Emulator;
+use crate::model::{Deed, Hands, Model, Over, Page};
+use crate::prose::{self, Setting};
+use crate::theme::{DRAWN, Signs, TYPED};
+use crate::{page, panel};
+use lab_learner::session::{StepProgress, StepState};
+use lab_learner::terminal::tab::Work;
+use lab_learner::watcher::event::News;
+
+const CHAPTER: &str = include_str!("../../lab/tests/fixtures/sample/chapter.md");
+const LAB: &str = include_str!("../../lab/tests/fixtures/sample/lab.toml");
+
+fn lab() -> Lab {
+    lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap()
+}
+
+fn model() -> Model {
+    let lab = lab();
+    let progress = vec![StepProgress::default(); lab.steps.len()];
+    Model::new(Arc::new(lab), progress, 0)
+}
+
+fn presses(model: &mut Model, keys: &str) -> Vec<Deed> {
+    let mut deeds = Vec::new();
+    for word in keys.split(' ') {
+        let key = match word {
+            "^G" => KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL),
+            "Enter" => KeyCode::Enter.into(),
+            "Esc" => KeyCode::Esc.into(),
+            "Tab" => KeyCode::Tab.into(),
+            "Down" => KeyCode::Down.into(),
+            "PgUp" => KeyCode::PageUp.into(),
+            letter => KeyCode::Char(letter.chars().next().unwrap()).into(),
+        };
+        deeds.extend(model.key(&key));
+    }
+    deeds
+}
+
+fn report(model: &Model, check: usize, status: Status) -> CheckReport {
+    let check = &model.step().checks[check];
+    let result = lab::CheckResult { status, expected: "2 in number".into(), seen: "1".into(), asked: String::new() };
+    CheckReport::new(check, result)
+}
+
+/// All checks of the step that is read, with this status.
+fn sees(model: &mut Model, status: Status) {
+    let checks = (0..model.step().checks.len()).map(|at| report(model, at, status)).collect();
+    model.news(News::Checks(model.at, checks, None));
+}
+
+/// What the window shows.
+fn shows(model: &mut Model, (width, height): (u16, u16), signs: &Signs) -> String {
+    let window = Rect::new(0, 0, width, height);
+    let state = |_: &Step| StepState::Open;
+    let step_width = areas::divide(window, model, 2).step.width;
+    let step = panel::lines(model, usize::from(step_width).saturating_sub(2), signs);
+    let areas = areas::divide(window, model, step.len() as u16 + 1);
+    let setting = Setting {
+        width: usize::from(areas.text.width).saturating_sub(2),
+        signs,
+        fold: None,
+        at: Some(model.at),
+        state: &state,
+    };
+    let sheet = prose::set(&page::chapter(CHAPTER, &model.lab), &model.lab, &setting);
+    model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
+    let (answers, _answered) = std::sync::mpsc::channel();
+    let mut shell = Emulator::new((areas.shell.height, areas.shell.width), answers);
+    shell.print(b"manager1$ docker ps\r\n\x1b[31mred\x1b[m");
+    let view = View { text: &sheet.lines, step: &step, shell: Some(&shell), signs, colours: true };
+    let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
+    let draw = |frame: &mut ratatui::Frame<'_>| {
+        draw(model, &areas, &view, frame.buffer_mut());
+    };
+    terminal.draw(draw).unwrap();
+    terminal.backend().to_string()
+}
+
+#[test]
+fn one_key_brings_the_others_to_the_book() {
+    let mut model = model();
+    let typed = KeyEvent::from(KeyCode::Char('n'));
+    assert_eq!(model.key(&typed), [Deed::Key(typed)]);
+    assert_eq!(presses(&mut model, "^G n"), [Deed::LookAt(Some(1))]);
+    assert_eq!((model.at, model.hands), (1, Hands::Book));
+    // who types a command has the shell in mind
+    assert_eq!(
+        presses(&mut model, "d o"),
+        [Deed::Key(KeyCode::Char('d').into()), Deed::Key(KeyCode::Char('o').into())]
+    );
+    assert_eq!(model.hands, Hands::Shell);
+    // it brings them there from anywhere
+    presses(&mut model, "^G ^G");
+    assert_eq!(model.hands, Hands::Book);
+    assert_eq!(presses(&mut model, "g"), [Deed::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
+}
+
+#[test]
+fn a_command_is_typed_on_its_own_node() {
+    let mut model = model();
+    assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(1)), Deed::Open(1), Deed::Type(1, 0)]);
+    assert_eq!((model.tabs[model.tab].name(), model.hands), ("worker1", Hands::Shell));
+    // the same keys run it, and no other command takes its place before
+    assert_eq!(presses(&mut model, "^G Enter"), [Deed::Open(1), Deed::Key(KeyCode::Enter.into())]);
+    // an exercise has nothing to type
+    assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(2))]);
+    assert!(model.note.is_some());
+}
+
+#[test]
+fn a_demo_whose_checks_hold_is_behind_its_reader_who_goes_on() {
+    let mut model = model();
+    sees(&mut model, Status::Fail);
+    assert_eq!(presses(&mut model, "^G n p"), [Deed::LookAt(Some(1)), Deed::LookAt(Some(0))]);
+    sees(&mut model, Status::Pass);
+    assert_eq!(presses(&mut model, "n"), [Deed::Passed(0), Deed::LookAt(Some(1))]);
+    assert_eq!(model.state(0), StepState::PassedBy, "it only shows something");
+}
+
+#[test]
+fn nothing_is_solved_or_undone_without_a_yes() {
+    let mut model = model();
+    assert_eq!(presses(&mut model, "^G S w"), []);
+    assert_eq!(presses(&mut model, "R"), []);
+    assert_eq!(model.over, Some(Over::Ask(Work::Reset)));
+    // meanwhile nothing that comes true is the learner's doing
+    assert_eq!(presses(&mut model, "y"), [Deed::LookAt(None), Deed::Open(3)]);
+    assert_eq!(model.tabs[3].name(), "reset");
+    assert_eq!(presses(&mut model, "Enter ^G n"), [Deed::LookAt(None)]);
+    assert_eq!(model.ended(3, Some(0)), [Deed::LookAt(Some(1))]);
+    assert_eq!(presses(&mut model, "Esc Enter"), [Deed::Close(3), Deed::Open(1)]);
+}
+
+#[test]
+fn a_shell_that_has_ended_is_opened_again() {
+    let mut model = model();
+    model.ended(0, None);
+    assert_eq!(presses(&mut model, "x Enter"), [Deed::Renew(0)]);
+    model.ended(1, None);
+    assert_eq!(presses(&mut model, "^G 2"), [Deed::Renew(1)]);
+}
+
+#[test]
+fn what_comes_true_is_told_and_moves_nothing() {
+    let mut model = model();
+    presses(&mut model, "^G n n Esc");
+    sees(&mut model, Status::Fail);
+    let before = (model.at, model.top);
+    sees(&mut model, Status::Pass);
+    model.news(News::Done(2));
+    assert_eq!((model.at, model.top), before);
+    assert!(model.note.as_ref().unwrap().0.starts_with("Well done!"), "{:?}", model.note);
+    // news of a step that is no longer read is none
+    presses(&mut model, "^G p");
+    model.news(News::Done(2));
+    assert_eq!(model.note, None);
+}
+
+#[test]
+fn text_and_shell_stand_side_by_side_where_there_is_room() {
+    let mut model = model();
+    sees(&mut model, Status::Pass);
+    assert!(!shows(&mut model, (140, 30), &DRAWN).contains('✓'), "it holds in any case, and nobody has looked yet");
+    model.progress[0].state = StepState::Done;
+    let shown = shows(&mut model, (140, 30), &DRAWN);
+    for part in
+        ["A sample", "Step 1 of 3", "✓ ", "manager1  worker1  lab", "manager1$ docker ps", "step 1 of 3, 0 of 2 points"]
+    {
+        assert!(shown.contains(part), "no {part:?} in\n{shown}");
+    }
+    let row = shown.lines().nth(1).unwrap();
+    assert!(row.contains("manager1$ docker ps") && row.contains('│'), "{shown}");
+}
+
+#[test]
+fn a_small_window_shows_one_side_at_a_time() {
+    let mut model = model();
+    let shown = shows(&mut model, (80, 24), &DRAWN);
+    assert!(shown.contains("manager1$ docker ps") && !shown.contains("First we look"), "{shown}");
+    presses(&mut model, "^G");
+    let shown = shows(&mut model, (80, 24), &DRAWN);
+    assert!(!shown.contains("docker ps") && shown.contains("First we look"), "{shown}");
+}
+
+#[test]
+fn every_size_can_be_drawn_with_everything_over_it() {
+    for over in [None, Some(Over::Help), Some(Over::Steps(2)), Some(Over::Ask(Work::Solve))] {
+        for hands in [Hands::Shell, Hands::Book, Hands::Earlier] {
+            for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
+                let mut model = model();
+                (model.over, model.hands) = (over, hands);
+                sees(&mut model, Status::Error);
+                model.hinted(0, 3);
+                let shown = shows(&mut model, size, &TYPED);
+                assert!(shown.is_ascii(), "{shown}");
+                let small = Areas::too_small(Rect::new(0, 0, size.0, size.1));
+                assert_eq!(shown.contains("This window"), small && size.0 > 11, "{shown}");
+            }
+        }
+    }
+}

@@ -1,0 +1,350 @@
+//! The workbook at work: takes in keys, what shells print and what the watcher sees, one after the other, and draws.
+//!
+//! Nothing here waits for a node: whatever may take long is a thread's, which tells when it is done.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::time::{Duration, Instant};
+
+use ratatui::crossterm::event::{self, Event as Input, KeyEventKind};
+use ratatui::layout::Rect;
+
+use crate::areas::{self, Areas};
+use crate::draw::{View, draw};
+use crate::model::{Deed, Hands, Model, Page};
+use crate::page::{self, Block, Item};
+use crate::prose::{self, Setting, Sheet};
+use crate::shell::Shell;
+use crate::theme::Signs;
+use crate::window::{self, Signals, Window};
+use crate::{key_bytes, panel};
+use lab_learner::active_lab::Lesson;
+use lab_learner::session::{Session, StepProgress};
+use lab_learner::terminal::Opened;
+use lab_learner::terminal::host_shell;
+use lab_learner::terminal::tab::{Ended, Kind};
+use lab_learner::watcher::Watcher;
+use lab_learner::watcher::event::News;
+use lab_runner::error::Failure;
+
+mod typing;
+
+use typing::Waiting;
+
+/// The shortest time between two pictures: what is printed in between is shown together.
+const PICTURE: Duration = Duration::from_millis(15);
+
+/// What happens.
+enum Event {
+    /// A key, the mouse, a new size.
+    Input(Input),
+    /// The watcher saw something.
+    News(News),
+    /// So many hints of a step are to be told.
+    Hint(usize, usize),
+    /// The command that waits is to be typed so.
+    Command(String),
+    /// A shell printed something.
+    Printed,
+    /// The shell of this tab has ended.
+    Ended(usize, Ended),
+    /// The terminal was closed, or a signal asks for the end.
+    Stop,
+}
+
+/// Everything that the window shows.
+struct Workbook {
+    model: Model,
+    lesson: Lesson,
+    shells: Vec<Option<Shell>>,
+    watcher: Watcher,
+    events: Sender<Event>,
+    chapter: Vec<Item>,
+    sheet: Sheet,
+    /// What the sheet was set for.
+    set_for: Option<SetFor>,
+    signs: Signs,
+    colours: bool,
+    tools: PathBuf,
+    areas: Areas,
+    /// A command that is about to be typed.
+    waiting: Option<Waiting>,
+    /// What was selected last.
+    copied: Option<String>,
+}
+
+#[derive(Clone, PartialEq)]
+struct SetFor {
+    width: u16,
+    at: usize,
+    answers: bool,
+    progress: Vec<StepProgress>,
+}
+
+/// Shows the workbook until the learner leaves it.
+pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
+    let (events, happened) = channel();
+    let tell = events.clone();
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let progress = lesson.lab.steps.iter().map(|step| lesson.session.step(&lesson.lab.id, &step.id)).collect();
+    let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
+    let model = Model::new(Arc::clone(&lesson.lab), progress, at);
+    let mut chapter = page::chapter(chapter, &lesson.lab);
+    // the first line of the window has it
+    chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
+    let mut workbook = Workbook {
+        chapter,
+        shells: Vec::new(),
+        watcher,
+        events,
+        sheet: Sheet::default(),
+        set_for: None,
+        signs: if colours { Signs::here() } else { Signs::here().colourless() },
+        colours,
+        tools: Session::tools_dir()?,
+        areas: Areas::default(),
+        waiting: None,
+        copied: None,
+        lesson,
+        model,
+    };
+    let signals = Signals::catch().map_err(Failure::io("signals"))?;
+    let mut window = Window::open().map_err(Failure::io("the terminal"))?;
+    if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
+        // where only one side has room one begins by reading
+        workbook.model.hands = Hands::Book;
+    }
+    workbook.listen(signals);
+    workbook.act(&mut window, vec![Deed::Open(workbook.model.tab)]);
+    let ended = workbook.show(&mut window, &happened);
+    drop(window);
+    ended.map_err(Failure::io("the terminal"))
+}
+
+impl Workbook {
+    /// Lets keys and signals come in.
+    fn listen(&self, signals: Signals) {
+        let keys = self.events.clone();
+        std::thread::spawn(move || {
+            while let Ok(input) = event::read() {
+                if keys.send(Event::Input(input)).is_err() {
+                    return;
+                }
+            }
+            let _ = keys.send(Event::Stop);
+        });
+        let events = self.events.clone();
+        std::thread::spawn(move || {
+            signals.wait();
+            let _ = events.send(Event::Stop);
+            // a terminal that takes nothing in any more keeps the drawing from ending
+            std::thread::sleep(Duration::from_secs(1));
+            window::give_back();
+            std::process::exit(0);
+        });
+    }
+
+    fn show(&mut self, window: &mut Window, happened: &Receiver<Event>) -> std::io::Result<()> {
+        let mut drawn = Instant::now();
+        self.draw(window)?;
+        loop {
+            let Ok(first) = happened.recv() else { return Ok(()) };
+            let mut next = Some(first);
+            while let Some(event) = next {
+                if !self.take_in(window, event) {
+                    return Ok(());
+                }
+                // what comes within a moment is one picture
+                next = match happened.recv_timeout(PICTURE.saturating_sub(drawn.elapsed())) {
+                    Ok(event) => Some(event),
+                    Err(RecvTimeoutError::Timeout) => None,
+                    Err(RecvTimeoutError::Disconnected) => return Ok(()),
+                };
+            }
+            self.draw(window)?;
+            drawn = Instant::now();
+        }
+    }
+
+    /// `false` at the end.
+    fn take_in(&mut self, window: &mut Window, event: Event) -> bool {
+        let deeds = match event {
+            Event::Input(Input::Key(key)) if key.kind != KeyEventKind::Release => self.model.key(&key),
+            Event::Input(Input::Paste(text)) => {
+                if let Some(shell) = self.shell() {
+                    let asked = shell.emulator().asked();
+                    shell.types(key_bytes::paste(&text, asked));
+                }
+                Vec::new()
+            }
+            Event::Input(Input::Mouse(mouse)) => self.mouse(window, &mouse),
+            Event::Input(_) => Vec::new(),
+            Event::News(news) => {
+                self.model.news(news);
+                Vec::new()
+            }
+            Event::Hint(step, told) => {
+                self.model.hinted(step, told);
+                Vec::new()
+            }
+            Event::Command(line) => {
+                if let Some(waiting) = &mut self.waiting {
+                    waiting.line = Some(line);
+                }
+                Vec::new()
+            }
+            Event::Printed => Vec::new(),
+            Event::Ended(tab, code) => {
+                if let Some(shell) = self.shells.get(tab).and_then(Option::as_ref) {
+                    shell.emulator().print(self.model.tabs[tab].last_words().as_bytes());
+                }
+                self.model.ended(tab, code)
+            }
+            Event::Stop => return false,
+        };
+        let goes_on = self.act(window, deeds);
+        self.type_waiting();
+        goes_on
+    }
+
+    /// `false` at the end.
+    fn act(&mut self, window: &mut Window, deeds: Vec<Deed>) -> bool {
+        for deed in deeds {
+            match deed {
+                Deed::Key(key) => match &mut self.waiting {
+                    Some(waiting) if waiting.tab == self.model.tab => waiting.keys.push(key),
+                    _ => self.key(self.model.tab, &key),
+                },
+                Deed::Type(step, command) => self.command(step, command),
+                Deed::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
+                Deed::Open(tab) | Deed::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
+                Deed::Close(tab) => self.shells.truncate(tab),
+                Deed::LookAt(step) => self.watcher.look_at(step),
+                Deed::Hint(step) => self.aside(move |lesson| {
+                    let wanted = lesson.lab.steps.get(step).cloned()?;
+                    lesson.next_hint(&wanted).ok().map(|told| Event::Hint(step, told))
+                }),
+                Deed::Passed(step) => self.aside(move |lesson| {
+                    let passed = lesson.lab.steps.get(step).cloned()?;
+                    lesson.move_past(&passed).ok()?;
+                    None
+                }),
+                Deed::Scroll(lines) => {
+                    if let Some(shell) = self.shell() {
+                        shell.emulator().scroll(lines);
+                    }
+                }
+                Deed::ScrollToEnd => {
+                    if let Some(shell) = self.shell() {
+                        shell.emulator().scroll_to_end();
+                    }
+                }
+                Deed::Leave => return false,
+            }
+        }
+        true
+    }
+
+    fn shell(&self) -> Option<&Shell> {
+        self.shells.get(self.model.tab)?.as_ref()
+    }
+
+    /// Does something with the lab that may take a moment, and tells what came of it.
+    fn aside(&self, work: impl FnOnce(&mut Lesson) -> Option<Event> + Send + 'static) {
+        let (mut lesson, events) = (self.lesson.clone(), self.events.clone());
+        std::thread::spawn(move || {
+            if let Some(event) = work(&mut lesson) {
+                let _ = events.send(event);
+            }
+        });
+    }
+
+    /// Gives a tab a shell.
+    fn open(&mut self, tab: usize, window: Rect) {
+        let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
+        let (lesson, tools) = (self.lesson.clone(), self.tools.clone());
+        let open = move |size: (u16, u16)| match kind {
+            Kind::Node(node) => {
+                let cluster = lesson.cluster().map_err(|failure| failure.to_string())?;
+                let shell =
+                    cluster.open_shell(&node, size, &host_shell::environment()).map_err(|error| error.to_string())?;
+                Opened::on_node(shell).map_err(|error| error.to_string())
+            }
+            Kind::Own => Opened::here(host_shell::shell(&tools), size).map_err(|error| error.to_string()),
+            Kind::Work(work, step) => {
+                let step = lesson.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
+                Opened::here(host_shell::work(work, &step), size).map_err(|error| error.to_string())
+            }
+        };
+        let shell = areas::divide(window, &self.model, 2).shell;
+        let size = if shell.is_empty() { (window.height, window.width) } else { (shell.height, shell.width) };
+        let (printed, ended) = (self.events.clone(), self.events.clone());
+        let shell = Shell::start(
+            open,
+            size,
+            move || drop(printed.send(Event::Printed)),
+            move |code| drop(ended.send(Event::Ended(tab, code))),
+        );
+        while self.shells.len() <= tab {
+            self.shells.push(None);
+        }
+        self.shells[tab] = Some(shell);
+    }
+
+    fn draw(&mut self, window: &mut Window) -> std::io::Result<()> {
+        let area = window.area()?;
+        let width = areas::divide(area, &self.model, 2).step.width;
+        let step = panel::lines(&self.model, usize::from(width.saturating_sub(2)), &self.signs);
+        let rows = u16::try_from(step.len() + 1).unwrap_or(u16::MAX);
+        self.areas = areas::divide(area, &self.model, rows);
+        self.set(self.areas.text);
+        if !self.areas.shell.is_empty()
+            && let Some(shell) = self.shells.get_mut(self.model.tab).and_then(Option::as_mut)
+        {
+            shell.resize((self.areas.shell.height, self.areas.shell.width));
+        }
+        let emulator = self.shell().map(Shell::emulator);
+        let view = View {
+            text: &self.sheet.lines,
+            step: &step,
+            shell: emulator.as_deref(),
+            signs: &self.signs,
+            colours: self.colours,
+        };
+        window.draw(|buffer| draw(&self.model, &self.areas, &view, buffer))
+    }
+
+    /// Lays the chapter out for its area, if anything has changed that it depends on.
+    fn set(&mut self, area: Rect) {
+        if area.is_empty() {
+            return;
+        }
+        let now = SetFor {
+            width: area.width.saturating_sub(2),
+            at: self.model.at,
+            answers: self.model.answers,
+            progress: self.model.progress.clone(),
+        };
+        let before = self.set_for.as_ref().map(|before| before.width);
+        if self.set_for.as_ref() != Some(&now) {
+            let state = |step: &lab::Step| now.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
+            let how = Setting {
+                width: now.width.into(),
+                signs: &self.signs,
+                fold: (!now.answers).then_some("Ctrl-G a"),
+                at: Some(now.at),
+                state: &state,
+            };
+            self.sheet = prose::set(&self.chapter, &self.lesson.lab, &how);
+        }
+        self.model.page =
+            Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
+        // the reader's place is a line only as long as lines are as wide
+        if before != Some(now.width) {
+            self.model.show_step();
+        }
+        self.set_for = Some(now);
+        self.model.scroll(0);
+    }
+}

@@ -1,0 +1,114 @@
+//! What goes into the shells: keys, commands that the book types, the mouse.
+
+use ratatui::crossterm::event::{KeyEvent, MouseButton, MouseEvent, MouseEventKind};
+
+use super::{Event, Workbook};
+use crate::model::{Deed, Hands, Tone};
+use crate::window::Window;
+use crate::{draw, key_bytes};
+
+/// A command on its way into a shell. Keys that are pressed meanwhile come after it.
+pub struct Waiting {
+    /// Whose shell.
+    pub tab: usize,
+    /// As it is to be typed, once that is known.
+    pub line: Option<String>,
+    /// The keys.
+    pub keys: Vec<KeyEvent>,
+}
+
+impl Workbook {
+    pub(super) fn key(&self, tab: usize, key: &KeyEvent) {
+        if let Some(Some(shell)) = self.shells.get(tab) {
+            let mut emulator = shell.emulator();
+            emulator.scroll_to_end();
+            shell.types(key_bytes::key(key, emulator.asked()));
+        }
+    }
+
+    /// Puts a command of a step into the shell in view, as it is to be typed in this lab.
+    pub(super) fn command(&mut self, step: usize, command: usize) {
+        let Some(step) = self.lesson.lab.steps.get(step).cloned() else { return };
+        let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
+        let is_known = !line.contains("SWMTKN-");
+        self.waiting = Some(Waiting { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
+        if !is_known {
+            self.aside(move |lesson| {
+                let now = lesson.cluster().ok().map(|cluster| lesson.with_tokens(&*cluster, &step));
+                Some(Event::Command(now.and_then(|lines| lines.into_iter().nth(command)).unwrap_or(line)))
+            });
+        }
+    }
+
+    /// Types the command that waits, once its shell has begun.
+    pub(super) fn type_waiting(&mut self) {
+        let Some(Waiting { tab, line: Some(line), .. }) = &self.waiting else { return };
+        let Some(Some(shell)) = self.shells.get(*tab) else { return };
+        let (ready, asked) = {
+            let emulator = shell.emulator();
+            (emulator.has_begun(), emulator.asked())
+        };
+        if !ready {
+            return;
+        }
+        if asked.whole_screen {
+            let text = "A program has this shell's screen: leave it first, then the command can be typed.";
+            self.model.note = Some((text.to_owned(), Tone::Alert));
+            self.waiting = None;
+            return;
+        }
+        shell.types(key_bytes::command(line, asked));
+        if let Some(waiting) = self.waiting.take() {
+            waiting.keys.iter().for_each(|key| self.key(waiting.tab, key));
+        }
+    }
+
+    pub(super) fn mouse(&mut self, window: &mut Window, mouse: &MouseEvent) -> Vec<Deed> {
+        let at = (mouse.column, mouse.row);
+        let wheel = match mouse.kind {
+            MouseEventKind::ScrollUp => 3,
+            MouseEventKind::ScrollDown => -3,
+            _ => 0,
+        };
+        if self.areas.in_book(at.0, at.1) {
+            match mouse.kind {
+                MouseEventKind::Down(_) => self.model.hands = Hands::Book,
+                _ => self.model.scroll(-wheel),
+            }
+            return Vec::new();
+        }
+        if self.areas.tabs.contains(at.into()) && matches!(mouse.kind, MouseEventKind::Down(_)) {
+            return draw::tab_at(&self.model, self.areas.tabs, at.0)
+                .map_or_else(Vec::new, |tab| self.model.go_to_tab(tab));
+        }
+        let (Some(at), Some(shell)) = (self.areas.in_shell(at.0, at.1), self.shell()) else { return Vec::new() };
+        let mut emulator = shell.emulator();
+        let asked = emulator.asked();
+        if asked.mouse || (asked.whole_screen && wheel != 0) {
+            shell.types(key_bytes::mouse(mouse, at, asked));
+            return Vec::new();
+        }
+        let mut copied = None;
+        match mouse.kind {
+            MouseEventKind::Down(MouseButton::Left) => emulator.select_from(at),
+            MouseEventKind::Drag(MouseButton::Left) => emulator.select_to(at),
+            MouseEventKind::Up(MouseButton::Left) => copied = emulator.selected(),
+            MouseEventKind::Down(MouseButton::Middle) => {
+                if let Some(text) = &self.copied {
+                    shell.types(key_bytes::paste(text, asked));
+                }
+            }
+            _ => emulator.scroll(wheel),
+        }
+        drop(emulator);
+        if let Some(text) = copied {
+            // a terminal that does not know this does nothing; the middle button works all the same
+            let _ = window.copy(&text);
+            self.copied = Some(text);
+        }
+        if matches!(mouse.kind, MouseEventKind::Down(_)) {
+            self.model.hands = Hands::Shell;
+        }
+        Vec::new()
+    }
+}

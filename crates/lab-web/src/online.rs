@@ -1,0 +1,71 @@
+//! A built book for the web: the same pages as `swarmlab serve` shows, with a machine of their own in place of a server. Any host that
+//! hands out files will do.
+
+use std::path::Path;
+use std::{fs, io};
+
+use crate::files::{self, LIVE, WAY};
+
+/// The list of a machine's files.
+const LIST: &str = "machine.json";
+const MACHINE: &str = include_str!("page/machine.js");
+const TURNS: &str = include_str!("page/turns.js");
+
+/// Whether there is a machine that `book/online/make` made.
+pub fn is_machine(folder: &Path) -> bool {
+    folder.join(LIST).is_file()
+}
+
+/// Brings a built book's pages to life, by the machine in that folder.
+pub fn bring(book: &Path, machine: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(book)? {
+        let path = entry?.path();
+        if path.file_name().is_some_and(|name| files::is_page(&name.to_string_lossy())) {
+            fs::write(&path, files::bring_to_life(fs::read(&path)?))?;
+        }
+    }
+    fs::create_dir_all(book.join("live"))?;
+    for (name, text) in LIVE {
+        fs::write(book.join(name), if name == WAY { MACHINE } else { text })?;
+    }
+    fs::write(book.join("live/turns.js"), TURNS)?;
+    copy(machine, &book.join("live"))
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let to = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy(&entry.path(), &to)?;
+        } else {
+            fs::copy(entry.path(), to)?;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn pages_get_a_machine_and_everything_it_needs() {
+        let (book, machine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(book.path().join("index.html"), "<head></head>").unwrap();
+        fs::write(book.path().join("toc.html"), "<head></head>").unwrap();
+        fs::create_dir(machine.path().join("licences")).unwrap();
+        fs::write(machine.path().join("licences/README"), "BSD").unwrap();
+        assert!(!is_machine(machine.path()));
+        fs::write(machine.path().join(LIST), "{}").unwrap();
+        assert!(is_machine(machine.path()));
+
+        bring(book.path(), machine.path()).unwrap();
+        let read = |name: &str| fs::read_to_string(book.path().join(name)).unwrap();
+        assert!(read("index.html").contains("live/live.js") && !read("toc.html").contains("live/live.js"));
+        assert!(read("live/way.js").contains("V86"));
+        assert_eq!((read("live/machine.json"), read("live/licences/README")), ("{}".into(), "BSD".into()));
+    }
+}

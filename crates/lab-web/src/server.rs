@@ -1,0 +1,233 @@
+//! The book by HTTP, and for each page a WebSocket. It listens on this machine alone, and answers only below a key that is in the
+//! address: no other page and no other user finds it.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{SinkExt, StreamExt};
+use http_body_util::Full;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{
+    CACHE_CONTROL, CONNECTION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION, ORIGIN,
+    REFERRER_POLICY, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, UPGRADE, X_CONTENT_TYPE_OPTIONS,
+};
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tokio_tungstenite::WebSocketStream;
+use tokio_tungstenite::tungstenite::Message;
+use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+
+use crate::files::Files;
+use crate::message::{self, Word};
+use crate::state::Workplace;
+use crate::terminals::Sent;
+use lab_runner::listener;
+
+/// Connections at the same time: a browser opens six for a page, and keeps one for its lab.
+const CONNECTIONS: usize = 100;
+/// How long a client may take to send a request's head.
+const GREETING: Duration = Duration::from_secs(10);
+/// Bytes that a page may send at once: something long that was pasted.
+const WORD: usize = 1 << 20;
+/// What happens within this time is sent together.
+const MOMENT: Duration = Duration::from_millis(10);
+
+/// What is served.
+pub struct Served {
+    /// The book.
+    pub files: Files,
+    /// The lab.
+    pub workplace: Arc<Workplace>,
+    /// The first part of every path.
+    pub key: String,
+    /// The port, which is part of this server's name.
+    pub port: u16,
+}
+
+type Answer = Response<Full<Bytes>>;
+
+/// Answers whoever connects, for ever.
+pub async fn serve(listener: TcpListener, served: Arc<Served>) {
+    let one = |stream, _| {
+        let served = served.clone();
+        // whoever hangs up is told nothing, and nobody else is concerned
+        async move { drop(connection(stream, served).await) }
+    };
+    listener::connections(listener, CONNECTIONS, one).await;
+}
+
+async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
+    stream.set_nodelay(true)?;
+    let service = hyper::service::service_fn(move |request| {
+        let served = served.clone();
+        async move { Ok::<_, std::convert::Infallible>(answer(&served, request)) }
+    });
+    let mut http = hyper::server::conn::http1::Builder::new();
+    http.timer(TokioTimer::new()).header_read_timeout(GREETING);
+    http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.map_err(io::Error::other)
+}
+
+fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
+    let mut answer = match is_here(served, &request) {
+        true => within(served, request),
+        false => text(StatusCode::NOT_FOUND, "Nothing is here. Look whether you have all of the address.\n"),
+    };
+    let headers = answer.headers_mut();
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("frame-ancestors 'none'"));
+    answer
+}
+
+/// Whether the request means this server and knows its key. A name that somebody else has pointed at this machine is another's.
+fn is_here(served: &Served, request: &Request<Incoming>) -> bool {
+    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let own = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
+    let first = request.uri().path().split('/').nth(1);
+    own.iter().any(|own| own == host) && first == Some(&served.key)
+}
+
+fn within(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
+    let path = request.uri().path().get(served.key.len() + 1..).unwrap_or_default();
+    match (request.method(), path) {
+        (&Method::GET, "") => {
+            // pages ask for what stands beside them
+            let mut answer = text(StatusCode::PERMANENT_REDIRECT, "");
+            if let Ok(book) = HeaderValue::from_str(&format!("/{}/", served.key)) {
+                answer.headers_mut().insert(LOCATION, book);
+            }
+            answer
+        }
+        (&Method::GET, "/live/socket") => socket(served, request),
+        (&Method::GET | &Method::HEAD, path) => match served.files.get(path.trim_start_matches('/')) {
+            Some((kind, bytes)) => {
+                let mut answer = Response::new(Full::new(bytes));
+                answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+                answer
+            }
+            None => text(StatusCode::NOT_FOUND, "The book has no such page.\n"),
+        },
+        _ => text(StatusCode::METHOD_NOT_ALLOWED, "The book can only be read.\n"),
+    }
+}
+
+fn text(status: StatusCode, words: &str) -> Answer {
+    let mut answer = Response::new(Full::new(Bytes::from(words.to_owned())));
+    *answer.status_mut() = status;
+    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    answer
+}
+
+/// Makes the connection a WebSocket (RFC 6455, section 4.2.2), for pages of this server alone.
+fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
+    let headers = request.headers();
+    let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    if headers.get(ORIGIN).is_none_or(|origin| origin.as_bytes() != format!("http://{host}").as_bytes()) {
+        return text(StatusCode::FORBIDDEN, "Only the book's own pages reach its labs.\n");
+    }
+    let Some(key) = headers.get(SEC_WEBSOCKET_KEY).cloned() else {
+        return text(StatusCode::BAD_REQUEST, "This is for the book's pages, by WebSocket.\n");
+    };
+    let upgrade = hyper::upgrade::on(&mut request);
+    let workplace = served.workplace.clone();
+    tokio::spawn(async move {
+        let Ok(upgraded) = upgrade.await else { return };
+        attend(TokioIo::new(upgraded), &workplace).await;
+    });
+    let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
+    let headers = answer.headers_mut();
+    headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
+    headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
+    if let Ok(accept) = HeaderValue::from_str(&derive_accept_key(key.as_bytes())) {
+        headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
+    }
+    answer
+}
+
+/// Serves the page at the other end of a connection that has become a WebSocket, until it goes.
+pub async fn attend(connection: impl Connection, workplace: &Arc<Workplace>) {
+    let config = WebSocketConfig::default().max_message_size(Some(WORD)).max_frame_size(Some(WORD));
+    let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
+    workplace.page(true);
+    // a page that goes says nothing, and what it wanted is done all the same
+    let _ = talk(socket, workplace).await;
+    workplace.page(false);
+}
+
+/// What a page can be at the other end of.
+pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
+impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
+
+type Broken = tokio_tungstenite::tungstenite::Error;
+
+/// Tells a page what changes, and does what it says, until it goes.
+async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Workplace>) -> Result<(), Broken> {
+    let mut changes = workplace.changes();
+    changes.mark_changed();
+    let (mut moment, mut sent) = (0, Sent::new());
+    let mut next = Instant::now();
+    loop {
+        tokio::select! {
+            biased;
+            said = socket.next() => match said.transpose()? {
+                Some(Message::Text(text)) => match serde_json::from_str(&text) {
+                    Ok(Word::Seen { terminal, at }) => {
+                        workplace.terminals.saw(&mut sent, terminal, at);
+                        tell(&mut socket, workplace, &mut moment, &mut sent).await?;
+                    }
+                    Ok(word) => workplace.hear(word),
+                    // an old page after an update; it says so itself
+                    Err(error) => {
+                        let text = serde_json::json!({ "trouble": format!("load this page again: {error}") });
+                        socket.send(Message::text(text.to_string())).await?;
+                    }
+                },
+                Some(Message::Binary(frame)) => {
+                    if let Some((terminal, keys)) = message::typed(&frame) {
+                        workplace.types(terminal, keys);
+                    }
+                }
+                Some(Message::Close(_)) | None => return Ok(()),
+                Some(_) => {}
+            },
+            () = change(&mut changes, next) => {
+                changes.mark_unchanged();
+                tell(&mut socket, workplace, &mut moment, &mut sent).await?;
+                next = Instant::now() + MOMENT;
+            }
+        }
+    }
+}
+
+/// Waits until something has changed, and at least until then. What is given up half-way is begun anew.
+async fn change(changes: &mut watch::Receiver<()>, then: Instant) {
+    // the workplace lives as long as its connections
+    let _ = changes.changed().await;
+    changes.mark_changed();
+    tokio::time::sleep_until(then).await;
+}
+
+/// Sends what the page has not seen.
+async fn tell(
+    socket: &mut WebSocketStream<impl Connection>,
+    workplace: &Workplace,
+    moment: &mut u64,
+    sent: &mut Sent,
+) -> Result<(), Broken> {
+    let (now, parts) = workplace.board().since(*moment);
+    *moment = now;
+    if !parts.is_empty() {
+        socket.feed(Message::text(serde_json::Value::from(parts).to_string())).await?;
+    }
+    while let Some(frame) = workplace.terminals.next(sent) {
+        socket.feed(Message::binary(frame)).await?;
+    }
+    socket.flush().await
+}

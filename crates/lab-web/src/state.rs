@@ -1,0 +1,455 @@
+//! What pages ask for is done here: labs are opened, commands run, terminals shown. What comes of it stands on the board.
+//!
+//! Words are taken in without waiting for anything: what may take long is a thread's. Labs are opened, switched off, solved and
+//! reset by this program's own commands, so that a page does exactly what a terminal would.
+
+use std::collections::BTreeMap;
+use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::Sender;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use lab::{LAB_NODE, Step};
+use lab_programs::Board;
+use serde_json::{Value, json};
+use tokio::sync::watch;
+
+use crate::message::{Notice, Open, Word};
+use crate::run_command::{self, Output};
+use crate::terminals::Terminals;
+use lab_cluster::engine::{EngineError, Running};
+use lab_learner::active_lab::Lesson;
+use lab_learner::consent::{AGREED, MAY_GO};
+use lab_learner::session::{self, Session, StepState};
+use lab_learner::terminal::Opened;
+use lab_learner::terminal::host_shell;
+use lab_learner::terminal::tab::Work;
+use lab_runner::content::Content;
+use lab_runner::error::Failure;
+use lab_runner::executor::LEARNER_WAIT;
+use lab_runner::steps::find_step;
+
+/// Where the book comes from.
+#[derive(Debug, Clone)]
+pub struct Source {
+    /// The chapters and labs.
+    pub content: Content,
+    /// The folder that was named with `--labs`. Whoever wrote its book may have written scripts into it: these can use the lab, as
+    /// the page can, but get no shell on the learner's own machine.
+    pub named: Option<PathBuf>,
+}
+
+/// What pages look at.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Look {
+    /// The chapter.
+    pub chapter: Option<String>,
+    /// The step there.
+    pub step: Option<String>,
+}
+
+/// The place where the pages of one learner work.
+pub struct Workplace {
+    /// The book.
+    pub source: Source,
+    /// Their terminals.
+    pub terminals: Arc<Terminals>,
+    board: Mutex<Board>,
+    news: watch::Sender<()>,
+    desk: Mutex<Desk>,
+    /// The lab that was open last, and how it stood in the progress file then.
+    lesson: Mutex<Option<(session::Open, Lesson)>>,
+    /// Wakes the keeper.
+    poke: Sender<()>,
+}
+
+#[derive(Default)]
+struct Desk {
+    pages: usize,
+    look: Look,
+    /// Counts what was done that the lab should be looked at for.
+    deeds: usize,
+    /// Commands that run, by their name on the board.
+    running: BTreeMap<String, Arc<Running>>,
+    /// Demos of which commands were run to a good end: those commands, by step.
+    ran: BTreeMap<String, Vec<usize>>,
+    /// `solve`, `reset` or `start` is at work.
+    works: usize,
+    /// The steps that are solved and reset: each kind of work has one terminal, so the second waits for the first.
+    asked: Vec<(Work, String)>,
+}
+
+/// How a command has ended.
+struct Ended {
+    code: i32,
+    /// By the page.
+    stopped: bool,
+    output: Output,
+}
+
+fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
+    what.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Workplace {
+    /// One without pages. `poke` wakes the keeper.
+    pub fn new(source: Source, poke: Sender<()>) -> Arc<Self> {
+        let news = watch::Sender::new(());
+        let printed = news.clone();
+        Arc::new(Self {
+            source,
+            terminals: Terminals::new(move || printed.send_replace(())),
+            board: Mutex::default(),
+            news,
+            desk: Mutex::default(),
+            lesson: Mutex::default(),
+            poke,
+        })
+    }
+
+    /// Tells of every change from now on.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.news.subscribe()
+    }
+
+    /// The board. Nothing that holds it waits for anything.
+    pub fn board(&self) -> MutexGuard<'_, Board> {
+        lock(&self.board)
+    }
+
+    /// Puts something on the board.
+    pub fn show(&self, name: &str, value: Value) {
+        if self.board().set(name, value) {
+            self.news.send_replace(());
+        }
+    }
+
+    /// A page has come or gone.
+    pub fn page(&self, comes: bool) {
+        let mut desk = lock(&self.desk);
+        desk.pages = if comes { desk.pages + 1 } else { desk.pages.saturating_sub(1) };
+        drop(desk);
+        self.wake();
+    }
+
+    /// Whether there is any page.
+    pub fn has_pages(&self) -> bool {
+        lock(&self.desk).pages > 0
+    }
+
+    /// What is looked at, how much was done so far, and whether swarmlab itself is at work in the lab.
+    pub fn look(&self) -> (Look, usize, bool) {
+        let desk = lock(&self.desk);
+        (desk.look.clone(), desk.deeds, desk.works > 0)
+    }
+
+    /// The open lab as [`Lesson::open`] has it, with the progress as it is now. To read a chapter takes longer than a click may.
+    pub fn lesson(&self) -> Result<Lesson, Failure> {
+        self.lesson_in(Session::load()?)
+    }
+
+    /// The same, where the progress was just read.
+    pub fn lesson_in(&self, session: Session) -> Result<Lesson, Failure> {
+        let open = session.open()?.clone();
+        let mut known = lock(&self.lesson);
+        if let Some((before, lesson)) = &mut *known
+            && *before == open
+        {
+            lesson.session = session;
+            return Ok(lesson.clone());
+        }
+        let lesson = Lesson::open(None)?;
+        *known = Some((open, lesson.clone()));
+        Ok(lesson)
+    }
+
+    /// Has the keeper look at once.
+    pub fn wake(&self) {
+        // without a keeper this process is ending
+        let _ = self.poke.send(());
+    }
+
+    /// Something was done that may have changed the lab.
+    fn done(&self) {
+        lock(&self.desk).deeds += 1;
+        self.wake();
+    }
+
+    /// Types into a terminal. What a finished line does there is looked for at once.
+    pub fn types(&self, terminal: u32, keys: &[u8]) {
+        self.terminals.types(terminal, keys);
+        if keys.contains(&b'\r') {
+            self.done();
+        }
+    }
+
+    /// Does what a page asks for.
+    pub fn hear(self: &Arc<Self>, word: Word) {
+        match word {
+            Word::Look { chapter, step } => {
+                lock(&self.desk).look = Look { chapter, step };
+                self.wake();
+            }
+            Word::Open(open) => self.aside(move |own| {
+                own.opened(&open, &json!({ "do": "open" }));
+            }),
+            Word::Close => self.aside(|own| {
+                let said = own.swarmlab(&["stop"], false);
+                own.show(Notice::Trouble.name(), said.err().map_or(Value::Null, Value::from));
+            }),
+            Word::Run { open, step, command } => self.aside(move |own| own.run(&open, &step, command)),
+            Word::Halt { chapter, step, command } => {
+                if let Some(running) = lock(&self.desk).running.remove(&name(&chapter, &step, command)) {
+                    running.abandon();
+                }
+            }
+            Word::Work { work, step } => self.work(work, step),
+            Word::Heard { name } => self.show(name.name(), Value::Null),
+            Word::Terminal { name, rows, columns } => self.terminal(name, (rows, columns)),
+            Word::Size { terminal, rows, columns } => self.terminals.resize(terminal, (rows, columns)),
+            // that is between a page and its connection
+            Word::Seen { .. } => {}
+        }
+    }
+
+    /// Solves or resets a step on a terminal of its own, where it also asks what may be lost.
+    fn work(self: &Arc<Self>, work: Work, step: String) {
+        let mut desk = lock(&self.desk);
+        let asked = (work, step);
+        // who clicks twice wants it done once
+        if desk.asked.contains(&asked) {
+            return;
+        }
+        let waits = desk.asked.iter().any(|(other, _)| *other == work);
+        desk.asked.push(asked.clone());
+        desk.works += 1;
+        drop(desk);
+        if !waits {
+            self.begin(asked);
+        }
+        self.wake();
+    }
+
+    fn begin(self: &Arc<Self>, (work, step): (Work, String)) {
+        let (own, reader) = (Arc::clone(self), Arc::clone(self));
+        let (done, again) = ((work, step.clone()), step.clone());
+        let ended = move || {
+            let next = own.worked(&done);
+            own.done();
+            if let Some(next) = next {
+                own.begin(next);
+            }
+        };
+        let open = move |size| {
+            let step = reader.lesson().and_then(|lesson| find_step(&lesson.lab, &step).map(|step| step.id.clone()));
+            let mut command = host_shell::own(work.name(), &step.map_err(|failure| failure.to_string())?);
+            command.envs(host_shell::environment());
+            Opened::here(command, size).map_err(|error| error.to_string())
+        };
+        if !self.terminals.open(work.name(), (24, 100), "\r\n[done]", open, ended) {
+            self.worked(&(work, again));
+        }
+    }
+
+    /// A step was worked on; the next that waits for the same terminal.
+    fn worked(&self, done: &(Work, String)) -> Option<(Work, String)> {
+        let mut desk = lock(&self.desk);
+        desk.works -= 1;
+        desk.asked.retain(|asked| asked != done);
+        desk.asked.iter().find(|(work, _)| *work == done.0).cloned()
+    }
+
+    fn aside(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
+        let own = Arc::clone(self);
+        std::thread::spawn(move || {
+            work(&own);
+            own.done();
+        });
+    }
+
+    fn terminal(self: &Arc<Self>, name: String, size: (u16, u16)) {
+        let stranger = self.source.named.is_some();
+        let (own, reader) = (Arc::clone(self), Arc::clone(self));
+        let node = name.clone();
+        let open = move |size| match node.as_str() {
+            LAB_NODE if stranger => {
+                let why = "This book comes from a folder of its own, so it gets no shell on your machine.";
+                Err(format!("{why}\nOpen a terminal there yourself."))
+            }
+            LAB_NODE => {
+                let tools = Session::tools_dir().map_err(|error| error.to_string())?;
+                Opened::here(host_shell::shell(&tools), size).map_err(|error| error.to_string())
+            }
+            node => {
+                let cluster = reader.lesson().and_then(|lesson| lesson.cluster());
+                let cluster = cluster.map_err(|failure| failure.to_string())?;
+                let shell = cluster.open_shell(node, size, &host_shell::environment());
+                Opened::on_node(shell.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
+            }
+        };
+        let farewell = "\r\n[this shell has ended; Enter opens a new one]";
+        self.terminals.open(&name, size, farewell, open, move || own.done());
+    }
+
+    /// Runs this program with these words; the error is what it said.
+    fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), String> {
+        let mut command = Command::new("/proc/self/exe");
+        command.arg0("swarmlab").args(words).stdin(Stdio::null());
+        if agreed {
+            command.env(AGREED, "1");
+        }
+        let ended = command.output().map_err(|error| format!("swarmlab {}: {error}", words.join(" ")))?;
+        let said = String::from_utf8_lossy(&ended.stderr);
+        // what it told on its way is no reason
+        let reason = said.rfind("swarmlab: ").map_or(&*said, |at| &said[at + "swarmlab: ".len()..]);
+        if ended.status.success() { Ok(()) } else { Err(reason.trim().to_owned()) }
+    }
+
+    /// Lets a lab run, if it does not yet; whether it does. Where something would be lost for it the page asks first, and what it
+    /// then says, `again`, is told with the question.
+    fn opened(self: &Arc<Self>, open: &Open, again: &Value) -> bool {
+        let now = self.lesson().ok().filter(|lesson| lesson.cluster().is_ok()).map(|lesson| lesson.lab.id.clone());
+        if open.at.is_none() && now.as_ref() == Some(&open.chapter) {
+            return true;
+        }
+        let ask = |text: &str, yes: &str, agreed: &str| {
+            let mut word = again.clone();
+            word["chapter"] = open.chapter.clone().into();
+            word["at"] = open.at.clone().into();
+            (word["instead"], word["yes"]) = (open.instead.into(), open.yes.into());
+            word[agreed] = true.into();
+            self.show(Notice::Ask.name(), json!({ "text": text, "yes": yes, "word": word }));
+        };
+        if let Some(other) = now.filter(|other| *other != open.chapter) {
+            if !open.instead {
+                let text = format!(
+                    "The lab of {other} is open. It can be switched off, and goes on where it was when you come back."
+                );
+                ask(&text, &format!("Switch it off and open {}", open.chapter), "instead");
+                return false;
+            }
+            if let Err(why) = self.swarmlab(&["stop"], false) {
+                self.show(Notice::Trouble.name(), why.into());
+                return false;
+            }
+        }
+        // only what the book has is handed on as words of a command
+        let known = self.source.content.lab(&open.chapter).map_err(Failure::from);
+        let known =
+            known.and_then(|(_, lab)| open.at.as_deref().map_or(Ok(()), |step| find_step(&lab, step).map(drop)));
+        if let Err(failure) = known {
+            self.show(Notice::Trouble.name(), failure.to_string().into());
+            return false;
+        }
+        let mut words = vec!["start", &open.chapter];
+        words.extend(open.at.iter().flat_map(|step| ["--at", step]));
+        let labs = self.source.content.folder().map(|folder| folder.to_string_lossy().into_owned());
+        words.extend(labs.iter().flat_map(|labs| ["--labs", labs]));
+        lock(&self.desk).works += 1;
+        self.wake();
+        let said = self.swarmlab(&words, open.yes);
+        lock(&self.desk).works -= 1;
+        match said {
+            Ok(()) => {
+                self.show(Notice::Trouble.name(), Value::Null);
+                true
+            }
+            Err(why) if why.ends_with(MAY_GO) => {
+                ask(why.trim_end_matches(MAY_GO).trim_end(), "They may go", "yes");
+                false
+            }
+            Err(why) => {
+                self.show(Notice::Trouble.name(), why.into());
+                false
+            }
+        }
+    }
+
+    /// Runs a command of a demo, and shows what it says.
+    fn run(self: &Arc<Self>, open: &Open, step: &str, command: usize) {
+        let name = name(&open.chapter, step, command);
+        if self.board().get(&name)["runs"] == true {
+            return;
+        }
+        self.show(&name, json!({ "runs": true, "text": "" }));
+        let again = json!({ "do": "run", "step": step, "command": command });
+        if !self.opened(open, &again) {
+            self.show(&name, Value::Null);
+            return;
+        }
+        let ran = self.lesson().and_then(|lesson| {
+            let step = find_step(&lesson.lab, step)?.clone();
+            let ended = self.command(&lesson, &step, command, &name)?;
+            Ok((lesson, step, ended))
+        });
+        let (lesson, step, Ended { code, stopped, output }) = match ran {
+            Ok(ran) => ran,
+            Err(failure) => {
+                let text = failure.to_string();
+                return self.show(&name, json!({ "runs": false, "text": text, "code": 2, "expected": false }));
+            }
+        };
+        // who stops one has seen enough, as with Ctrl-C
+        let expected = stopped || step.commands.get(command).is_some_and(|command| command.exit == code);
+        let before = lesson.not_done_before(&step).filter(|_| !expected);
+        let before = before.map(|step| json!({ "step": step.id, "title": step.title, "number": step.number }));
+        let text = output.text();
+        self.show(
+            &name,
+            json!({
+                "runs": false, "text": text, "cut": output.cut, "code": code, "stopped": stopped, "expected": expected,
+                "before": before,
+            }),
+        );
+        if expected {
+            self.count(lesson, &step, command);
+        }
+    }
+
+    fn command(&self, lesson: &Lesson, step: &Step, at: usize, name: &str) -> Result<Ended, Failure> {
+        let Some(command) = step.commands.get(at) else {
+            return Err(Failure::usage(format!("{} has no command {}; load the page again", step.id, at + 1)));
+        };
+        let cluster = lesson.cluster()?;
+        // tokens and ports are this cluster's own
+        let line = lesson.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
+        if command.node == LAB_NODE {
+            let done = lab_cluster::host_command::parse(&line).map_err(Failure::usage)?.run(&*cluster)?;
+            return Ok(Ended { code: done.exit_code, stopped: false, output: Output::of(&done.output) });
+        }
+        let (running, output) = run_command::begin(&*cluster, &command.node, &line)?;
+        let running = Arc::new(running);
+        lock(&self.desk).running.insert(name.to_owned(), Arc::clone(&running));
+        let output = run_command::follow(&running, output, &mut |so_far| {
+            self.show(name, json!({ "runs": true, "text": so_far.text(), "cut": so_far.cut }));
+        });
+        let ended = running.finish();
+        let stopped = lock(&self.desk).running.remove(name).is_none();
+        Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
+    }
+
+    /// Notes a command that ended as the book says. Once all of a demo's have, the demo is judged right away: a reader who clicks
+    /// quickly is ahead of the polling, and commands on the learner's own machine leave no history.
+    fn count(&self, mut lesson: Lesson, step: &Step, command: usize) {
+        let mut desk = lock(&self.desk);
+        let ran = desk.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
+        ran.push(command);
+        let all = (0..step.commands.len()).all(|command| ran.contains(&command));
+        drop(desk);
+        let Some(cluster) = lesson.cluster().ok().filter(|_| all && lesson.state(&step.id) != StepState::Done) else {
+            return;
+        };
+        if lesson.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
+            let mut evidence = lab::Evidence::default();
+            evidence.typed = lab::Typed::Exact;
+            // the next look at the lab tells what is wrong with the progress file
+            let _ = lesson.credit(&*cluster, step, evidence);
+        }
+    }
+}
+
+/// What a command of a step is called on the board.
+fn name(chapter: &str, step: &str, command: usize) -> String {
+    format!("run:{chapter}/{step}/{command}")
+}
