@@ -1,20 +1,22 @@
-//! What pages show of a lab or a swarm: parts by name, each with the moment of its last change, so that a page is sent what it has not
-//! seen and nothing else. Pure.
+//! The versioned state that browser pages display for a lab or a swarm.
+//!
+//! The state consists of named JSON values. Each records the version at which it last changed, so a page receives only
+//! what it hasn't seen. This module does no I/O.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-/// The parts.
+/// A set of named JSON values with change tracking.
 #[derive(Debug, Default)]
 pub struct Board {
-    /// Counts changes.
+    /// The current version, incremented on every change.
     now: u64,
     parts: BTreeMap<String, (u64, Value)>,
 }
 
 impl Board {
-    /// Puts a part there, or takes it away by `null`; whether that changes anything.
+    /// Sets a value, or removes it if `value` is `null`. Returns whether anything changed.
     pub fn set(&mut self, name: &str, value: Value) -> bool {
         let known = self.parts.get(name).map_or(&Value::Null, |(_, known)| known);
         if *known == value {
@@ -25,28 +27,28 @@ impl Board {
         true
     }
 
-    /// The moment that it is now: it is another one after each change.
+    /// Returns the current version, which increases with every change.
     pub fn now(&self) -> u64 {
         self.now
     }
 
-    /// A part.
+    /// Returns the value called `name`, or `null` if there is none.
     pub fn get(&self, name: &str) -> &Value {
         self.parts.get(name).map_or(&Value::Null, |(_, value)| value)
     }
 
-    /// The names of the parts that are there and begin so.
+    /// Returns the names of the existing values that start with `prefix`.
     pub fn names<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a String> {
         let all = self.parts.range(prefix.to_owned()..).take_while(move |(name, _)| name.starts_with(prefix));
         all.filter(|(_, (_, value))| !value.is_null()).map(|(name, _)| name)
     }
 
-    /// Forgets what was taken away up to a moment that all pages have seen.
+    /// Discards the records of removals up to version `moment`, which all pages must have seen.
     pub fn forget(&mut self, moment: u64) {
         self.parts.retain(|_, (at, value)| *at > moment || !value.is_null());
     }
 
-    /// What has changed since a moment, those taken away as `null`; and the moment that it is now.
+    /// Returns the current version and the values that changed after version `moment`. Removed values are `null`.
     pub fn since(&self, moment: u64) -> (u64, Map<String, Value>) {
         let changed = self.parts.iter().filter(|(_, (at, _))| *at > moment);
         (self.now, changed.map(|(name, (_, value))| (name.clone(), value.clone())).collect())
@@ -67,7 +69,7 @@ mod tests {
         let (moment, all) = board.since(0);
         assert_eq!(Value::from(all), json!({ "lab": "on", "run:a/0": 1 }));
 
-        assert!(!board.set("lab", json!("on")), "that was known");
+        assert!(!board.set("lab", json!("on")), "the value is unchanged");
         assert!(board.since(moment).1.is_empty());
         assert!(board.set("lab", json!("off")));
         assert!(board.set("run:a/0", Value::Null) && !board.set("run:a/0", Value::Null));

@@ -1,4 +1,5 @@
-//! Docker's API, for the programs that look after a swarm: JSON over an engine's socket, in whatever version the engine speaks.
+//! A minimal Docker API client for the programs that monitor or manage a swarm. Paths are unversioned, so the engine
+//! uses its own API version.
 
 use std::fmt;
 use std::io;
@@ -11,10 +12,10 @@ use serde_json::Value;
 
 use crate::fetch::{self, Question, Server};
 
-/// Where an engine listens in a container that was given its socket, and on most machines.
+/// The default address of the engine, both on most hosts and in a container that mounts its socket.
 pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
 
-/// An engine.
+/// A client for one Docker engine.
 #[derive(Debug, Clone)]
 pub struct Docker(Host);
 
@@ -25,22 +26,22 @@ enum Host {
     Through(Way),
 }
 
-/// Opens connections.
+/// A function that opens connections to the engine.
 #[derive(Clone)]
 struct Way(Arc<dyn Fn() -> io::Result<UnixStream> + Send + Sync>);
 
 impl fmt::Debug for Way {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Way")
+        f.write_str("Connector")
     }
 }
 
-/// Why there is no answer, or none of use.
+/// A failed API request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Trouble {
-    /// 0: the engine was not reached.
+    /// The HTTP status, or 0 if there was no usable response.
     pub status: u16,
-    /// Its own words.
+    /// The error message, from the engine if it sent one.
     pub message: String,
 }
 
@@ -51,21 +52,21 @@ impl fmt::Display for Trouble {
 }
 
 impl Docker {
-    /// The engine at an address such as DOCKER_HOST has it.
+    /// Creates a client for an address in `DOCKER_HOST` format.
     pub fn at(host: &str) -> Result<Self, String> {
         match host.split_once("://") {
             Some(("unix", path)) => Ok(Self(Host::Socket(path.into()))),
             Some(("http" | "tcp", host)) => Ok(Self(Host::Tcp(host.trim_end_matches('/').to_owned()))),
-            _ => Err(format!("no engine can be at {host:?}; expected unix:///PATH or tcp://HOST:PORT")),
+            _ => Err(format!("invalid engine address {host:?}; expected unix:///PATH or tcp://HOST:PORT")),
         }
     }
 
-    /// The engine that these connections lead to.
+    /// Creates a client that opens its connections with `connect`.
     pub fn through(connect: impl Fn() -> io::Result<UnixStream> + Send + Sync + 'static) -> Self {
         Self(Host::Through(Way(Arc::new(connect))))
     }
 
-    /// Who is asked.
+    /// Returns the server to send requests to.
     pub(crate) fn server(&self) -> Server<'_> {
         match &self.0 {
             Host::Through(way) => Server::Through(&*way.0),
@@ -74,12 +75,12 @@ impl Docker {
         }
     }
 
-    /// Reads something.
+    /// Sends a GET request and parses the JSON response.
     pub(crate) fn get(&self, target: &str, limit: Duration) -> Result<Value, Trouble> {
         self.ask(Question { method: "GET", target, headers: &[], body: b"" }, limit)
     }
 
-    /// Changes something. `headers`: further lines of the request's head.
+    /// Sends a request with a JSON body and extra header lines, and parses the JSON response.
     pub(crate) fn change(
         &self,
         method: &str,
@@ -94,13 +95,13 @@ impl Docker {
         self.ask(Question { method, target, headers: &all, body: body.as_bytes() }, limit)
     }
 
-    /// Reads something as it is.
+    /// Sends a GET request and returns the raw response body.
     pub(crate) fn bytes(&self, target: &str, limit: Duration) -> Result<Vec<u8>, Trouble> {
         let (status, body) = fetch::get(self.server(), target, limit).map_err(|error| unreached(&error))?;
         if status == 200 { Ok(body) } else { Err(refused(status, &body)) }
     }
 
-    /// Asks whatever it is. An answer without a body is null.
+    /// Sends any request and parses the JSON response. An empty body is returned as `null`.
     pub(crate) fn ask(&self, question: Question<'_>, limit: Duration) -> Result<Value, Trouble> {
         let (status, body) = fetch::ask(self.server(), question, limit).map_err(|error| unreached(&error))?;
         match status {
@@ -112,21 +113,24 @@ impl Docker {
 }
 
 fn unreached(error: &std::io::Error) -> Trouble {
-    Trouble { status: 0, message: format!("the engine does not answer: {error}") }
+    Trouble { status: 0, message: format!("failed to reach the engine: {error}") }
 }
 
 fn refused(status: u16, body: &[u8]) -> Trouble {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let message = answer["message"].as_str().map(|message| message.trim().to_owned());
-    Trouble { status, message: message.unwrap_or_else(|| format!("the engine answers {status} without a reason")) }
+    Trouble {
+        status,
+        message: message.unwrap_or_else(|| format!("the engine returned status {status} without an error message")),
+    }
 }
 
-/// Others' words for a log, which no control character of theirs is to rewrite.
+/// Replaces the control characters in untrusted text, so that it is safe to log.
 pub(crate) fn printable(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
-/// A query of names and values, with its question mark.
+/// Builds a URL query string, including the leading `?`.
 pub(crate) fn query(pairs: &[(&str, &str)]) -> String {
     let mut query = form_urlencoded::Serializer::for_suffix("?".to_owned(), 1);
     query.extend_pairs(pairs).finish()

@@ -1,4 +1,4 @@
-// Makes elements. All text goes in as text: what a lab's commands say is never taken for markup.
+// Creates DOM elements. Strings such as command output are always inserted as text, never as markup.
 
 export function make(name, properties, ...children) {
   const element = document.createElement(name);

@@ -1,4 +1,4 @@
-//! One request over HTTP/1.1, for the programs that ask others. Leaves out everything that `curl` shows people.
+//! A minimal HTTP/1.1 client with one request per connection. It has none of the user-facing output of `curl`.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
@@ -9,37 +9,37 @@ use std::time::{Duration, Instant};
 use crate::http::{self, BodyError, Url};
 use crate::resolve::Resolver;
 
-/// The longest answer that is read.
+/// The maximum size of a response body, in bytes.
 const MOST: usize = 32 << 20;
 
-/// Who is asked.
+/// The server to send a request to.
 #[derive(Clone, Copy)]
 pub(crate) enum Server<'a> {
-    /// `host` or `host:port`; the port is 80 where none is named.
+    /// `host` or `host:port`. The default port is 80.
     Host(&'a str),
-    /// A socket in the file system.
+    /// A Unix socket.
     Socket(&'a Path),
-    /// Whoever is at the other end of what this opens.
+    /// A function that opens the connection.
     Through(&'a (dyn Fn() -> io::Result<UnixStream> + Send + Sync)),
 }
 
-/// What is asked for.
+/// An HTTP request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Question<'a> {
     pub method: &'a str,
     /// Path and query.
     pub target: &'a str,
-    /// Further lines of its head.
+    /// Extra header lines.
     pub headers: &'a [String],
     pub body: &'a [u8],
 }
 
-/// The connection of an answer.
+/// A connection to a server.
 pub(crate) trait Stream: Read + Write + Send {
-    /// Limits how long one piece may take.
+    /// Sets the timeout for each read and write.
     fn limit(&self, piece: Option<Duration>) -> io::Result<()>;
 
-    /// What ends the connection, from wherever it is called.
+    /// Returns a function that shuts the connection down from any thread.
     fn end(&self) -> io::Result<Box<dyn FnOnce() + Send>>;
 }
 
@@ -62,27 +62,28 @@ macro_rules! stream {
 stream!(TcpStream);
 stream!(UnixStream);
 
-/// An answer that has begun.
+/// A response whose body has not been read yet.
 pub(crate) struct Reply {
     pub code: u16,
     pub body: http::Body,
     pub reader: BufReader<Box<dyn Stream>>,
 }
 
-/// Status and body of the answer to a GET, which must have come within `limit`.
+/// Sends a GET request and returns the status and body. The whole response must arrive within `limit`.
 pub(crate) fn get(server: Server<'_>, target: &str, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
     ask(server, Question { method: "GET", target, headers: &[], body: b"" }, limit)
 }
 
-/// Status and body of an answer, which must have come within `limit`.
+/// Sends a request and returns the status and body. The whole response must arrive within `limit`.
 pub(crate) fn ask(server: Server<'_>, question: Question<'_>, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
     let end = Instant::now() + limit;
-    // a socket whose time is over says that it would block
+    // A socket reports a timeout as `WouldBlock`.
     let late = |error| if Instant::now() >= end { io::ErrorKind::TimedOut.into() } else { error };
     open(server, question, limit).and_then(|reply| whole(reply, end)).map_err(late)
 }
 
-/// Asks, and leaves it to the caller to read the answer. `limit`: for the connection, and for each piece.
+/// Sends a request and leaves the response body for the caller to read. `limit` applies to connecting and to each read
+/// and write.
 pub(crate) fn open(server: Server<'_>, question: Question<'_>, limit: Duration) -> io::Result<Reply> {
     let end = Instant::now() + limit;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
@@ -92,7 +93,7 @@ pub(crate) fn open(server: Server<'_>, question: Question<'_>, limit: Duration) 
         Server::Host(server) => {
             let (host, port) = address(server)?;
             let found = Resolver::new().addresses(&host, None);
-            let address = found.first().ok_or_else(|| io::Error::other(format!("nobody knows {host}")))?;
+            let address = found.first().ok_or_else(|| io::Error::other(format!("could not resolve host {host}")))?;
             (Box::new(TcpStream::connect_timeout(&SocketAddr::new(*address, port), left())?), host, port)
         }
     };
@@ -110,23 +111,24 @@ pub(crate) fn open(server: Server<'_>, question: Question<'_>, limit: Duration) 
     Ok(Reply { code: head.code, body: head.body, reader })
 }
 
-/// `host`, `host:port`, `[::1]:port`.
+/// Parses `host`, `host:port` or `[::1]:port`.
 fn address(server: &str) -> io::Result<(String, u16)> {
     let (host, port) = http::host_and_port(server);
     let port = port.map_or(Ok(80), str::parse);
-    let port = port.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("no port number in {server}")))?;
+    let port =
+        port.map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, format!("invalid port number in {server}")))?;
     Ok((host.to_owned(), port))
 }
 
 fn whole(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
     let mut body = Vec::new();
     let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
-        // one that sends a byte now and then would keep us for ever
+        // Check the overall deadline, or a server that trickles bytes would block us forever.
         if Instant::now() > end {
             return Err(io::ErrorKind::TimedOut.into());
         }
         if body.len() + bytes.len() > MOST {
-            return Err(io::Error::other("the answer is too long"));
+            return Err(io::Error::other("the response is too large"));
         }
         body.extend_from_slice(bytes);
         Ok(())
@@ -134,7 +136,7 @@ fn whole(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
     match copied {
         Ok(()) => Ok((reply.code, body)),
         Err(BodyError::Read(error)) => Err(error),
-        Err(BodyError::Write) => Err(io::Error::other("the answer is too long")),
+        Err(BodyError::Write) => Err(io::Error::other("the response is too large")),
         Err(BodyError::Short(_) | BodyError::Damaged) => Err(io::ErrorKind::UnexpectedEof.into()),
     }
 }

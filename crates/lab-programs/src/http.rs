@@ -1,24 +1,24 @@
-//! HTTP/1.1 as far as a GET or HEAD needs it (RFC 9112): the request's text, the reply's head, the ways in which a body
-//! ends. Leaves out trailers, which are read over, and keeping a connection for a second request.
+//! The parts of HTTP/1.1 (RFC 9112) that GET and HEAD need: formatting requests, parsing response heads and decoding
+//! bodies. Trailers are skipped, and keep-alive is not supported.
 
 use std::io::{self, BufRead, Read};
 
-/// Longest head of a reply, of a line within a body, and most informational replies before the real one.
+/// Limits on the size of a response head, the length of a chunk line, and the number of 1xx responses.
 const LONGEST_HEAD: u64 = 64 * 1024;
 const LONGEST_LINE: u64 = 4096;
 const MOST_INFORMATIONAL: usize = 8;
 
-/// Where a request goes.
+/// The destination of a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Url {
-    /// Name or address, an IPv6 one in brackets.
+    /// A host name or IP address. IPv6 addresses are in brackets.
     pub host: String,
     pub port: u16,
     /// Path and query.
     pub target: String,
 }
 
-/// `host`, `host:port`, `[::1]:port`: the host, and the port as it was written.
+/// Splits `host`, `host:port` or `[::1]:port` into the host and the unparsed port.
 pub(crate) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
     match authority.rfind(':').filter(|colon| !authority[*colon..].contains(']')) {
         Some(colon) => (&authority[..colon], Some(&authority[colon + 1..])),
@@ -26,7 +26,7 @@ pub(crate) fn host_and_port(authority: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// The request's text. Headers of the user replace ours of the same name.
+/// Formats a request head. Entries in `headers` replace default headers with the same name.
 pub(crate) fn request(method: &str, url: &Url, headers: &[String]) -> String {
     let host = if url.port == 80 { url.host.clone() } else { format!("{}:{}", url.host, url.port) };
     let given =
@@ -41,25 +41,26 @@ pub(crate) fn request(method: &str, url: &Url, headers: &[String]) -> String {
     text + "\r\n"
 }
 
-/// The head of a reply.
+/// The status line and headers of a response.
 #[derive(Debug)]
 pub(crate) struct Head {
     pub code: u16,
-    /// As it came, with the empty line.
+    /// The raw bytes, including the final empty line.
     pub text: Vec<u8>,
     pub body: Body,
 }
 
-/// How a body ends.
+/// How the end of a body is determined.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Body {
     Length(u64),
     Chunks,
-    /// With the connection.
+    /// The body ends when the connection closes.
     Close,
 }
 
-/// Reads a reply's head. `UnexpectedEof`: there was none; `InvalidData`: it is no HTTP/1.
+/// Reads a response head. Fails with `UnexpectedEof` if it is missing or incomplete, and with `InvalidData` if it isn't
+/// HTTP/1.x.
 pub(crate) fn read_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
     for _ in 0..MOST_INFORMATIONAL {
         let head = read_one_head(reader, method)?;
@@ -67,7 +68,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead, method: &str) -> io::Result<H
             return Ok(head);
         }
     }
-    Err(invalid("the server only gives informational replies"))
+    Err(invalid("the server sent too many informational (1xx) responses"))
 }
 
 fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
@@ -77,7 +78,7 @@ fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
         let start = text.len();
         if limited.read_until(b'\n', &mut text)? == 0 {
             return Err(match limited.limit() {
-                0 => invalid("the reply's head is longer than 64 KiB"),
+                0 => invalid("the response headers are larger than 64 KiB"),
                 _ => io::ErrorKind::UnexpectedEof.into(),
             });
         }
@@ -115,17 +116,17 @@ fn invalid(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Why a body did not come whole.
+/// The reason why a body could not be copied completely.
 #[derive(Debug)]
 pub(crate) enum BodyError {
-    /// The connection ended so many bytes too early.
+    /// The connection closed with this many bytes remaining.
     Short(u64),
     Damaged,
     Read(io::Error),
     Write,
 }
 
-/// Hands a body on, piece by piece.
+/// Decodes a body and passes it to `sink` piece by piece.
 pub(crate) fn copy(
     reader: &mut impl BufRead,
     body: Body,
@@ -142,7 +143,7 @@ pub(crate) fn copy(
             let size = line.split(';').next().unwrap_or_default().trim();
             let size = u64::from_str_radix(size, 16).map_err(|_| BodyError::Damaged)?;
             if size == 0 {
-                // trailers, to an empty line
+                // Skip the trailers, which end with an empty line.
                 while !self::line(reader)?.is_empty() {}
                 return Ok(());
             }

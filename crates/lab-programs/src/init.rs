@@ -1,5 +1,5 @@
-//! The small init of `--init`: starts a program, passes signals on to it, reaps what it leaves behind, and ends with
-//! its status.
+//! The init process for `--init`. It starts a program, forwards signals to it, reaps orphans, and exits with the
+//! program's status.
 
 use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitCode};
@@ -16,12 +16,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     };
     let all = SigSet::all();
     if let Err(e) = all.thread_block() {
-        eprintln!("init: blocking signals: {e}");
+        eprintln!("init: failed to block signals: {e}");
         return ExitCode::FAILURE;
     }
     let mut command = Command::new(&program);
     command.args(args).process_group(0);
-    // SAFETY: between fork and exec only one system call is made, and nothing is allocated.
+    // SAFETY: the closure makes a single system call and doesn't allocate, so it is safe between fork and exec.
     unsafe {
         command.pre_exec(|| SigSet::all().thread_unblock().map_err(Into::into));
     }
@@ -32,8 +32,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::from(if e.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 });
         }
     };
-    // A terminal, if there is one, belongs to the program. Needs SIGTTOU blocked, which it is.
-    // SAFETY: plain system call on the open standard input; failure means that it is no terminal.
+    // Give the terminal, if there is one, to the program. This requires SIGTTOU to be blocked, which it is.
+    // SAFETY: `tcsetpgrp` takes no pointers. It fails harmlessly if stdin is not a terminal.
     unsafe { nix::libc::tcsetpgrp(0, child.as_raw()) };
     loop {
         match all.wait() {

@@ -1,7 +1,10 @@
-//! The small programs inside the built-in lab images: web server, load balancer, monitor, registry, redeploy, console, init, and network commands. They run as
-//! the swarmlab binary itself, and take little memory and no async runtime, since a lab has dozens of them.
+//! The programs in the built-in lab images: web server, load balancer, monitor, registry, redeploy, console, init and
+//! network commands.
 //!
-//! Leaves out the images: what is in them besides, how they are configured and named (`container-runtime`, `builtin`).
+//! They are all part of the swarmlab binary. A lab runs dozens of them, so they use little memory and no async runtime.
+//!
+//! The images themselves, with their names, files and configuration, are defined in the `builtin` module of
+//! `container-runtime`.
 
 mod applets;
 mod board;
@@ -28,18 +31,20 @@ pub use board::Board;
 pub use console::Console;
 pub use docker::Docker;
 
-/// A script that makes elements, for all pages of ours.
+/// A JavaScript module for creating DOM elements, shared by all of swarmlab's pages.
 pub const ELEMENTS: &str = include_str!("elements.js");
 
-/// 32 hexadecimal digits that nobody can guess.
+/// Returns 32 cryptographically random hexadecimal digits.
 fn random_name() -> io::Result<String> {
     let mut bytes = [0; 16];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("the system has no random numbers"))?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| io::Error::other("the system's random number generator failed"))?;
     Ok(format!("{:032x}", u128::from_be_bytes(bytes)))
 }
 
-/// Entry of the mode `swarmlab lab-image PROGRAM ...`: a program inside a built-in image. The binary called by the name
-/// of one of [`APPLETS`] is that program.
+/// Runs the program named by the first argument. This is the entry point of `swarmlab lab-image PROGRAM ...`, and of
+/// the binary when it is invoked as one of the [`APPLETS`].
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let mut args = args.into_iter();
     let program = args.next();
@@ -54,7 +59,7 @@ pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
         Some("init") => init::main(args.collect()),
         other => other.and_then(|name| applets::main(name, args.collect())).unwrap_or_else(|| {
             let names = APPLETS.join(", ");
-            eprintln!("swarmlab lab-image: no program {other:?}; there are web, probe, proxy, monitor, registry, redeploy, console, init, {names}");
+            eprintln!("swarmlab lab-image: unknown program {other:?}; expected one of web, probe, proxy, monitor, registry, redeploy, console, init, {names}");
             ExitCode::from(2)
         }),
     }

@@ -1,10 +1,12 @@
-//! The lab's load balancer: hands each TCP connection to the next of its backends that answers. Knows nothing of HTTP, keeps
-//! no list of the dead: whoever does not answer within a moment is skipped, this time.
+//! The lab's load balancer: a round-robin TCP proxy. It doesn't parse HTTP or track backend health. A backend that
+//! doesn't accept quickly is skipped for that connection only.
 //!
-//! The backends are its arguments or, separated by commas, the variable BACKENDS (`host:port`); a name is looked up for
-//! each connection, and stands for all of its addresses, so that `tasks.NAME:80` is every task of a service. `unix:PATH`
-//! is a socket in the file system. It listens on port 80, or the one in PORT. Each connection is a line on standard
-//! output: client, backend, and those that were skipped.
+//! The backends (`host:port`, or `unix:PATH` for a Unix socket) come from the arguments or the comma-separated
+//! `BACKENDS` variable. Names are resolved for each connection and expand to all of their addresses, so `tasks.NAME:80`
+//! covers every task of a service.
+//!
+//! The proxy listens on `PORT`, or 80 by default. For each connection it logs the client, the backend and any skipped
+//! backends to stdout.
 
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -17,26 +19,26 @@ use std::time::Duration;
 use crate::resolve::Resolver;
 use crate::server::{self, Connections};
 
-/// How long a backend may take to answer before the next one is tried.
+/// The timeout for connecting to a backend before trying the next one.
 const PATIENCE: Duration = Duration::from_millis(700);
 
-/// A connection that says nothing for so long is ended.
+/// The time after which an idle connection is closed.
 const SILENCE: Duration = Duration::from_secs(60);
 
-/// Enough for a lab, and a bound on threads.
+/// The maximum number of connections. It is enough for a lab and limits the number of threads.
 const MAX_CONNECTIONS: usize = 128;
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     let given = if args.is_empty() { std::env::var("BACKENDS").unwrap_or_default() } else { args.join(",") };
     let backends: Vec<String> = given.split(',').map(str::trim).filter(|b| !b.is_empty()).map(str::to_owned).collect();
     if backends.is_empty() {
-        eprintln!("proxy: no backends: name them in BACKENDS, as host:port,host:port or unix:PATH");
+        eprintln!("proxy: no backends given; set BACKENDS to host:port,host:port or unix:PATH");
         return ExitCode::from(2);
     }
     let port = match std::env::var("PORT").map(|text| text.parse::<u16>()) {
         Ok(Ok(port)) => port,
         Ok(Err(_)) => {
-            eprintln!("proxy: PORT is no port number");
+            eprintln!("proxy: PORT is not a valid port number");
             return ExitCode::from(2);
         }
         Err(_) => 80,
@@ -48,14 +50,14 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let listener = match server::listen(port) {
         Ok(listener) => listener,
         Err(error) => {
-            eprintln!("proxy: listening on port {port}: {error}");
+            eprintln!("proxy: failed to listen on port {port}: {error}");
             return ExitCode::FAILURE;
         }
     };
-    println!("proxy listening on port {port}, for {}", backends.join(" "));
+    println!("proxy listening on port {port}; backends: {}", backends.join(" "));
     let proxy = Arc::new(Proxy { backends, next: AtomicUsize::new(0) });
     let connections = Connections::new(MAX_CONNECTIONS, 128 << 10);
-    // one too many is closed
+    // Connections over the limit are closed without a response.
     connections.serve(&listener, |_| (), move |stream| proxy.serve(stream));
     ExitCode::SUCCESS
 }
@@ -76,7 +78,8 @@ impl Proxy {
                 match UnixStream::connect(path) {
                     Ok(server) => {
                         println!("{who} -> {path}");
-                        // reading, writing and closing are the same for all kinds of connections
+                        // Wrapping the Unix socket in `TcpStream` works because read, write and shutdown are the same
+                        // system calls.
                         return both_ways(client, &TcpStream::from(OwnedFd::from(server)));
                     }
                     Err(_) => skipped.push(backend.clone()),
@@ -99,11 +102,12 @@ impl Proxy {
                 Err(_) => skipped.push(address.to_string()),
             }
         }
-        println!("{who} -> nobody (skipped {})", skipped.join(" "));
+        println!("{who} -> no backend available (skipped {})", skipped.join(" "));
     }
 }
 
-/// What `host:port` stands for now, sorted: the turns are the proxy's own, whatever order the name server gives.
+/// Resolves `host:port`. The addresses are sorted so that the round-robin order doesn't depend on the DNS server's
+/// order.
 fn addresses(resolver: &Resolver, backend: &str) -> Vec<SocketAddr> {
     let Some((host, port)) = backend.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?))) else {
         return Vec::new();
@@ -114,7 +118,7 @@ fn addresses(resolver: &Resolver, backend: &str) -> Vec<SocketAddr> {
     found
 }
 
-/// Carries bytes until both sides are done.
+/// Copies data in both directions until both sides have finished.
 fn both_ways(client: &TcpStream, server: &TcpStream) {
     for stream in [client, server] {
         let _ = stream.set_read_timeout(Some(SILENCE)).and_then(|()| stream.set_write_timeout(Some(SILENCE)));
@@ -123,7 +127,7 @@ fn both_ways(client: &TcpStream, server: &TcpStream) {
         let back = std::thread::Builder::new().stack_size(128 << 10).spawn_scoped(scope, || carry(server, client));
         match back {
             Ok(_) => carry(client, server),
-            // Without a second thread nothing can be answered: both are closed.
+            // Responses can't be forwarded without a second thread, so close the connection.
             Err(_) => drop(client.shutdown(Shutdown::Both)),
         }
     });

@@ -1,6 +1,8 @@
-//! Names to addresses by `/etc/hosts` and the name servers of `/etc/resolv.conf`: a stub resolver as RFC 1035 and
-//! resolv.conf(5) describe it. Addresses keep the order in which the server gave them. Leaves out EDNS (a long answer
-//! is asked for again by TCP), caching, nsswitch.conf, and options other than `ndots`.
+//! A stub resolver (RFC 1035, resolv.conf(5)) that uses `/etc/hosts` and the DNS servers in `/etc/resolv.conf`.
+//! Addresses stay in the order that the server returned them.
+//!
+//! Not supported: EDNS (truncated responses are retried over TCP), caching, `nsswitch.conf`, and options other than
+//! `ndots`.
 
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{self, Read, Write};
@@ -9,20 +11,20 @@ use std::time::{Duration, Instant};
 
 use nix::sys::socket::{setsockopt, sockopt};
 
-/// How long one server may take, each time that it is asked.
+/// The timeout for each query to one server.
 const PATIENCE: Duration = Duration::from_secs(2);
-/// How often all servers are asked.
+/// The number of attempts per server.
 const ROUNDS: usize = 2;
-/// resolv.conf(5): more are not looked at.
+/// The maximum number of servers, as in resolv.conf(5).
 const MOST_SERVERS: usize = 3;
 const HEADER: usize = 12;
-/// Names follow at most so many pointers (RFC 1035, 4.1.4): each must lead back, so this is ample.
+/// The maximum number of compression pointers in a name (RFC 1035, 4.1.4). Each must point backwards, so this is ample.
 const MOST_POINTERS: usize = 32;
 const NOERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const REFUSED: u8 = 5;
 
-/// What is asked for.
+/// The record type of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     A,
@@ -40,20 +42,20 @@ impl Kind {
     }
 }
 
-/// What one record of an answer says.
+/// The data of a resource record.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Data {
     Address(IpAddr),
-    /// Another name that this one stands for.
+    /// The target of a CNAME record.
     Alias(String),
-    /// The name of an address.
+    /// The target of a PTR record.
     Name(String),
 }
 
-/// A server's answer.
+/// A DNS response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Reply {
-    /// RCODE: 0 is none, 2 SERVFAIL, 3 NXDOMAIN.
+    /// The response code: 0 is NOERROR, 2 is SERVFAIL and 3 is NXDOMAIN.
     pub code: u8,
     pub authoritative: bool,
     pub records: Vec<(String, Data)>,
@@ -67,7 +69,7 @@ impl Reply {
     }
 }
 
-/// What the container's files say.
+/// A resolver configured from the container's `/etc/resolv.conf` and `/etc/hosts`.
 #[derive(Debug, Default)]
 pub(crate) struct Resolver {
     pub servers: Vec<IpAddr>,
@@ -105,7 +107,7 @@ impl Resolver {
         resolver
     }
 
-    /// The names that a name may stand for, in the order in which they are asked for.
+    /// Returns the names to query for `name`, in order, after applying the search list.
     pub fn candidates(&self, name: &str) -> Vec<String> {
         if let Some(absolute) = name.strip_suffix('.') {
             return vec![absolute.to_owned()];
@@ -116,8 +118,10 @@ impl Resolver {
         names
     }
 
-    /// The first server that answers, with its answer. One that failed itself (SERVFAIL, REFUSED) is only believed when
-    /// no other does better, and one that cannot be reached is not asked again.
+    /// Returns the first server that responds, with its response.
+    ///
+    /// SERVFAIL and REFUSED are returned only if no other server gives a better response. Unreachable servers are not
+    /// retried.
     pub fn ask(&self, name: &str, kind: Kind) -> Option<(IpAddr, Reply)> {
         let mut failed = None;
         let mut servers = self.servers.clone();
@@ -127,7 +131,7 @@ impl Resolver {
                 match ask(SocketAddr::new(server, 53), name, kind) {
                     Ok(reply) if matches!(reply.code, SERVFAIL | REFUSED) => failed = Some((server, reply)),
                     Ok(reply) => return Some((server, reply)),
-                    // the system says the former when a receive times out
+                    // A receive timeout is reported as `WouldBlock`.
                     Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => {
                         silent.push(server);
                     }
@@ -142,8 +146,10 @@ impl Resolver {
         failed
     }
 
-    /// The addresses of a host, which may be given by its address. The IPv4 ones if there are any, else the IPv6 ones,
-    /// unless only one family is wanted. Empty: there is no such host, or nobody who knows.
+    /// Resolves a host name or IP literal. Returns an empty list if the host doesn't exist or no server responds.
+    ///
+    /// DNS is queried for IPv4 addresses first, and for IPv6 addresses if there are none. `only` restricts the result
+    /// to one family.
     pub fn addresses(&self, host: &str, only: Option<Kind>) -> Vec<IpAddr> {
         let wanted = |ip: &IpAddr| match only {
             Some(Kind::A) => ip.is_ipv4(),
@@ -161,7 +167,7 @@ impl Resolver {
         }
         for name in self.candidates(host).into_iter().filter(|name| is_name(name)) {
             for kind in [Kind::A, Kind::Aaaa].into_iter().filter(|kind| only.is_none_or(|only| only == *kind)) {
-                // when nobody answers, nobody will answer for the next name
+                // If no server responds, trying the next name is pointless.
                 let Some((_, reply)) = self.ask(&name, kind) else { return Vec::new() };
                 let found: Vec<IpAddr> = reply
                     .records
@@ -188,7 +194,7 @@ fn hosts_lines<'a>(hosts: &'a str, host: &'a str) -> impl Iterator<Item = IpAddr
     })
 }
 
-/// The name under which an address is asked for (RFC 1035, 3.5 and RFC 3596, 2.5).
+/// Returns the reverse lookup name of an address (RFC 1035, 3.5 and RFC 3596, 2.5).
 pub(super) fn arpa(address: IpAddr) -> String {
     match address {
         IpAddr::V4(ip) => {
@@ -202,15 +208,16 @@ pub(super) fn arpa(address: IpAddr) -> String {
     }
 }
 
-/// Asks one server, and by TCP if the answer does not fit a datagram.
+/// Queries one server over UDP, and retries over TCP if the response is truncated.
 fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     let id = RandomState::new().build_hasher().finish() as u16;
     let query = question(id, name, kind)
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("'{name}' is no name")))?;
+        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("'{name}' is not a valid DNS name")))?;
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
-    // without it only a closed port is told, not that no way leads to the server; what cannot be set costs time at most
+    // Without this option, only a closed port is reported and an unreachable host is not. If setting it fails, we
+    // merely wait for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -228,7 +235,7 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
         match parse(&buffer[..length], &query) {
             Some(reply) if reply.truncated => break,
             Some(reply) => return Ok(reply),
-            // of an earlier question, or nonsense
+            // Ignore malformed responses and responses to earlier queries.
             None => {}
         }
     }
@@ -244,13 +251,13 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     parse(&bytes, &query).ok_or_else(|| io::ErrorKind::InvalidData.into())
 }
 
-/// Whether servers can be asked for it: labels of 1 to 63 bytes, 253 in all.
+/// Returns whether `name` is a valid DNS name: labels of 1 to 63 bytes, and at most 253 bytes in total.
 pub(super) fn is_name(name: &str) -> bool {
     question(0, name, Kind::A).is_some()
 }
 
 fn question(id: u16, name: &str, kind: Kind) -> Option<Vec<u8>> {
-    // recursion desired, one question
+    // The header has the "recursion desired" flag and one question.
     let mut query = vec![0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     query[..2].copy_from_slice(&id.to_be_bytes());
     for label in name.split('.') {
@@ -266,7 +273,7 @@ fn question(id: u16, name: &str, kind: Kind) -> Option<Vec<u8>> {
     Some(query)
 }
 
-/// Reads an answer to a query; `None` when it is none, or damaged.
+/// Parses the response to `query`. Returns `None` if it is malformed or belongs to another query.
 fn parse(bytes: &[u8], query: &[u8]) -> Option<Reply> {
     let header = bytes.first_chunk::<HEADER>()?;
     let asked = query.get(HEADER..)?;
@@ -303,7 +310,7 @@ fn parse(bytes: &[u8], query: &[u8]) -> Option<Reply> {
     Some(Reply { code: header[3] & 15, authoritative: header[2] & 4 != 0, truncated: header[2] & 2 != 0, records })
 }
 
-/// The name at an offset of a message, and the offset after it.
+/// Reads the name at offset `at`, and returns it with the offset that follows it.
 fn read_name(bytes: &[u8], mut at: usize) -> Option<(String, usize)> {
     let (mut name, mut after, mut pointers) = (Vec::new(), None, 0);
     loop {
@@ -315,7 +322,7 @@ fn read_name(bytes: &[u8], mut at: usize) -> Option<(String, usize)> {
                 if !name.is_empty() {
                     name.push(b'.');
                 }
-                // nothing from outside moves the cursor of the reader's terminal
+                // Replace unprintable bytes, so that a server can't inject terminal escape sequences.
                 name.extend(label.iter().map(|byte| if byte.is_ascii_graphic() { *byte } else { b'?' }));
                 at += 1 + usize::from(length);
             }
@@ -344,7 +351,7 @@ mod tests {
 
     use super::*;
 
-    /// An answer to `alias. A` as a server writes it: an alias, and two addresses of what it stands for.
+    /// Returns a response with a CNAME and two A records, and the `alias. A` query that it answers.
     fn answer() -> (Vec<u8>, Vec<u8>) {
         let query = question(7, "alias", Kind::A).unwrap();
         let mut bytes = query.clone();
@@ -372,7 +379,8 @@ mod tests {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let server = udp.local_addr().unwrap();
         let tcp = std::net::TcpListener::bind(server).unwrap();
-        // the same answer under the question's id, by datagram first to another question and then cut off
+        // Over UDP, the server sends a response to a different question and then a truncated one. Over TCP, it sends
+        // the full response.
         let reply_to = |query: &[u8]| {
             let (mut reply, _) = answer();
             reply[..2].copy_from_slice(&query[..2]);

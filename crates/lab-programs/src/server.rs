@@ -1,5 +1,5 @@
-//! What the servers among these programs share: the signals that tell a container to stop, the port, a thread for each connection,
-//! and HTTP/1.1 with one request for each connection.
+//! Code shared by the servers in this crate: stop signals, listening, one thread per connection, and HTTP/1.1 with one
+//! request per connection.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,30 +9,31 @@ use std::time::Duration;
 
 use nix::sys::signal::{SigSet, Signal};
 
-/// Longest head of a request, and longest body.
+/// The maximum sizes of a request's head and body, in bytes.
 const MOST_HEAD: u64 = 16 << 10;
 const MOST_BODY: u64 = 64 << 10;
-/// A client may take so long for each piece of its request, and of the answer.
+/// The timeout for each read from and write to a client.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long to wait where a connection cannot be taken, since descriptors or memory are used up: others end meanwhile.
+/// How long to wait after `accept` fails for lack of descriptors or memory, so that other connections can finish.
 pub(crate) const NO_MEANS: Duration = Duration::from_millis(50);
 
-/// Ends the program as soon as its container is told to stop, with the code that `last` returns, which does and says what is left.
-/// As process 1 a program ignores signals that it does not handle. To be called before any other thread begins.
+/// On a stop signal, runs `last` and exits with the code that it returns.
+///
+/// This is needed because PID 1 ignores signals that it doesn't handle. Call it before starting any other thread.
 pub(crate) fn end_when_stopped(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), String> {
     let stop: SigSet = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT].into_iter().collect();
-    stop.thread_block().map_err(|error| format!("blocking signals: {error}"))?;
+    stop.thread_block().map_err(|error| format!("failed to block signals: {error}"))?;
     std::thread::spawn(move || std::process::exit(last(stop.wait().unwrap_or(Signal::SIGTERM))));
     Ok(())
 }
 
-/// Listens at all addresses, with or without IPv6.
+/// Listens on all addresses, falling back to IPv4 only if IPv6 is unavailable.
 pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
     TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)))
 }
 
-/// The connections that are being answered, each in a thread of its own.
+/// A bounded set of open connections, each served by its own thread.
 #[derive(Debug)]
 pub(crate) struct Connections {
     most: usize,
@@ -40,7 +41,7 @@ pub(crate) struct Connections {
     open: Arc<AtomicUsize>,
 }
 
-/// Counts one connection for as long as it lives, also if its thread panics.
+/// A guard that counts one open connection until it is dropped, even if its thread panics.
 struct Open(Arc<AtomicUsize>);
 
 impl Drop for Open {
@@ -50,17 +51,17 @@ impl Drop for Open {
 }
 
 impl Connections {
-    /// None yet, and never more than `most` at the same time. `stack`: bytes for each thread.
+    /// Allows up to `max` concurrent connections, each with a thread stack of `stack` bytes.
     pub fn new(most: usize, stack: usize) -> Self {
         Self { most, stack, open: Arc::default() }
     }
 
-    /// How many there are now.
+    /// Returns the number of open connections.
     pub fn open(&self) -> usize {
         self.open.load(Ordering::SeqCst)
     }
 
-    /// Answers whoever connects, for ever; `refuse` is for those who are too many.
+    /// Accepts connections forever. Calls `refuse` for those over the limit.
     pub fn serve(
         &self,
         listener: &TcpListener,
@@ -78,14 +79,15 @@ impl Connections {
         }
     }
 
-    /// Begins to answer a connection; `Err` gives it back, since there are too many. One that gets no thread is closed.
+    /// Serves a connection on a new thread, or returns it as `Err` if the limit is reached. If the thread can't be
+    /// spawned, the connection is closed.
     pub fn begin(&self, stream: TcpStream, answer: impl FnOnce(&TcpStream) + Send + 'static) -> Result<(), TcpStream> {
         let counted = Open(self.open.clone());
         if self.open.fetch_add(1, Ordering::SeqCst) >= self.most {
             return Err(stream);
         }
         let _ = std::thread::Builder::new().stack_size(self.stack).spawn(move || {
-            // in this order, so that the connection is closed before it no longer counts
+            // The drop order matters: the connection must close before it stops being counted.
             let (_counted, stream) = (counted, stream);
             answer(&stream);
         });
@@ -93,13 +95,13 @@ impl Connections {
     }
 }
 
-/// What stands before a request's body.
+/// The request line and headers of a request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     pub method: String,
     /// Path and query.
     pub target: String,
-    /// Names in small letters, with their values.
+    /// The headers, with lowercase names.
     headers: Vec<(String, String)>,
 }
 
@@ -112,13 +114,13 @@ impl Head {
         self.target.split_once('?').map_or("", |(_, query)| query)
     }
 
-    /// The first header of this name, which is in small letters.
+    /// Returns the first header called `name`, which must be lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
     }
 }
 
-/// A request that came whole.
+/// A complete request.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
     pub head: Head,
@@ -126,21 +128,21 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Whether the client would rather have JSON.
+    /// Returns whether the `Accept` header includes JSON.
     pub fn wants_json(&self) -> bool {
         self.head.header("accept").is_some_and(|kinds| kinds.to_ascii_lowercase().contains("application/json"))
     }
 }
 
-/// Gives a client so long for each piece of its request, and of the answer.
+/// Sets the read and write timeouts of a client connection.
 pub(crate) fn limit_patience(stream: &TcpStream) -> io::Result<()> {
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_write_timeout(Some(PATIENCE))
 }
 
-/// Reads a request's head. `Err` within: it is none that can be answered otherwise, with the status to say so.
+/// Reads a request head. If it is invalid, the inner `Err` holds the status to respond with.
 pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u16>> {
-    // a client that begins to encrypt waits for an answer, and by this one learns that nobody does here
+    // Reject a TLS handshake immediately. Otherwise the client would wait for a response while we wait for a newline.
     if reader.fill_buf()?.first().is_some_and(|first| !first.is_ascii_alphabetic() && !first.is_ascii_whitespace()) {
         return Ok(Err(400));
     }
@@ -165,7 +167,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
     }
 }
 
-/// Reads a request with a small body. `Err` within: as for [`read_head`].
+/// Reads a request with a small body. Errors are reported as in [`read_head`].
 pub(crate) fn read(stream: &TcpStream) -> io::Result<Result<Request, u16>> {
     limit_patience(stream)?;
     let mut reader = BufReader::with_capacity(2048, stream);
@@ -183,7 +185,7 @@ pub(crate) fn read(stream: &TcpStream) -> io::Result<Result<Request, u16>> {
     Ok(Ok(Request { head, body }))
 }
 
-/// The words that go with a status.
+/// Returns the reason phrase of an HTTP status.
 pub(crate) fn reason(status: u16) -> &'static str {
     match status {
         200 => "OK",
@@ -207,17 +209,17 @@ pub(crate) fn reason(status: u16) -> &'static str {
     }
 }
 
-/// Answers, and says that this was all.
+/// Writes a response with `Connection: close`.
 pub(crate) fn respond(stream: &TcpStream, status: u16, kind: &str, body: &str) -> io::Result<()> {
     respond_with(stream, status, kind, "", body)
 }
 
-/// Tells a client that there are too many.
+/// Responds with 503 to a client that exceeds the connection limit.
 pub(crate) fn too_many(stream: &TcpStream) {
     let _ = respond(stream, 503, "text/plain", "too many connections\n");
 }
 
-/// As [`respond`], with further lines of the head.
+/// Like [`respond`], but with extra header lines.
 pub(crate) fn respond_with(
     mut stream: &TcpStream,
     status: u16,
@@ -265,13 +267,13 @@ mod tests {
         let (mut client, stream) = pair();
         let answer = move |_: &TcpStream| {
             let _ = wait.recv();
-            panic!("an answer that fails");
+            panic!("deliberate panic in the handler");
         };
         assert!(connections.begin(stream, answer).is_ok());
-        assert!(connections.begin(pair().1, |_| ()).is_err(), "one too many");
+        assert!(connections.begin(pair().1, |_| ()).is_err(), "the connection is over the limit");
         assert_eq!(connections.open(), 1);
         drop(go);
-        assert_eq!(client.read(&mut [0]).unwrap(), 0, "closed");
+        assert_eq!(client.read(&mut [0]).unwrap(), 0, "the connection should be closed");
         while connections.open() > 0 {
             std::thread::yield_now();
         }
@@ -281,7 +283,7 @@ mod tests {
     #[test]
     fn what_is_no_request_or_too_large_is_told_apart() {
         assert_eq!(sent("\r\n"), Err(400));
-        assert_eq!(sent("\u{16}\u{3}\u{1}"), Err(400), "a greeting by TLS, which has no end of line");
+        assert_eq!(sent("\u{16}\u{3}\u{1}"), Err(400), "a TLS handshake, which has no newline");
         assert_eq!(sent("POST / HTTP/1.1\r\nContent-Length: 70000\r\n\r\n"), Err(413));
         assert_eq!(sent("POST / HTTP/1.1\r\nContent-Length: -1\r\n\r\n"), Err(400));
         assert_eq!(sent(&format!("GET / HTTP/1.1\r\nX: {}\r\n\r\n", "x".repeat(20_000))), Err(431));

@@ -1,14 +1,18 @@
-//! The lab web server: tells who answers. A few threads on std::net, since it must be small and start at once.
+//! The lab web server, which reports which task served a request. It uses plain threads and `std::net` to stay small
+//! and start quickly.
 //!
-//! Options, or the variables SWARMLAB_WEB_DELAY, SWARMLAB_WEB_CRASH_AFTER and SWARMLAB_WEB_EXIT_CODE, make it start late
-//! or fail. `/` says version, hostname, task slot, node and addresses (as JSON if asked for by `Accept` or `?format=json`),
-//! `/health` answers 200 or 503, `/env` lists the environment, `/metrics` counts requests for Prometheus. A datagram to the same
-//! port is answered with the text of `/`. Whatever an image has in `/srv/www` is served as well. Each request is a line on standard
-//! output.
+//! - `/` returns the version, hostname, task slot, node and addresses, as JSON if `Accept` or `?format=json` asks for
+//!   it. A UDP datagram to the same port gets the same text.
+//! - `/health` returns 200 or 503.
+//! - `/env` lists the environment.
+//! - `/metrics` returns request metrics for Prometheus.
+//! - Other paths are served from `/srv/www`.
 //!
-//! With SWARMLAB_WEB_ASKS=host it asks another server before it answers `/`, as a shop asks its stock, and says how long that took.
+//! Each request is logged to stdout. Options, or the variables `SWARMLAB_WEB_DELAY`, `SWARMLAB_WEB_CRASH_AFTER` and
+//! `SWARMLAB_WEB_EXIT_CODE`, make the server start late or crash. With `SWARMLAB_WEB_ASKS=host`, each request for `/`
+//! first queries that upstream server, as a shop queries its inventory, and reports the latency.
 //!
-//! Told to stop, it takes no new connections and ends once those that it has are answered, as good servers do.
+//! The server shuts down gracefully: it stops accepting connections and exits once the open ones are served.
 
 use std::io::Read;
 use std::net::{TcpListener, TcpStream, UdpSocket};
@@ -25,15 +29,16 @@ use serde_json::json;
 use crate::fetch::{self, Server as Upstream};
 use crate::server::{self, Connections};
 
-/// Enough for a lab's load test, small enough that nothing outside can fill the memory with threads.
+/// The maximum number of connections. It is enough for a lab's load test, and stops clients from exhausting memory with
+/// threads.
 const MAX_CONNECTIONS: usize = 64;
-/// How long the server behind may take.
+/// The timeout for requests to the upstream server.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The pages of an image that was made from this one.
+/// The directory for static files, which derived images can add.
 const PAGES: &str = "/srv/www";
-/// Bytes.
+/// The maximum size of a static file, in bytes.
 const LONGEST_PAGE: u64 = 1 << 20;
-/// How long connections that are open may take after the server was told to stop; Docker would kill it after ten seconds.
+/// How long open connections have to finish after a stop signal. Docker would kill the server after ten seconds.
 const LAST_ANSWERS: Duration = Duration::from_secs(5);
 
 struct Server {
@@ -43,12 +48,12 @@ struct Server {
     connections: Connections,
     served: AtomicUsize,
     stopping: Arc<AtomicBool>,
-    /// The server that is asked for each page.
+    /// The upstream server that is queried for each request to `/`.
     asks: Option<String>,
     counted: Counted,
 }
 
-/// What `/metrics` tells: requests of people, not those of health checks and monitors.
+/// The metrics served at `/metrics`. Health checks and scrapes are not counted.
 struct Counted {
     registry: Registry,
     requests: IntCounterVec,
@@ -84,7 +89,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             "--crash-after" => number(&a).map(|n| crash = Some(n)),
             "--exit-code" => number(&a).map(|n| code = n as u8),
             "--port" => number(&a).map(|n| port = n as u16),
-            "--version" => args.next().map(|v| version = v).ok_or("--version needs a text".into()),
+            "--version" => args.next().map(|v| version = v).ok_or("--version needs a value".into()),
             other => Err(format!("unknown option {other}")),
         };
         if let Err(e) = parsed {
@@ -92,7 +97,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    // A service is easier given an environment than another command.
+    // Variables override options, because a service's environment is easier to change than its command.
     let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<f64>().ok());
     delay = number("SWARMLAB_WEB_DELAY").unwrap_or(delay);
     crash = number("SWARMLAB_WEB_CRASH_AFTER").or(crash);
@@ -102,7 +107,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let finish = move |signal: Signal| {
         println!("stopping: {signal}");
         told.store(true, Ordering::SeqCst);
-        // wakes the thread that waits for connections; where there is none yet, there is nothing to finish
+        // Connect to wake the thread that is blocked in `accept`. If nothing is listening yet, exit immediately.
         if TcpStream::connect(("127.0.0.1", port)).is_ok() {
             std::thread::sleep(LAST_ANSWERS);
         }
@@ -124,7 +129,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let listener = match server::listen(port) {
         Ok(l) => l,
         Err(e) => {
-            eprintln!("web: listening on port {port}: {e}");
+            eprintln!("web: failed to listen on port {port}: {e}");
             return ExitCode::FAILURE;
         }
     };
@@ -151,8 +156,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             let server = server.clone();
             std::thread::spawn(move || answer_datagrams(&server, &socket));
         }
-        // what most labs want is the other half
-        Err(e) => eprintln!("web: no datagrams at port {port}: {e}"),
+        // Keep running, because most labs only need TCP.
+        Err(e) => eprintln!("web: failed to listen on UDP port {port}: {e}"),
     }
     answer_connections(&server, listener);
     while server.connections.open() > 0 {
@@ -161,7 +166,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Answers until the server is told to stop: then those that have connected already, and nobody else.
+/// Accepts connections until a stop signal arrives, then accepts only those that are already queued.
 fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
     loop {
         let stopping = server.stopping.load(Ordering::SeqCst);
@@ -191,7 +196,7 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
     let request = match server::read(stream)? {
         Ok(request) => request,
         Err(status) => {
-            return server::respond(stream, status, "text/plain", "this is no request that can be answered\n");
+            return server::respond(stream, status, "text/plain", "invalid request\n");
         }
     };
     let began = Instant::now();
@@ -223,9 +228,9 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
         }
         ("GET" | "HEAD", _) => match page(Path::new(PAGES), path) {
             Some(text) => (200, if path.ends_with(".html") { "text/html" } else { "text/plain" }, text),
-            None => (404, "text/plain", "not found; there are /, /health, /env and /metrics\n".into()),
+            None => (404, "text/plain", "not found; try /, /health, /env or /metrics\n".into()),
         },
-        _ => (405, "text/plain", "only GET and HEAD\n".into()),
+        _ => (405, "text/plain", "only GET and HEAD are supported\n".into()),
     };
     server::respond(stream, status, kind, if method == "HEAD" { "" } else { &body })?;
     if !matches!(path, "/health" | "/metrics") {
@@ -236,7 +241,7 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-/// A file that lies in the folder itself, if it is text and not too long.
+/// Reads up to [`MAX_PAGE_SIZE`] bytes of a text file directly inside `folder`.
 fn page(folder: &Path, path: &str) -> Option<String> {
     let name =
         path.strip_prefix('/').filter(|name| !name.is_empty() && !name.starts_with('.') && !name.contains('/'))?;
@@ -247,26 +252,26 @@ fn page(folder: &Path, path: &str) -> Option<String> {
 }
 
 impl Server {
-    /// Asks the server behind this one, if there is one: who that is, and how long it took.
+    /// Queries the upstream server, if there is one, and returns its name and latency as text.
     fn ask(&self) -> Result<Option<String>, String> {
         let Some(host) = &self.asks else { return Ok(None) };
         let began = Instant::now();
         match fetch::get(Upstream::Host(host), "/", PATIENCE) {
             Ok((200, _)) => Ok(Some(format!("{host}, {} ms", began.elapsed().as_millis()))),
-            Ok((code, _)) => Err(format!("{host} answers {code}")),
-            Err(error) => Err(format!("{host} does not answer: {error}")),
+            Ok((code, _)) => Err(format!("{host} returned status {code}")),
+            Err(error) => Err(format!("request to {host} failed: {error}")),
         }
     }
 }
 
-/// Each datagram, whatever it holds, gets the lines of `/` but for `local`, which only a connection tells.
+/// Replies to every datagram with the text of `/`, minus `local`, which is known only for TCP connections.
 fn answer_datagrams(server: &Server, socket: &UdpSocket) {
     let mut bytes = [0; 2048];
     loop {
         let (length, peer) = match socket.recv_from(&mut bytes) {
             Ok(received) => received,
             Err(_) => {
-                // An earlier answer was refused, say. Never in a tight loop.
+                // This can happen if an earlier reply was refused. Sleep to avoid a busy loop.
                 std::thread::sleep(Duration::from_millis(20));
                 continue;
             }
@@ -323,10 +328,10 @@ fn addresses() -> Vec<String> {
     all
 }
 
-/// `lab-image probe URL`: the health check's client. Succeeds on status 200.
+/// Runs `lab-image probe URL`, the health check client. Succeeds if the status is 200.
 pub(super) fn probe(args: Vec<String>) -> ExitCode {
     let result = args.first().ok_or_else(|| "expected a URL".to_owned()).and_then(|url| {
-        let rest = url.strip_prefix("http://").ok_or("only http:// URLs")?;
+        let rest = url.strip_prefix("http://").ok_or("only http:// URLs are supported")?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         fetch::get(Upstream::Host(host), &format!("/{path}"), PATIENCE).map_err(|error| format!("{url}: {error}"))
     });

@@ -1,7 +1,7 @@
-//! `curl URL ...`: HTTP/1.1 GET and HEAD, one connection for each URL, with curl's messages and exit codes.
+//! `curl URL ...`: HTTP/1.1 GET and HEAD with one connection per URL, using curl's messages and exit codes.
 //!
-//! Leaves out TLS, redirects (they are shown, not followed), sending data, proxies, and the progress meter. Messages
-//! carry no times, unlike curl's, so that equal outcomes print equally.
+//! Not supported: TLS, following redirects, request bodies, proxies and the progress meter. Unlike curl's, the messages
+//! contain no timings, so the same outcome always prints the same text.
 
 #[cfg(test)]
 mod tests;
@@ -40,11 +40,11 @@ struct Options {
     urls: Vec<String>,
 }
 
-/// Why a transfer failed: curl's exit code and message.
+/// A failed transfer, with curl's exit code and message.
 #[derive(Debug, PartialEq, Eq)]
 struct Failure(u8, String);
 
-/// What is known of a transfer, for `-w`.
+/// The details of a transfer that `-w` can print.
 #[derive(Debug, Default)]
 struct Transfer {
     code: u16,
@@ -72,7 +72,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             exit = 0;
         }
         print!("{}", written_out(&options.write_out, &transfer));
-        // what follows goes after it, also if it is an error that the other stream tells
+        // Flush so that later output, including errors on stderr, appears after this.
         let _ = io::stdout().flush();
     }
     ExitCode::from(exit)
@@ -92,7 +92,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
         let value = |args: &mut Arguments| args.value().ok_or_else(|| format!("option {name}: requires parameter"));
         let seconds = |args: &mut Arguments| {
             let parsed = args.seconds().ok_or_else(|| format!("option {name}: expected a proper numerical parameter"));
-            // zero is curl's word for no limit
+            // In curl, zero means no limit.
             parsed.map(|time| Some(time).filter(|time| !time.is_zero()))
         };
         match name.as_str() {
@@ -113,11 +113,11 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 let url = value(&mut args)?;
                 options.urls.push(url);
             }
-            other => return Err(format!("option {other}: is unknown to this small curl")),
+            other => return Err(format!("option {other}: is not supported by the lab's curl")),
         }
     }
     if options.headers.iter().any(|line| line.contains(['\r', '\n'])) {
-        return Err("a header has one line".into());
+        return Err("a header must not contain line breaks".into());
     }
     match options.urls.is_empty() {
         true => Err("(2) no URL specified".into()),
@@ -125,7 +125,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
     }
 }
 
-/// One transfer, given up when its time is over. What it wrote until then stays.
+/// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
 fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), Failure>) {
     let (done, result) = mpsc::channel();
     let (own, url) = (options.clone(), url.to_owned());
@@ -161,7 +161,7 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
     }
     let unwritten = |_| Failure(23, "Failure writing output to destination".into());
     let mut sink: Box<dyn Write> = match output {
-        // not locked: when the time is over, others must be able to print
+        // Don't lock stdout, because the main thread must be able to print after a timeout.
         None | Some("-") => Box::new(io::stdout()),
         Some(path) => Box::new(File::create(path).map_err(unwritten)?),
     };
@@ -172,7 +172,7 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
         transfer.size += bytes.len() as u64;
         sink.write_all(bytes)
     });
-    // what came before a failure is shown too
+    // Show the data that arrived before a failure too.
     let flushed = sink.flush();
     copied.map_err(|error| match error {
         http::BodyError::Short(left) => Failure(18, format!("transfer closed with {left} bytes remaining to read")),
@@ -183,8 +183,8 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
     flushed.map_err(unwritten)
 }
 
-/// A connection to the socket that was named, or to the first of the host's addresses that accepts one, in the order in which the name
-/// server gave them.
+/// Connects to the Unix socket if one was given. Otherwise, tries the host's addresses in the order that the DNS server
+/// returned them.
 fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File, Failure> {
     if let Some(path) = &options.unix_socket {
         return match UnixStream::connect(path) {
@@ -220,7 +220,8 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
     }
 }
 
-/// What `-w` prints: `%{http_code}`, `%{remote_ip}`, `%{remote_port}`, `%{size_download}`, `%%`, and `\n`, `\r`, `\t`.
+/// Expands a `-w` format. Supports `%{http_code}`, `%{remote_ip}`, `%{remote_port}`, `%{size_download}`, `%%`, `\n`,
+/// `\r` and `\t`.
 fn written_out(format: &str, transfer: &Transfer) -> String {
     let mut text = String::new();
     let mut rest = format;

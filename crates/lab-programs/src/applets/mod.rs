@@ -1,10 +1,10 @@
-//! Network commands of the built-in images: `nslookup`, `ping`, `curl`, `nc`, `tcpdump`, `promtool` and `htpasswd`, the few options that labs need.
+//! The commands in the built-in images: `nslookup`, `ping`, `curl`, `nc`, `tcpdump`, `promtool` and `htpasswd`.
 //!
-//! They come first on the images' PATH, also where the machine has programs of these names: what a lab prints is then
-//! the same on every machine, and a machine without them can do every lab. They do without the C library's resolver,
-//! which sorts addresses by its own rules and would hide the order that a name server gave.
+//! They come first on the images' `PATH`, even if the host has programs with the same names. That way a lab prints the
+//! same output on every machine and doesn't need them installed. They don't use the C library's resolver, because it
+//! sorts addresses and would hide the order in which the DNS server returned them.
 //!
-//! Leaves out everything that labs do not use; an option that is not there is refused, never ignored.
+//! Only the options that the labs use are implemented. Other options are rejected, never ignored.
 
 mod curl;
 mod nc;
@@ -14,13 +14,13 @@ mod tcpdump;
 
 use std::process::ExitCode;
 
-/// The commands, each reached by its name as a link to the swarmlab binary in [`DIR`].
+/// The names of the applets. Each is a link to the swarmlab binary in [`DIR`].
 pub const APPLETS: [&str; 7] = ["curl", "htpasswd", "nc", "nslookup", "ping", "promtool", "tcpdump"];
 
-/// Where the links are in a container.
+/// The directory that holds the applet links in a container.
 pub const DIR: &str = "/.swarmlab/applets";
 
-/// Runs the command of this name; `None` when there is none.
+/// Runs the applet called `name`, or returns `None` if there is none.
 pub(super) fn main(name: &str, args: Vec<String>) -> Option<ExitCode> {
     Some(match name {
         "curl" => curl::main(args),
@@ -34,12 +34,12 @@ pub(super) fn main(name: &str, args: Vec<String>) -> Option<ExitCode> {
     })
 }
 
-/// The system's words without the number that Rust adds.
+/// Returns the OS error message without the `(os error N)` suffix that Rust adds.
 fn reason(error: &std::io::Error) -> String {
     error.raw_os_error().map_or_else(|| error.to_string(), |code| nix::errno::Errno::from_raw(code).desc().to_owned())
 }
 
-/// Arguments one after the other, options of one letter taken apart: `-sm 2` is `-s -m 2`, `-c3` is `-c 3`.
+/// An argument parser that splits combined short options: `-sm 2` is `-s -m 2`, and `-c3` is `-c 3`.
 struct Arguments {
     rest: std::vec::IntoIter<String>,
     letters: String,
@@ -47,7 +47,7 @@ struct Arguments {
 }
 
 enum Argument {
-    /// `-c` or `--name`; a value is asked for by [`Arguments::value`].
+    /// An option such as `-c` or `--name`. Call [`Arguments::value`] to get its value.
     Option(String),
     Operand(String),
 }
@@ -76,7 +76,7 @@ impl Arguments {
         self.next()
     }
 
-    /// The value of the option that came last: the rest of its word, or the next one.
+    /// Returns the value of the last option: the rest of its argument, or else the next argument.
     fn value(&mut self) -> Option<String> {
         match self.letters.is_empty() {
             true => self.rest.next(),
@@ -84,7 +84,7 @@ impl Arguments {
         }
     }
 
-    /// A number of seconds, as the value of an option.
+    /// Parses the value of the last option as a number of seconds.
     fn seconds(&mut self) -> Option<std::time::Duration> {
         let seconds: f64 = self.value()?.parse().ok()?;
         std::time::Duration::try_from_secs_f64(seconds).ok()

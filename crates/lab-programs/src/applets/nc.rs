@@ -1,9 +1,13 @@
-//! `nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT`: one datagram from standard input, and the datagrams that come back;
-//! `nc -z [-46v] [-w SECONDS] HOST PORT`: whether a TCP port accepts connections. Options and words of OpenBSD's.
+//! A subset of OpenBSD's `nc`, with its options and messages.
 //!
-//! Unlike netcat it always ends, after five seconds of silence if not told otherwise, and silence is a failure: that is
-//! what a lab wants to know. Leaves out listening and carrying bytes over TCP (`curl` does what labs need of it), and
-//! `-z` over UDP, whose answer would mean nothing: an open port may be silent, and so is one behind a firewall.
+//! - `nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT` sends stdin as one datagram and prints the replies.
+//! - `nc -z [-46v] [-w SECONDS] HOST PORT` checks whether a TCP port accepts connections.
+//!
+//! Unlike netcat, it always exits, by default after five idle seconds, and it fails if there was no reply, because labs
+//! test for that.
+//!
+//! Not supported: listening, sending data over TCP (labs use `curl` for that), and `-z` over UDP, which can't
+//! distinguish a silent open port from a firewalled one.
 
 use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -14,9 +18,9 @@ use super::{Argument, Arguments, reason};
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT\n       nc -z [-46v] [-w SECONDS] HOST PORT";
-/// How long silence may last.
+/// The default idle timeout.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// What fits into one datagram of IPv4.
+/// The maximum payload of an IPv4 UDP datagram.
 const LARGEST: usize = 65_507;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -25,7 +29,7 @@ struct Options {
     only: Option<Kind>,
     verbose: bool,
     patience: Duration,
-    /// End after so many datagrams came back.
+    /// The number of replies after which to exit.
     replies: Option<u64>,
     host: String,
     port: u16,
@@ -77,7 +81,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             ExitCode::FAILURE
         }
         Err(error) => {
-            // OpenBSD's is silent without -v too
+            // OpenBSD's `nc` also prints nothing without `-v`.
             if options.verbose {
                 eprintln!("nc: connect to {at} ({kind}) failed: {}", said(&error));
             }
@@ -115,28 +119,30 @@ fn read(args: Vec<String>) -> Result<Options, String> {
             "-6" => options.only = Some(Kind::Aaaa),
             "-w" => {
                 let seconds = args.seconds().filter(|time| !time.is_zero());
-                options.patience = seconds.ok_or("timeout too small or no number")?;
+                options.patience = seconds.ok_or("the timeout (-w) must be a positive number")?;
             }
             "-W" => {
                 let count = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
-                options.replies = Some(count.ok_or("receive limit too small or no number")?);
+                options.replies = Some(count.ok_or("the receive limit (-W) must be a positive integer")?);
             }
-            other => return Err(format!("option {other} is unknown to this small nc")),
+            other => return Err(format!("option {other} is not supported by the lab's nc")),
         }
     }
-    let [host, port] = <[String; 2]>::try_from(operands).map_err(|_| "it takes a host and a port")?;
+    let [host, port] = <[String; 2]>::try_from(operands).map_err(|_| "expected a host and a port")?;
     options.port = port.parse().ok().filter(|port| *port > 0).ok_or(format!("port number invalid: {port}"))?;
     options.host = host;
     options.udp = match (udp, check) {
         (true, false) => true,
         (false, true) => false,
-        (true, true) => return Err("-z over UDP would tell nothing: send something that is answered".into()),
-        (false, false) => return Err("this small nc does -u (a datagram) or -z (is the port open?)".into()),
+        (true, true) => {
+            return Err("-z can't test a UDP port; use -u alone and send data that the server replies to".into());
+        }
+        (false, false) => return Err("the lab's nc requires -u (send a datagram) or -z (test a TCP port)".into()),
     };
     Ok(options)
 }
 
-/// Sends what is on standard input, prints what comes back: whether something did.
+/// Sends stdin as one datagram and prints the replies. Returns whether there was a reply.
 fn exchange(options: &Options, address: SocketAddr) -> io::Result<bool> {
     let mut datagram = Vec::new();
     io::stdin().lock().take(LARGEST as u64 + 1).read_to_end(&mut datagram)?;
@@ -146,7 +152,7 @@ fn exchange(options: &Options, address: SocketAddr) -> io::Result<bool> {
 fn send_and_print(options: &Options, to: SocketAddr, datagram: &[u8], sink: &mut dyn Write) -> io::Result<bool> {
     let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
-    // connected: only this address may answer, and a refusal is told
+    // A connected socket accepts replies only from this address and reports a closed port as an error.
     socket.connect(to)?;
     socket.send(datagram)?;
     let mut bytes = vec![0; LARGEST];
@@ -211,7 +217,7 @@ mod tests {
         let mut out = Vec::new();
         assert!(send_and_print(&options, address, b"one\n", &mut out).unwrap());
         assert_eq!(out, b"one\none\n");
-        // silence ends it, and is no success
+        // Without a reply, the exchange times out and fails.
         let _server = answer.join().unwrap();
         (options.patience, options.replies) = (Duration::from_millis(50), None);
         assert!(!send_and_print(&options, address, b"", &mut out).unwrap());

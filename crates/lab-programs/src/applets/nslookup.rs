@@ -1,6 +1,8 @@
-//! `nslookup [-type=a|aaaa|ptr] NAME [SERVER]`, with BusyBox's lines: the server, then what it answers. Without a type
-//! both families are asked for, or for an address its name. Unlike there, a family without answers is not shown as an
-//! empty section, and the same failure is told once. Leaves out the interactive mode and other types.
+//! `nslookup [-type=a|aaaa|ptr] NAME [SERVER]`, with BusyBox's output format.
+//!
+//! Without a type, it queries A and AAAA records for a name, and the PTR record for an address. Unlike BusyBox, it
+//! omits empty sections and prints each distinct failure only once. Interactive mode and other record types are not
+//! supported.
 
 use std::net::IpAddr;
 use std::process::ExitCode;
@@ -17,12 +19,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             Some("a") => kinds = Some(vec![Kind::A]),
             Some("aaaa") => kinds = Some(vec![Kind::Aaaa]),
             Some("ptr") => kinds = Some(vec![Kind::Ptr]),
-            Some(other) => return usage(&format!("no type '{other}' here")),
+            Some(other) => return usage(&format!("unsupported record type '{other}'")),
             None if arg.starts_with('-') => return usage(&format!("unknown option {arg}")),
             None => operands.push(arg),
         }
     }
-    let [name, server @ ..] = operands.as_slice() else { return usage("a name is missing") };
+    let [name, server @ ..] = operands.as_slice() else { return usage("missing name") };
     let mut resolver = Resolver::new();
     match server {
         [] => {}
@@ -38,7 +40,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let (mut names, kinds) = wanted(&resolver, name, kinds);
     names.retain(|name| is_name(name));
     if names.is_empty() {
-        return usage(&format!("'{name}' is no name"));
+        return usage(&format!("'{name}' is not a valid DNS name"));
     }
     let (text, found) = look_up(&resolver.servers, &(names, kinds), |name, kind| resolver.ask(name, kind));
     print!("{text}");
@@ -50,7 +52,7 @@ fn usage(what: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// The names to ask for, one after the other until one has answers, and for which types.
+/// Returns the names to try, in order, and the record types to query.
 fn wanted(resolver: &Resolver, name: &str, kinds: Option<Vec<Kind>>) -> (Vec<String>, Vec<Kind>) {
     match name.parse::<IpAddr>() {
         Ok(address) => (vec![arpa(address)], kinds.unwrap_or_else(|| vec![Kind::Ptr])),
@@ -58,7 +60,7 @@ fn wanted(resolver: &Resolver, name: &str, kinds: Option<Vec<Kind>>) -> (Vec<Str
     }
 }
 
-/// Asks and tells. The flag: whether there is any answer.
+/// Runs the queries. Returns the output and whether any record was found.
 fn look_up(
     servers: &[IpAddr],
     (names, kinds): &(Vec<String>, Vec<Kind>),
@@ -69,7 +71,7 @@ fn look_up(
     for name in names {
         let mut sections = String::new();
         for kind in kinds {
-            // when nobody answers, nobody will for the other type
+            // If no server responds, querying the other type is pointless.
             let Some((server, reply)) = ask(name, *kind) else { break };
             answered.get_or_insert(server);
             sections.push_str(&section(&reply));
@@ -90,7 +92,7 @@ fn look_up(
     match (answered, servers.first()) {
         (Some(server), _) => (head(server) + &failures.concat() + "\n", false),
         (None, Some(server)) => (head(*server) + ";; connection timed out; no servers could be reached\n\n", false),
-        (None, None) => (";; there is no server to ask\n\n".to_owned(), false),
+        (None, None) => (";; no servers are configured\n\n".to_owned(), false),
     }
 }
 

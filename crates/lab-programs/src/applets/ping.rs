@@ -1,6 +1,10 @@
-//! `ping [-46q] [-c COUNT] [-i SECONDS] [-W SECONDS] [-w SECONDS] HOST`: ICMP echoes with BusyBox's lines. A raw socket
-//! where it is allowed (Docker's default), else the kernel's own for pings; the latter, and IPv6, do not tell the `ttl`
-//! of replies. Leaves out other sizes, floods, routes, and errors that routers report: such an echo is just lost.
+//! `ping [-46q] [-c COUNT] [-i SECONDS] [-W SECONDS] [-w SECONDS] HOST`, with BusyBox's output format.
+//!
+//! Uses a raw socket if permitted (Docker's default), and otherwise an unprivileged ping socket. The `ttl` of replies
+//! is available only with raw IPv4 sockets.
+//!
+//! Not supported: other packet sizes, flood mode, route options, and ICMP errors from routers, which count as lost
+//! packets.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -17,10 +21,10 @@ use crate::resolve::{Kind, Resolver};
 use crate::server::end_when_stopped;
 
 const USAGE: &str = "usage: ping [-46q] [-c COUNT] [-i SECONDS] [-W SECONDS] [-w SECONDS] HOST";
-/// Bytes after the ICMP header.
+/// The number of bytes after the ICMP header.
 const PAYLOAD: usize = 56;
 const ICMP_HEADER: usize = 8;
-/// Shortest pause between echoes.
+/// The minimum interval between echo requests.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Options {
@@ -28,9 +32,9 @@ struct Options {
     quiet: bool,
     count: Option<u64>,
     interval: Duration,
-    /// How long replies may come after the last echo.
+    /// How long to wait for replies after the last request.
     patience: Duration,
-    /// When to end, however many replies there are.
+    /// The time after which to exit, regardless of the number of replies.
     deadline: Option<Duration>,
     host: String,
 }
@@ -111,7 +115,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
         }
     }
     match options.host.is_empty() {
-        true => Err("a host is missing".into()),
+        true => Err("missing host".into()),
         false => Ok(options),
     }
 }
@@ -145,7 +149,7 @@ fn milliseconds(time: Duration) -> String {
 }
 
 struct Pinger {
-    /// Not UDP, but sent and received by the same calls.
+    /// An ICMP socket, wrapped in `UdpSocket` because it uses the same system calls.
     socket: UdpSocket,
     to: IpAddr,
     id: u16,
@@ -182,13 +186,13 @@ impl Pinger {
             let until = end.map_or(now + pause, |end| end.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
                 let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
-                // the sequence number has 16 bits: the latest echo that it can be of
+                // The 16-bit sequence number wraps around, so match the most recent request with that number.
                 let newest = sent.len() - 1;
                 let back = usize::from((newest as u16).wrapping_sub(sequence));
                 let Some(at) = newest.checked_sub(back) else { continue };
                 let (Some(begin), true) = (sent.get(at), answered.insert(at)) else { continue };
                 let time = begin.elapsed();
-                // counted before it is told: whoever stops us having read the line finds it in the sum
+                // Count the reply before printing it, so that the summary after a signal includes every printed line.
                 let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
                 tally.times.push(time);
                 if !options.quiet {
@@ -207,8 +211,7 @@ impl Pinger {
         }
     }
 
-    /// The next ICMP message from the host, and the time to live of its packet if that is known; `None` when the time
-    /// is over.
+    /// Returns the next ICMP message from the host and its TTL, if known. Returns `None` on timeout.
     fn receive(&self, until: Instant) -> Option<(Vec<u8>, Option<u8>)> {
         let mut buffer = [0; 2048];
         loop {
@@ -221,7 +224,7 @@ impl Pinger {
                 continue;
             }
             let packet = &buffer[..length];
-            // only raw IPv4 sockets show the packet's own header
+            // Only raw IPv4 sockets include the IP header.
             match (self.raw, self.to) {
                 (true, IpAddr::V4(_)) => {
                     let header = usize::from(packet.first()? & 15) * 4;
@@ -234,7 +237,7 @@ impl Pinger {
     }
 }
 
-/// An echo request. Its checksum is the kernel's to fill in for IPv6, and for sockets that are for pings.
+/// Builds an echo request. The kernel fills in the checksum for IPv6 and for ping sockets.
 fn echo(to: IpAddr, id: u16, sequence: u16) -> Vec<u8> {
     let mut message = vec![if to.is_ipv4() { 8 } else { 128 }, 0, 0, 0];
     message.extend(id.to_be_bytes());
@@ -247,7 +250,7 @@ fn echo(to: IpAddr, id: u16, sequence: u16) -> Vec<u8> {
     message
 }
 
-/// RFC 1071: the complement of the sum of all 16-bit words, in one's complement.
+/// Computes the Internet checksum (RFC 1071).
 fn checksum(message: &[u8]) -> u16 {
     let words = message.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(*word.get(1).unwrap_or(&0)));
     let mut sum: u32 = words.sum();
@@ -257,7 +260,7 @@ fn checksum(message: &[u8]) -> u16 {
     !(sum as u16)
 }
 
-/// The sequence number, if this is the reply to an echo of ours.
+/// Returns the sequence number if `message` is a reply to one of our requests.
 fn reply(message: &[u8], from: IpAddr, id: Option<u16>) -> Option<u16> {
     let [kind, 0, _, _, id_high, id_low, high, low] = *message.first_chunk::<ICMP_HEADER>()? else { return None };
     let expected = if from.is_ipv4() { 0 } else { 129 };
@@ -319,7 +322,7 @@ mod tests {
         assert_eq!(refused("-c 0 web"), "option -c needs a number");
         assert_eq!(refused("-W -1 web"), "option -W needs a number");
         assert_eq!(refused("-f web"), "unknown option -f");
-        assert_eq!(refused("-q"), "a host is missing");
+        assert_eq!(refused("-q"), "missing host");
         assert_eq!(refused("a b"), "more than one host");
     }
 }

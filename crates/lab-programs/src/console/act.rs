@@ -1,10 +1,11 @@
-//! The few changes that pages may ask for, in the words of Docker's API. Pure. Each is made to what its reader has seen: a service that
-//! somebody else has changed since is refused by the managers.
+//! Translates the changes that a page can request into Docker API requests, without I/O.
+//!
+//! Updates carry the version that the user saw, so the managers reject them if the object has changed since.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// What a page wants.
+/// A change requested by a page.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Change {
@@ -16,7 +17,7 @@ pub enum Change {
     Node { node: String, version: u64, availability: Availability },
 }
 
-/// Whether a node gets tasks.
+/// The availability of a node for scheduling.
 #[derive(Debug, Clone, Copy, Deserialize, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Availability {
@@ -25,7 +26,7 @@ pub enum Availability {
     Drain,
 }
 
-/// A request to an engine.
+/// A Docker API request.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Request {
     pub method: &'static str,
@@ -34,7 +35,7 @@ pub struct Request {
 }
 
 impl Change {
-    /// What has to be read first: the whole of what is changed.
+    /// Returns the API path of the object that must be fetched before applying this change, if any.
     pub fn reads(&self) -> Option<String> {
         match self {
             Self::Create { .. } | Self::Remove { .. } => None,
@@ -45,7 +46,7 @@ impl Change {
         }
     }
 
-    /// The image that it brings, if any.
+    /// Returns the image that this change sets, if any.
     pub fn image(&mut self) -> Option<&mut String> {
         match self {
             Self::Create { image, .. } | Self::Update { image, .. } => Some(image),
@@ -53,7 +54,7 @@ impl Change {
         }
     }
 
-    /// The request. `Err` says what is wrong with the wish.
+    /// Builds the API request from the `current` object. Fails if the change doesn't apply to it.
     pub fn request(self, current: &Value) -> Result<Request, String> {
         let mut spec = current["Spec"].clone();
         let update = |service: &str, version: u64, more: &str, body: Value| Request {
@@ -81,7 +82,7 @@ impl Change {
                 *now = json!(image.trim());
                 update(&service, version, "", spec)
             }
-            // the managers know what it was before; the specification is not looked at
+            // The managers ignore the spec and roll back to the one that they have stored.
             Self::Rollback { service, version } => update(&service, version, "&rollback=previous", spec),
             Self::Remove { service } => {
                 Request { method: "DELETE", target: format!("/services/{}", id(&service)), body: Value::Null }
@@ -95,7 +96,7 @@ impl Change {
     }
 }
 
-/// An id, of which nothing leads to another path.
+/// Removes non-alphanumeric characters from an ID, so that it can't alter the request path.
 pub fn id(id: &str) -> String {
     id.chars().filter(char::is_ascii_alphanumeric).collect()
 }

@@ -1,6 +1,7 @@
-//! Follows a swarm for the pages that look at it. The engine tells what happens to services, nodes and networks, and these are asked
-//! for again only then. Of tasks it tells nothing: they are asked for, the more seldom the longer the answer takes, and not at all while
-//! nobody looks.
+//! Tracks a swarm's state for the connected pages.
+//!
+//! Services, nodes and networks are refetched when the engine reports an event for them. There are no events for tasks,
+//! so they are polled. Polling slows down when responses are slow, and stops while no page is connected.
 
 use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -14,31 +15,31 @@ use crate::docker::{Docker, Trouble, query};
 use crate::fetch::{self, Question};
 use crate::http;
 
-/// How long the engine may take.
+/// The timeout for requests to the engine.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How often tasks are asked for at most: while some are on their way, and while nothing happens.
+/// The minimum interval for polling tasks while some are changing state.
 const MOVING: Duration = Duration::from_millis(500);
 const CALM: Duration = Duration::from_secs(2);
 const SELDOM: Duration = Duration::from_secs(5);
-/// For one part of the time that asking takes, so many parts pass without it.
+/// The pause between polls as a multiple of the time that a poll takes.
 const MOVING_SHARE: u32 = 4;
 const CALM_SHARE: u32 = 100;
-/// Everything is looked at anew so often, whatever the engine told.
+/// The interval between full refreshes, which happen regardless of events.
 const ANEW: Duration = Duration::from_secs(60);
-/// How many events are kept.
+/// The number of events to keep.
 const EVENTS: u64 = 300;
-/// The longest line of the engine's events.
+/// The maximum length of a line in the event stream, in bytes.
 const LONGEST: usize = 1 << 20;
 
-/// What the lists of an engine are called, and the parts of the board that are made of them.
+/// The kinds of object on the board, with the API paths that list them.
 const LISTS: [(&str, &str); 3] = [("service", "/services"), ("node", "/nodes"), ("network", "/networks")];
 
-/// What is known, and who wants to know.
+/// The swarm's state and its subscribers.
 pub struct Hub {
-    /// Managers, of which any will do.
+    /// The managers to query. Any one of them is enough.
     engines: Vec<Docker>,
     state: Mutex<State>,
-    /// Something is on the board, or to be looked at.
+    /// Signalled when the board changes or a refresh is needed.
     news: Condvar,
 }
 
@@ -46,16 +47,16 @@ pub struct Hub {
 struct State {
     board: Board,
     pages: usize,
-    /// Whether the board shows the swarm as it is: else it is from when somebody looked last.
+    /// Whether the board is current, rather than left over from when a page was last connected.
     fresh: bool,
-    /// Of [`LISTS`], what has changed.
+    /// The entries of [`LISTS`] that need to be refetched.
     stale: BTreeSet<&'static str>,
     events: u64,
-    /// Which manager answers.
+    /// The index of the manager in use.
     engine: usize,
 }
 
-/// A page that looks, for as long as this lives.
+/// A page's subscription, which ends when it is dropped.
 pub struct Page<'a> {
     hub: &'a Hub,
     moment: u64,
@@ -68,7 +69,7 @@ impl Drop for Page<'_> {
 }
 
 impl Page<'_> {
-    /// What this page has not seen yet; nothing, if nothing happens for so long.
+    /// Waits for changes that this page hasn't seen. Returns `None` on timeout.
     pub fn next(&mut self, patience: Duration) -> Option<Value> {
         let (end, mut state) = (Instant::now() + patience, self.hub.state());
         loop {
@@ -89,7 +90,7 @@ impl Page<'_> {
 }
 
 impl Hub {
-    /// `about`: what pages are told once. At least one engine is needed.
+    /// Creates a hub. `about` is static information for the pages, and `engines` must not be empty.
     pub fn new(engines: Vec<Docker>, about: Value) -> Self {
         let mut state = State::default();
         state.board.set("console", about);
@@ -97,17 +98,17 @@ impl Hub {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // a panic elsewhere does not make it wrong: each change is one step
+        // Poisoning can be ignored because every update is a single step.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The manager that answers.
+    /// Returns the manager in use.
     pub fn engine(&self) -> Docker {
         let at = self.state().engine;
         self.engines[at % self.engines.len()].clone()
     }
 
-    /// Begins to show the swarm to a page.
+    /// Subscribes a page to the swarm's state.
     pub fn page(&self) -> Page<'_> {
         {
             let mut state = self.state();
@@ -118,13 +119,13 @@ impl Hub {
         Page { hub: self, moment: 0 }
     }
 
-    /// Has everything looked at again, since somebody has changed something.
+    /// Schedules a refetch of all lists.
     pub fn look_again(&self) {
         self.state().stale.extend(LISTS.map(|(kind, _)| kind));
         self.news.notify_all();
     }
 
-    /// Looks for ever.
+    /// Polls the engine forever.
     pub fn keep_looking(&self) {
         let (mut anew, mut last) = (Instant::now(), Vec::new());
         let (mut calm, mut seen) = (false, 0);
@@ -132,7 +133,7 @@ impl Hub {
             let stale = {
                 let mut state = self.state();
                 while state.pages == 0 {
-                    // what happens meanwhile is not followed
+                    // Changes are missed while no page is connected, so do a full refresh afterwards.
                     anew = Instant::now();
                     state = self.news.wait(state).unwrap_or_else(PoisonError::into_inner);
                 }
@@ -140,7 +141,7 @@ impl Hub {
                     state.stale.extend(LISTS.map(|(kind, _)| kind));
                     anew = Instant::now() + ANEW;
                     last.clear();
-                    // a page that has not seen it for a minute has gone
+                    // A page that hasn't fetched a removal within a minute has disconnected.
                     let before = std::mem::replace(&mut seen, state.board.since(u64::MAX).0);
                     state.board.forget(before);
                 }
@@ -162,7 +163,7 @@ impl Hub {
         }
     }
 
-    /// Waits, or until the engine tells something. What it tells at once is looked at together.
+    /// Waits for `pause` or until the engine reports an event. A burst of events causes a single refresh.
     fn rest(&self, pause: Duration) {
         let (end, mut state) = (Instant::now() + pause, self.state());
         while state.stale.is_empty() {
@@ -189,7 +190,7 @@ impl Hub {
         }
     }
 
-    /// Replaces all parts of a kind. Whether that is anything new.
+    /// Replaces all board entries of one kind. Returns whether anything changed.
     fn show(&self, kind: &str, parts: Vec<(String, Value)>) -> bool {
         let mut state = self.state();
         let now: BTreeSet<&String> = parts.iter().map(|(name, _)| name).collect();
@@ -226,8 +227,10 @@ impl Hub {
         Ok(())
     }
 
-    /// Whether some are on their way, or were a moment ago. `last`: the answer of before. `calm`: look whether something has changed first, at those alone that
-    /// are to run; all that ever ran are many more.
+    /// Polls the tasks. Returns whether any have just changed or are changing state.
+    ///
+    /// If `calm` is set, this first fetches only the tasks that should be running and compares them with `last`, the
+    /// previous response. The full task history is much larger.
     fn tasks(&self, last: &mut Vec<u8>, calm: bool) -> Result<bool, Trouble> {
         let engine = self.engine();
         if calm {
@@ -239,16 +242,16 @@ impl Hub {
             *last = now;
         }
         let all = engine.bytes("/tasks", PATIENCE)?;
-        let wrong = |error| Trouble { status: 0, message: format!("the engine's tasks cannot be read: {error}") };
+        let wrong = |error| Trouble { status: 0, message: format!("failed to parse the engine's task list: {error}") };
         let all: Vec<Task> = serde_json::from_slice(&all).map_err(wrong)?;
         let news = self.show("task:", all.iter().map(Task::part).collect());
         Ok(news || all.iter().any(Task::moves))
     }
 
-    /// Follows the engine's events for ever.
+    /// Follows the engine's event stream forever.
     pub fn keep_listening(&self) {
         loop {
-            // a connection that ends is no trouble: whether there is any, the lists tell
+            // Ignore a broken stream. If the engine is down, polling reports it.
             let _ = self.listen();
             std::thread::sleep(CALM);
         }
@@ -266,7 +269,7 @@ impl Hub {
         if reply.code != 200 {
             return Ok(());
         }
-        // nothing may happen for days
+        // Disable the timeout, because there may be no events for days.
         reply.reader.get_ref().limit(None)?;
         self.look_again();
         let mut rest = Vec::new();
@@ -286,7 +289,7 @@ impl Hub {
         let mut state = self.state();
         match LISTS.iter().find(|(kind, _)| event["Type"] == *kind) {
             Some((kind, _)) => drop(state.stale.insert(kind)),
-            // a container tells something of its task
+            // A container event may mean that its task has changed.
             None => drop(state.stale.insert("task")),
         }
         state.events += 1;

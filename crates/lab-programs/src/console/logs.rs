@@ -1,26 +1,26 @@
-//! What containers print, as pages show it: in lines, each with its task, and without anything that would move a cursor.
+//! Prepares container logs for pages: splits them into lines, tags each with its task, and strips control sequences.
 
 use std::io;
 
 use serde_json::{Value, json};
 
-/// The longest line that is shown whole, in characters.
+/// The maximum number of characters shown per line.
 const LONGEST: usize = 4000;
-/// Bytes that are collected for one line.
+/// The maximum number of bytes buffered for one line.
 const MOST: usize = 64 << 10;
-/// Docker's head of each piece: which output it is, three zeros, and its length.
+/// The length of Docker's frame header: the stream number, three zero bytes and the payload length.
 const HEAD: usize = 8;
 
-/// Takes the stream of `/services/ID/logs` apart.
+/// A parser for the stream from `/services/ID/logs`.
 #[derive(Default)]
 pub struct Lines {
     rest: Vec<u8>,
-    /// Whether it is a terminal's, which has no heads; known from the first bytes.
+    /// Whether this is a TTY stream, which has no frame headers. Detected from the first bytes.
     plain: Option<bool>,
 }
 
 impl Lines {
-    /// Takes bytes in; shows each line that is whole now.
+    /// Consumes `bytes` and calls `show` for each complete line.
     pub fn take(&mut self, bytes: &[u8], mut show: impl FnMut(Value)) -> io::Result<()> {
         self.rest.extend_from_slice(bytes);
         loop {
@@ -46,7 +46,7 @@ impl Lines {
     }
 }
 
-/// `TIME DETAILS TEXT`, as asked for by `timestamps` and `details`.
+/// Parses a line of the form `TIME DETAILS TEXT`, which the `timestamps` and `details` options produce.
 fn line(text: &str, errors: bool) -> Value {
     let (at, rest) = text.split_once(' ').unwrap_or_default();
     let (details, rest) = rest.split_once(' ').unwrap_or_default();
@@ -54,22 +54,22 @@ fn line(text: &str, errors: bool) -> Value {
     json!({ "at": clean(at), "task": clean(task.unwrap_or_default()), "error": errors, "text": clean(rest) })
 }
 
-/// Text without escape sequences (ECMA-48) and other control characters.
+/// Removes ECMA-48 escape sequences and replaces other control characters.
 pub fn clean(text: &str) -> String {
     let mut clean = String::new();
     let mut all = text.trim_end_matches(['\n', '\r']).chars().take(LONGEST).peekable();
     while let Some(c) = all.next() {
         match c {
             '\u{1b}' => match all.next() {
-                // parameters, up to the letter that says what they are for
+                // Skip a CSI sequence up to its final byte.
                 Some('[') => drop(all.by_ref().find(|c| matches!(c, '@'..='~'))),
-                // a title, a link: up to a bell or to the next escape
+                // Skip a control string, such as a title or link, up to BEL or the string terminator.
                 Some(']' | 'P' | '_' | '^' | 'X') => drop(all.by_ref().find(|c| matches!(c, '\u{7}' | '\\'))),
                 _ => {}
             },
             '\t' => clean.push_str("    "),
             c if c.is_control() => clean.push(char::REPLACEMENT_CHARACTER),
-            // these would turn what follows around
+            // Bidirectional controls could reverse the text that follows.
             '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => clean.push(char::REPLACEMENT_CHARACTER),
             c => clean.push(c),
         }

@@ -1,15 +1,18 @@
-//! A console for a swarm in the browser: its nodes with their tasks as they move, services with what happened to them, networks,
-//! events and logs. It knows Docker's API alone, so any swarm will do.
+//! A web console for a swarm. It shows live nodes and tasks, services with their history, networks, events and logs. It
+//! uses only the Docker API, so it works with any swarm.
 //!
 //! ```text
-//!  page/*.js <-- parts that changed -- server <-- board <-- hub --> /events, /tasks, /services, ... of a manager
+//!  page/*.js <-- changed values -- server <-- board <-- hub --> a manager's /events, /tasks, /services, ...
 //! ```
 //!
-//! As a lab image it listens on port 8080 and is set up by `DOCKER_HOST` (else the manager's socket is to be mounted), `CONSOLE_KEY` or
-//! `CONSOLE_KEY_FILE` (else it draws a key and prints it), and `CONSOLE_NAME`.
+//! As a lab image, it listens on port 8080 and reads these variables:
 //!
-//! It shows, and changes only what it is started to change. Leaves out stacks, secrets' and configs' contents, and whatever a manager
-//! does not know of its nodes: images, volumes, containers outside the swarm.
+//! - `DOCKER_HOST`: the manager to query. Without it, the manager's socket must be mounted.
+//! - `CONSOLE_KEY` or `CONSOLE_KEY_FILE`: the access key. Without them, a key is generated and printed.
+//! - `CONSOLE_NAME`: the swarm's display name.
+//!
+//! The console is read-only unless started with `--allow-changes`. It doesn't show stacks, the contents of secrets and
+//! configs, or node-local objects such as images, volumes and standalone containers.
 
 mod act;
 mod hub;
@@ -29,31 +32,31 @@ use crate::server as serving;
 use hub::Hub;
 use pages::Served;
 
-/// Where it listens in its image.
+/// The port that the console image listens on.
 const PORT: u16 = 8080;
-/// The least that a key has.
+/// The minimum length of the access key.
 const SHORTEST_KEY: usize = 16;
 
-/// A console.
+/// The configuration of a web console.
 #[derive(Debug)]
 pub struct Console {
-    /// Managers; the next is asked where one does not answer.
+    /// The managers to query. If one doesn't respond, the next one is tried.
     pub managers: Vec<Docker>,
-    /// What the swarm is called.
+    /// The swarm's display name.
     pub name: String,
-    /// Letters and digits that the address begins with.
+    /// The alphanumeric access key that every URL path starts with.
     pub key: String,
-    /// Whether its pages may change anything.
+    /// Whether pages may change services and nodes.
     pub changes: bool,
-    /// Whether it is reached from this machine alone.
+    /// Whether to accept only requests addressed to `localhost` or `127.0.0.1`.
     pub local: bool,
 }
 
 impl Console {
-    /// Serves for ever. `Err`: there is no swarm, or no network.
+    /// Serves the console forever. Fails if `managers` is empty or the listener has no address.
     pub fn serve(self, listener: &TcpListener) -> Result<(), String> {
         if self.managers.is_empty() {
-            return Err("no manager is named".to_owned());
+            return Err("the console needs at least one manager to connect to".to_owned());
         }
         let port = listener.local_addr().map_err(|error| error.to_string())?.port();
         let about = json!({ "name": self.name, "changes": self.changes });
@@ -86,21 +89,23 @@ fn begin(args: &[String]) -> Result<(), String> {
     let changes = match args {
         [] => false,
         [one] if one == "--allow-changes" => true,
-        _ => return Err("expected nothing, or --allow-changes".to_owned()),
+        _ => return Err("unexpected argument; the only option is --allow-changes".to_owned()),
     };
     serving::end_when_stopped(|_| 0)?;
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let key = match (variable("CONSOLE_KEY_FILE"), variable("CONSOLE_KEY")) {
-        (Some(path), _) => std::fs::read_to_string(&path).map_err(|error| format!("reading {path}: {error}"))?,
+        (Some(path), _) => std::fs::read_to_string(&path).map_err(|error| format!("failed to read {path}: {error}"))?,
         (None, Some(key)) => key,
-        (None, None) => random_name().map_err(|error| format!("drawing a key: {error}"))?,
+        (None, None) => random_name().map_err(|error| format!("failed to generate a key: {error}"))?,
     };
     let key = key.trim().to_owned();
     if key.len() < SHORTEST_KEY || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
-        return Err(format!("a key has at least {SHORTEST_KEY} letters and digits, and nothing else"));
+        return Err(format!(
+            "the key must be at least {SHORTEST_KEY} characters long and contain only letters and digits"
+        ));
     }
-    let listener = serving::listen(PORT).map_err(|error| format!("listening on port {PORT}: {error}"))?;
-    println!("console listening on port {PORT}; open http://NODE:{PORT}/{key}/ (or the port that is published)");
+    let listener = serving::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;
+    println!("console listening on port {PORT}; open http://NODE:{PORT}/{key}/ (or use the published port)");
     let managers = vec![Docker::at(variable("DOCKER_HOST").as_deref().unwrap_or(SOCKET))?];
     Console { managers, name: variable("CONSOLE_NAME").unwrap_or_default(), key, changes, local: false }
         .serve(&listener)

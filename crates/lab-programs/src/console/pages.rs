@@ -1,5 +1,7 @@
-//! The console's pages by HTTP: a few files, what happens as an endless answer (server-sent events), and changes where these are
-//! allowed. All of it is below a key, which is in the address: no other page and no other user finds it.
+//! The console's HTTP server: static files, live updates as server-sent events, and change requests if they are
+//! allowed.
+//!
+//! Every path starts with a secret key, so other websites and other users can't reach the console.
 
 use std::io::{self, Write};
 use std::net::{TcpListener, TcpStream};
@@ -17,13 +19,13 @@ use crate::fetch::{self, Question};
 use crate::http;
 use crate::server::{self, Connections, Request};
 
-/// Pages and their requests at the same time.
+/// The maximum number of concurrent connections.
 const MOST_CLIENTS: usize = 64;
-/// A page that has gone is noticed after so long at the latest.
+/// The interval between keepalives, which bounds the time to detect a closed page.
 const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
-/// How long the engine may take for a change.
+/// The timeout for requests to the engine.
 const PATIENCE: Duration = Duration::from_secs(60);
-/// Lines of before that are shown.
+/// The number of past log lines to show.
 const TAIL: &str = "200";
 
 const FILES: [(&str, &str, &str); 7] = [
@@ -36,26 +38,26 @@ const FILES: [(&str, &str, &str); 7] = [
     ("elements.js", "text/javascript", crate::ELEMENTS),
 ];
 
-/// What is served.
+/// The state shared by all request handlers.
 pub struct Served {
     pub hub: Hub,
-    /// The first part of every path.
+    /// The access key, which is the first segment of every path.
     pub key: String,
     /// Whether services and nodes may be changed.
     pub changes: bool,
-    /// The port, where the server is reached on this machine alone, by its own names.
+    /// The listening port, if only requests addressed to `localhost` or `127.0.0.1` are accepted.
     pub local: Option<u16>,
 }
 
-/// Answers for ever.
+/// Serves requests forever.
 pub fn serve(served: &Arc<Served>, listener: &TcpListener) {
     let connections = Connections::new(MOST_CLIENTS, 1 << 20);
     let served = served.clone();
-    // whoever hangs up is told nothing
+    // Ignore I/O errors, because they mean that the client has disconnected.
     connections.serve(listener, server::too_many, move |stream| drop(answer(&served, stream)));
 }
 
-/// What every answer says besides: nothing of it is kept, shown in others' pages, or loads anything from elsewhere.
+/// Security headers for every response. They forbid caching, framing and loading resources from other origins.
 const HEADERS: &str = "Cache-Control: no-store\r\nReferrer-Policy: no-referrer\r\nX-Content-Type-Options: nosniff\r\n\
     Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; \
     base-uri 'none'; form-action 'none'; frame-ancestors 'none'\r\n";
@@ -67,16 +69,21 @@ fn respond(stream: &TcpStream, status: u16, kind: &str, body: &str) -> io::Resul
 fn answer(served: &Served, stream: &TcpStream) -> io::Result<()> {
     let request = match server::read(stream)? {
         Ok(request) => request,
-        Err(status) => return respond(stream, status, "text/plain", "this is no request that can be answered\n"),
+        Err(status) => return respond(stream, status, "text/plain", "invalid request\n"),
     };
     let host = request.head.header("host").unwrap_or_default();
-    // a name that somebody else has pointed at this machine is another's
+    // Check the `Host` header to prevent DNS rebinding.
     let named = served
         .local
         .is_none_or(|port| [format!("127.0.0.1:{port}"), format!("localhost:{port}")].contains(&host.to_owned()));
     let path = request.head.path().strip_prefix('/').and_then(|path| path.strip_prefix(served.key.as_str()));
     let Some(path) = path.filter(|_| named) else {
-        return respond(stream, 404, "text/plain", "Nothing is here. Look whether you have all of the address.\n");
+        return respond(
+            stream,
+            404,
+            "text/plain",
+            "Not found. Check that you copied the whole URL, including the key.\n",
+        );
     };
     match (request.head.method.as_str(), path) {
         ("GET", "") => {
@@ -93,18 +100,18 @@ fn answer(served: &Served, stream: &TcpStream) -> io::Result<()> {
             Some((_, kind, text)) => respond(stream, 200, kind, text),
             None => respond(stream, 404, "text/plain", "The console has no such page.\n"),
         },
-        _ => respond(stream, 405, "text/plain", "This can only be read.\n"),
+        _ => respond(stream, 405, "text/plain", "Method not allowed. This URL supports only GET.\n"),
     }
 }
 
-/// Begins an answer that goes on until the page has gone.
+/// Starts an event stream, which lasts until the page disconnects.
 fn begin(mut stream: &TcpStream) -> io::Result<()> {
     let head = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nConnection: close\r\n";
     stream.write_all(format!("{head}{HEADERS}\r\n").as_bytes())
 }
 
 fn tell(mut stream: &TcpStream, what: Option<&Value>) -> io::Result<()> {
-    // JSON has no line ends, which would end the event
+    // Compact JSON contains no newlines, which would end the event.
     let text = what.map_or_else(|| ":\n\n".to_owned(), |what| format!("data: {what}\n\n"));
     stream.write_all(text.as_bytes())
 }
@@ -132,15 +139,15 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     let mut reply = match fetch::open(engine.server(), question, PATIENCE) {
         Ok(reply) if reply.code == 200 => reply,
         other => {
-            let why =
-                other.map_or_else(|error| error.to_string(), |reply| format!("the engine answers {}", reply.code));
+            let why = other
+                .map_or_else(|error| error.to_string(), |reply| format!("the engine returned status {}", reply.code));
             return tell(stream, Some(&json!({ "end": why })));
         }
     };
-    // nobody may print anything for days
+    // Disable the timeout, because there may be no log output for days.
     reply.reader.get_ref().limit(None)?;
     let end = reply.reader.get_ref().end()?;
-    // a page that reads slowly holds the engine up, and not the memory
+    // The channel is bounded, so a slow page applies backpressure to the engine instead of filling memory.
     let (send, receive) = mpsc::sync_channel(100);
     let reading = std::thread::Builder::new().stack_size(1 << 20).spawn(move || {
         let mut lines = Lines::default();
@@ -155,7 +162,7 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
             Ok(line) => tell(stream, Some(&line)),
             Err(RecvTimeoutError::Timeout) => tell(stream, None),
             Err(RecvTimeoutError::Disconnected) => {
-                break tell(stream, Some(&json!({ "end": "nothing more is printed" })));
+                break tell(stream, Some(&json!({ "end": "end of logs" })));
             }
         };
         if told.is_err() {
@@ -168,12 +175,13 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     told
 }
 
-/// Has all nodes run the same image, as `docker service` does: by the digest that its tag means now, if its registry tells.
+/// Pins the image to its tag's current digest, if the registry provides one. As with `docker service`, this makes all
+/// nodes run the same image.
 fn pin(engine: &Docker, image: &mut String) {
     let name = image.trim().to_owned();
     let known = |c: char| c.is_ascii_alphanumeric() || "._-/:".contains(c);
     if name.is_empty() || !name.chars().all(known) {
-        // what is wrong with it, or a digest of its own, is for the managers to see
+        // Pass invalid references, and those that already have a digest, to the managers unchanged.
         return;
     }
     let found = engine.get(&format!("/distribution/{name}/json"), PATIENCE).unwrap_or_default();
@@ -183,20 +191,20 @@ fn pin(engine: &Docker, image: &mut String) {
     }
 }
 
-/// Does what a page wants; what came of it.
+/// Applies a change request. Returns the status and body of the response.
 fn change(served: &Served, request: &Request, host: &str) -> (u16, Value) {
     let no = |status, why: String| (status, json!({ "trouble": why }));
     let own =
         request.head.header("origin").and_then(|origin| origin.split_once("://")).is_some_and(|(_, from)| from == host);
     if !own {
-        return no(403, "only the console's own pages may change anything".to_owned());
+        return no(403, "cross-origin requests are not allowed to make changes".to_owned());
     }
     if !served.changes {
-        return no(403, "this console only shows; one started with --allow-changes also changes".to_owned());
+        return no(403, "this console is read-only; start it with --allow-changes to make changes".to_owned());
     }
     let mut change: Change = match serde_json::from_slice(&request.body) {
         Ok(change) => change,
-        Err(error) => return no(400, format!("this wish is not understood: {error}")),
+        Err(error) => return no(400, format!("invalid change request: {error}")),
     };
     let engine = served.hub.engine();
     if let Some(image) = change.image() {

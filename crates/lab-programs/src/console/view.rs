@@ -1,24 +1,24 @@
-//! What pages are shown of a swarm: for each node, service, task and network the few facts that are drawn. Pure.
+//! Reduces nodes, services, tasks, networks and events to the fields that pages display, without I/O.
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use crate::docker::printable;
 
-/// The longest text that is passed on of names, reasons and labels.
+/// The maximum number of characters kept of names, messages and labels.
 const LONGEST: usize = 500;
 
-/// Others' words, short and without control characters.
+/// Truncates untrusted text and replaces its control characters.
 fn short(text: &str) -> String {
     printable(&text.chars().take(LONGEST).collect::<String>())
 }
 
-/// A text among others' JSON; empty where there is none.
+/// Returns a sanitized JSON string, or an empty string for any other value.
 fn text(value: &Value) -> String {
     short(value.as_str().unwrap_or_default())
 }
 
-/// A task, of which there may be thousands: only these fields are looked at.
+/// The task fields that the console uses. Only these are deserialized, because there may be thousands of tasks.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Task {
@@ -59,7 +59,7 @@ struct Container {
     image: String,
 }
 
-/// Repository, tag, and the first digits of the digest.
+/// Formats an image as its repository, tag and shortened digest.
 fn image(image: &str) -> String {
     let (name, digest) = image.split_once('@').map_or((image, None), |(name, digest)| (name, Some(digest)));
     let digest = digest.and_then(|digest| digest.get("sha256:".len().."sha256:".len() + 12));
@@ -67,11 +67,11 @@ fn image(image: &str) -> String {
 }
 
 impl Task {
-    /// Its part of the board.
+    /// Returns the name and value of the task's board entry.
     pub fn part(&self) -> (String, Value) {
         let status = &self.status;
         let why = match status.err.is_empty() {
-            // "preparing" explains preparing no further
+            // In other states the message only repeats the state, such as "preparing".
             true if status.state == "pending" => &status.message,
             _ => &status.err,
         };
@@ -82,7 +82,7 @@ impl Task {
         (format!("task:{}", self.id), part)
     }
 
-    /// Whether it is on its way from one state to another.
+    /// Returns whether the task is changing state.
     pub fn moves(&self) -> bool {
         !matches!(
             (self.status.state.as_str(), self.desired_state.as_str()),
@@ -96,7 +96,7 @@ fn labels(of: &Value) -> Value {
     labels.map(|(name, value)| (short(name), json!(text(value)))).collect::<Map<_, _>>().into()
 }
 
-/// A node's part.
+/// Returns the board entry for a node.
 pub fn node(node: &Value) -> Value {
     let (spec, about) = (&node["Spec"], &node["Description"]);
     let resources = &about["Resources"];
@@ -110,7 +110,7 @@ pub fn node(node: &Value) -> Value {
     })
 }
 
-/// A service's part.
+/// Returns the board entry for a service.
 pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
     let task = &spec["TaskTemplate"];
@@ -119,7 +119,7 @@ pub fn service(service: &Value) -> Value {
     let wanted = match mode {
         "Replicated" => how["Replicas"].as_u64().or(Some(1)),
         "ReplicatedJob" => how["TotalCompletions"].as_u64().or(Some(1)),
-        // as many as there are nodes for it
+        // A global service has one task per eligible node, so there is no fixed count.
         _ => None,
     };
     let ports = service["Endpoint"]["Ports"].as_array().into_iter().flatten().map(|port| {
@@ -138,7 +138,7 @@ pub fn service(service: &Value) -> Value {
     })
 }
 
-/// A network's part.
+/// Returns the board entry for a network.
 pub fn network(network: &Value) -> Value {
     let subnets = network["IPAM"]["Config"].as_array().into_iter().flatten().map(|one| text(&one["Subnet"]));
     json!({
@@ -148,10 +148,10 @@ pub fn network(network: &Value) -> Value {
     })
 }
 
-/// What happened, from a line of `/events`.
+/// Returns the board entry for one event from `/events`.
 pub fn event(event: &Value) -> Value {
     let about = &event["Actor"]["Attributes"];
-    // a container's labels say the same again and again
+    // Keep only the changed attributes. A container's labels are the same in every event.
     let changes = about.as_object().into_iter().flatten().filter_map(|(name, value)| {
         let what = name.strip_suffix(".new")?;
         let old = text(&about[&format!("{what}.old")]);
@@ -159,7 +159,7 @@ pub fn event(event: &Value) -> Value {
         Some(format!("{}: {from}{}", short(&what.replace("updatestate", "update")), text(value)))
     });
     let name = about["name"].as_str().or_else(|| event["Actor"]["ID"].as_str()).unwrap_or_default();
-    // a task's container is called by its task's id, too, and where it is one of each node by that node's
+    // Strip the task ID from a container's name, and also the node ID for a global service.
     let name = ["com.docker.swarm.task.id", "com.docker.swarm.node.id"].iter().fold(name, |name, id| {
         let id = about[*id].as_str().unwrap_or_default();
         name.strip_suffix(id).and_then(|name| name.strip_suffix('.')).unwrap_or(name)

@@ -1,4 +1,5 @@
-//! Prometheus' configuration file, as far as swarms need it. What is not known here is refused by name.
+//! The subset of the Prometheus configuration file that swarms need. Unknown fields are rejected with an error that
+//! names them.
 
 use std::fmt;
 use std::path::Path;
@@ -9,22 +10,22 @@ use serde::Deserialize;
 
 use super::labels::Labels;
 
-/// Bytes of a configuration or rule file.
+/// The maximum size of a configuration or rule file, in bytes.
 const MOST: u64 = 1 << 20;
-/// The shortest time between two scrapes: less would only heat the machine.
+/// The minimum scrape and evaluation interval. Anything shorter would only waste CPU time.
 const SHORTEST: Duration = Duration::from_millis(500);
 
-/// `prometheus.yml`.
+/// The contents of `prometheus.yml`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
     pub global: Global,
-    /// Files with rules, relative to this one.
+    /// The paths of rule files, relative to the configuration file.
     pub rule_files: Vec<String>,
     pub scrape_configs: Vec<Job>,
 }
 
-/// What holds for all jobs.
+/// The defaults for all jobs.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Global {
@@ -39,7 +40,7 @@ impl Default for Global {
     }
 }
 
-/// Targets of one kind.
+/// A scrape job.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Job {
@@ -61,7 +62,7 @@ fn metrics_path() -> String {
     "/metrics".to_owned()
 }
 
-/// Targets by their addresses.
+/// A fixed list of target addresses.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Static {
@@ -70,7 +71,7 @@ pub struct Static {
     pub labels: std::collections::BTreeMap<String, String>,
 }
 
-/// All addresses of a name, such as `tasks.web`.
+/// DNS service discovery: one target per address of a name such as `tasks.web`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Dns {
@@ -80,7 +81,7 @@ pub struct Dns {
     pub port: Option<u16>,
 }
 
-/// What the managers of a swarm know.
+/// Docker Swarm service discovery: targets listed by a manager.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Swarm {
@@ -89,7 +90,7 @@ pub struct Swarm {
     pub role: Role,
     #[serde(default = "http_port")]
     pub port: u16,
-    /// Taken, and not needed: this monitor looks before every scrape.
+    /// Accepted but ignored, because this monitor runs discovery before every scrape.
     #[serde(rename = "refresh_interval")]
     pub _refresh_interval: Option<Span>,
 }
@@ -98,7 +99,7 @@ fn http_port() -> u16 {
     80
 }
 
-/// What the targets are.
+/// The kind of swarm object to discover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -106,7 +107,7 @@ pub enum Role {
     Tasks,
 }
 
-/// Changes a target's labels, or decides whether it is one.
+/// A relabelling rule, which rewrites a target's labels, or keeps or drops the target.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Relabel {
@@ -131,7 +132,7 @@ fn first_group() -> String {
     "$1".to_owned()
 }
 
-/// What a match means.
+/// What a relabelling rule does when its regex matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Action {
@@ -142,7 +143,7 @@ pub enum Action {
 }
 
 impl Relabel {
-    /// `None`: it is no target.
+    /// Applies the rule. Returns `None` if the target is dropped.
     pub fn apply(&self, mut labels: Labels) -> Option<Labels> {
         let source: Vec<&str> = self.source_labels.iter().map(|name| labels.get(name)).collect();
         let source = source.join(&self.separator);
@@ -161,7 +162,7 @@ impl Relabel {
     }
 }
 
-/// An expression that a text must match from its beginning to its end.
+/// A regex that is anchored at both ends.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Whole(pub Regex);
@@ -177,12 +178,12 @@ impl TryFrom<String> for Whole {
 
 impl Default for Whole {
     fn default() -> Self {
-        // a constant, which a test reads
+        // The pattern is a constant that a test covers, so this can't fail.
         Self::try_from("(.*)".to_owned()).unwrap_or_else(|error| unreachable!("{error}"))
     }
 }
 
-/// A time as Prometheus writes it: `5s`, `1m30s`, `500ms`, `1h`.
+/// A duration in Prometheus syntax, such as `5s`, `1m30s`, `500ms` or `1h`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "String")]
 pub struct Span(pub Duration);
@@ -195,7 +196,7 @@ impl TryFrom<String> for Span {
     }
 }
 
-/// Reads such a time; weeks and years are left out.
+/// Parses a Prometheus duration. Weeks and years are not supported.
 pub fn span(text: &str) -> Option<Duration> {
     let (mut rest, mut total) = (text, Duration::ZERO);
     while !rest.is_empty() {
@@ -216,19 +217,19 @@ pub fn span(text: &str) -> Option<Duration> {
     (!text.is_empty()).then_some(total)
 }
 
-/// Reads a file of this monitor's as YAML.
+/// Parses a YAML configuration or rule file.
 pub fn yaml<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, String> {
     let failed = |error: &dyn fmt::Display| format!("{}: {error}", path.display());
     let size = std::fs::metadata(path).map_err(|error| failed(&error))?.len();
     if size > MOST {
-        return Err(failed(&"larger than 1 MiB"));
+        return Err(failed(&"the file is larger than 1 MiB"));
     }
     let text = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
     serde_saphyr::from_str(&text).map_err(|error| failed(&error))
 }
 
 impl Config {
-    /// Reads and checks the file.
+    /// Reads and validates a configuration file.
     pub fn read(path: &Path) -> Result<Self, String> {
         let config: Self = yaml(path)?;
         let wrong = |what: String| Err(format!("{}: {what}", path.display()));
@@ -238,7 +239,7 @@ impl Config {
             .chain(config.scrape_configs.iter().flat_map(|job| &job.scrape_interval))
             .any(|one| one.0 < SHORTEST)
         {
-            return wrong("intervals are 500ms at least".to_owned());
+            return wrong("intervals must be at least 500ms".to_owned());
         }
         for (at, job) in config.scrape_configs.iter().enumerate() {
             let name = &job.job_name;
@@ -249,7 +250,7 @@ impl Config {
                 job.dns_sd_configs.iter().find(|dns| dns.kind.as_deref() != Some("A") || dns.port.is_none())
             {
                 return wrong(format!(
-                    "dns_sd_configs of {}: this monitor knows `type: A` with a `port`",
+                    "dns_sd_configs of {}: the lab's monitor supports only `type: A` with a `port`",
                     dns.names.join(", ")
                 ));
             }
@@ -263,7 +264,7 @@ impl Config {
         Ok(config)
     }
 
-    /// How often a job's targets are scraped.
+    /// Returns the scrape interval of a job.
     pub fn interval(&self, job: usize) -> Duration {
         let own = self.scrape_configs.get(job).and_then(|job| job.scrape_interval);
         own.unwrap_or(self.global.scrape_interval).0

@@ -1,4 +1,4 @@
-//! Labels, by which series and targets are told apart.
+//! The labels that identify series and targets.
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
@@ -11,12 +11,12 @@ pub const NAME: &str = "__name__";
 pub struct Labels(pub BTreeMap<String, String>);
 
 impl Labels {
-    /// Of names and values.
+    /// Creates a label set from name-value pairs.
     pub fn of(pairs: &[(&str, &str)]) -> Self {
         Self(pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect())
     }
 
-    /// A label's value; empty where there is none, which Prometheus does not tell apart.
+    /// Returns a label's value. As in Prometheus, a missing label is the same as an empty one.
     pub fn get(&self, name: &str) -> &str {
         self.0.get(name).map_or("", String::as_str)
     }
@@ -30,13 +30,13 @@ impl Labels {
         }
     }
 
-    /// Without the metric's name, as results of most operations are.
+    /// Removes the metric name, as most PromQL operations do.
     pub fn unnamed(mut self) -> Self {
         self.0.remove(NAME);
         self
     }
 
-    /// Only these labels, or all but these and the name.
+    /// Keeps only `names` if `by` is set. Otherwise, removes `names` and the metric name.
     pub fn grouped(&self, by: bool, names: &[String]) -> Self {
         let wanted = |name: &str| names.iter().any(|one| one == name) == by && (by || name != NAME);
         Self(

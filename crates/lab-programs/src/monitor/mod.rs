@@ -1,8 +1,8 @@
-//! A small Prometheus: it reads the same configuration, finds the same targets in a swarm, scrapes them, answers the same queries
-//! over the same API, and raises alerts. What is learnt here holds for the genuine one.
+//! A small Prometheus. It reads the same configuration, discovers and scrapes the same targets, serves the same queries
+//! over the same API, and raises alerts. What students learn here applies to the real Prometheus.
 //!
-//! Everything is in memory, for an hour. Leaves out what labs do not need, by name and never silently: what it does not know in a
-//! file or a query is refused.
+//! Samples are kept in memory for one hour. Features that the labs don't need are not implemented. Using one in a file
+//! or a query gives an error that names it.
 
 mod config;
 mod labels;
@@ -26,14 +26,14 @@ use targets::Targets;
 
 use crate::server;
 
-/// Where the configuration is unless said otherwise, as in Prometheus' own image.
+/// The default path of the configuration file, as in the official Prometheus image.
 const CONFIG: &str = "/etc/prometheus/prometheus.yml";
-/// Where it listens.
+/// The port of the API and the web page.
 const PORT: u16 = 9090;
 /// How long samples are kept.
 const KEPT: Duration = Duration::from_secs(3600);
 
-/// All that it knows.
+/// The monitor's shared state.
 struct Monitor {
     config: Config,
     store: RwLock<Store>,
@@ -41,13 +41,13 @@ struct Monitor {
     rules: Mutex<Rules>,
 }
 
-/// Milliseconds since 1970, in which samples are dated.
+/// Returns the current time in milliseconds since the Unix epoch, the unit of sample timestamps.
 fn now() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-// A panic elsewhere does not make these values wrong: each is changed in one step.
+// Poisoning can be ignored because every update is a single step.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -67,13 +67,13 @@ fn begin(args: Vec<String>) -> Result<(), String> {
     for arg in args {
         match arg.trim_start_matches("--").split_once('=') {
             Some(("config.file", file)) => path = file.into(),
-            _ => return Err(format!("unknown option {arg}; there is --config.file=FILE")),
+            _ => return Err(format!("unknown option {arg}; the only option is --config.file=FILE")),
         }
     }
     let config = Config::read(&path)?;
     let rules = Rules::read(&config, &path)?;
     server::end_when_stopped(|_| 0)?;
-    let listener = server::listen(PORT).map_err(|error| format!("listening on port {PORT}: {error}"))?;
+    let listener = server::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;
     let (jobs, alerts) = (config.scrape_configs.len(), rules.count());
     println!("monitor listening on port {PORT}; jobs: {jobs}, rules: {alerts}");
     let monitor = Arc::new(Monitor {

@@ -1,4 +1,4 @@
-//! Prometheus' HTTP API, as far as its own tools and the page here use it, and the page.
+//! The monitor's web page, and the parts of the Prometheus HTTP API that the page and Prometheus's own tools use.
 
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, PoisonError};
@@ -11,16 +11,16 @@ use super::{Monitor, config, lock, now};
 use crate::server::{self, Connections, Request};
 
 const PAGE: &str = include_str!("page.html");
-/// Clients at the same time.
+/// The maximum number of concurrent connections.
 const MOST_CLIENTS: usize = 32;
-/// Steps of a range query; Prometheus' figure.
+/// The maximum number of steps in a range query, as in Prometheus.
 const MOST_STEPS: i64 = 11_000;
 
-/// Answers for ever.
+/// Serves requests forever.
 pub fn serve(monitor: &Arc<Monitor>, listener: &TcpListener) {
     let connections = Connections::new(MOST_CLIENTS, 2 << 20);
     let monitor = monitor.clone();
-    // whoever hangs up is told nothing
+    // Ignore I/O errors, because they mean that the client has disconnected.
     connections.serve(listener, server::too_many, move |stream| drop(answer(&monitor, stream)));
 }
 
@@ -28,7 +28,7 @@ fn answer(monitor: &Monitor, stream: &TcpStream) -> std::io::Result<()> {
     let request = match server::read(stream)? {
         Ok(request) => request,
         Err(status) => {
-            return server::respond(stream, status, "text/plain", "this is no request that can be answered\n");
+            return server::respond(stream, status, "text/plain", "invalid request\n");
         }
     };
     let result = match request.head.path() {
@@ -47,13 +47,13 @@ fn answer(monitor: &Monitor, stream: &TcpStream) -> std::io::Result<()> {
     server::respond(stream, status, "application/json", &body.to_string())
 }
 
-/// A parameter, which clients put into the address or, if they are many, into the body.
+/// Returns a parameter from the query string or the form-encoded body.
 fn parameter(request: &Request, name: &str) -> Option<String> {
     let pairs = form_urlencoded::parse(request.head.query().as_bytes()).chain(form_urlencoded::parse(&request.body));
     pairs.into_iter().find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-/// A time in seconds since 1970, as milliseconds.
+/// Parses a parameter given as Unix seconds or an RFC 3339 time, and returns Unix milliseconds.
 fn time(request: &Request, name: &str) -> Result<Option<i64>, String> {
     let Some(text) = parameter(request, name) else { return Ok(None) };
     let date = || text.parse::<jiff::Timestamp>().ok().map(|time| time.as_millisecond());
@@ -71,7 +71,7 @@ fn point(at: i64, value: f64) -> Json {
     json!([at as f64 / 1000.0, written(value)])
 }
 
-/// As Go writes it.
+/// Formats a sample value as Go does.
 pub fn written(value: f64) -> String {
     match value {
         f64::INFINITY => "+Inf".to_owned(),
@@ -94,7 +94,8 @@ fn instant(monitor: &Monitor, request: &Request) -> Result<Json, String> {
 
 fn range(monitor: &Monitor, request: &Request) -> Result<Json, String> {
     let query = query(request)?;
-    let needed = |name: &str| time(request, name)?.ok_or_else(|| format!("invalid parameter {name:?}: it is missing"));
+    let needed =
+        |name: &str| time(request, name)?.ok_or_else(|| format!("invalid parameter {name:?}: a value is required"));
     let (start, end) = (needed("start")?, needed("end")?);
     let step = parameter(request, "step").unwrap_or_default();
     let step = step

@@ -1,4 +1,4 @@
-//! Alerts and recorded series: queries that are asked by themselves.
+//! Alerting and recording rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -32,7 +32,7 @@ struct Rule {
     alert: Option<String>,
     record: Option<String>,
     expr: String,
-    /// How long it must hold before somebody is woken.
+    /// How long the condition must hold before the alert fires.
     #[serde(rename = "for")]
     lasts: Option<Span>,
     #[serde(default)]
@@ -41,16 +41,16 @@ struct Rule {
     annotations: BTreeMap<String, String>,
 }
 
-/// Something that an alert's query found.
+/// A pending or firing alert.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Alert {
-    /// The labels of what was found, with `alertname` and those of the rule.
+    /// The labels of the matching series, plus `alertname` and the rule's labels.
     pub labels: Labels,
     pub annotations: BTreeMap<String, String>,
-    /// Since when, in milliseconds since 1970.
+    /// When the alert became active, in milliseconds since the Unix epoch.
     pub since: i64,
     pub value: f64,
-    /// Whether it has lasted long enough.
+    /// Whether the alert has been active for the rule's `for` duration.
     pub firing: bool,
 }
 
@@ -60,12 +60,12 @@ impl Alert {
     }
 }
 
-/// The rules, and what they found last.
+/// The rules and the results of their last evaluation.
 #[derive(Debug, Default)]
 pub struct Rules {
     all: Vec<(Rule, Query)>,
     alerts: BTreeMap<Labels, Alert>,
-    /// The series that rules have made, for ending them.
+    /// The series that the last evaluation wrote, so that they can be marked as stale later.
     made: BTreeSet<Labels>,
 }
 
@@ -79,7 +79,7 @@ impl Rules {
             for rule in file.groups.into_iter().flat_map(|group| group.rules) {
                 let wrong = |what: &str| format!("{}: {}: {what}", path.display(), rule.expr);
                 if rule.alert.is_some() == rule.record.is_some() {
-                    return Err(wrong("a rule has either `alert` or `record`"));
+                    return Err(wrong("a rule must have exactly one of `alert` or `record`"));
                 }
                 let query = Query::parse(&rule.expr).map_err(|error| wrong(&error))?;
                 all.push((rule, query));
@@ -88,17 +88,17 @@ impl Rules {
         Ok(Self { all, ..Self::default() })
     }
 
-    /// How many there are.
+    /// Returns the number of rules.
     pub fn count(&self) -> usize {
         self.all.len()
     }
 
-    /// What holds now.
+    /// Returns the active alerts.
     pub fn alerts(&self) -> Vec<Alert> {
         self.alerts.values().cloned().collect()
     }
 
-    /// Asks all queries. Returns a line for each alert that began to fire or ended, and for each query that failed.
+    /// Evaluates all rules. Returns a log line for each alert that fired or resolved, and for each query that failed.
     pub fn evaluate(&mut self, store: &mut Store, now: i64) -> Vec<String> {
         let (mut lines, mut alerts, mut series) = (Vec::new(), BTreeMap::new(), Vec::new());
         for (rule, query) in &self.all {
@@ -150,7 +150,8 @@ impl Rules {
     }
 }
 
-/// `{{ $value }}`, `{{ $value | humanizeDuration }}` and `{{ $labels.NAME }}` filled in; what else Prometheus' templates can do stays as it is written.
+/// Expands `{{ $value }}`, `{{ $value | humanizeDuration }}` and `{{ $labels.NAME }}`. Other template syntax is left
+/// unchanged.
 fn told(text: &str, labels: &Labels, value: f64) -> String {
     let (mut told, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once("{{") {
@@ -169,7 +170,7 @@ fn told(text: &str, labels: &Labels, value: f64) -> String {
     told + rest
 }
 
-/// Seconds for people, to four digits; minutes and more stay seconds here.
+/// Formats seconds to four significant digits. Unlike in Prometheus, long durations are not converted to minutes.
 fn duration(seconds: f64) -> String {
     let (number, unit) = if seconds.abs() < 1.0 { (seconds * 1000.0, "ms") } else { (seconds, "s") };
     let before_point = number.abs().max(1.0).log10() as usize + 1;

@@ -1,23 +1,23 @@
-//! The samples, in memory.
+//! The in-memory sample store.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::labels::Labels;
 
-/// Series that are kept at most; a lab has some hundred.
+/// The maximum number of series. A lab has a few hundred.
 const MOST_SERIES: usize = 5000;
 
-/// A value at a time.
+/// A timestamped value.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Sample {
-    /// Milliseconds since 1970.
+    /// The timestamp in milliseconds since the Unix epoch.
     pub at: i64,
-    /// `None`: from here on there is no such series, until it has a value again.
+    /// The value, or `None` to mark the series as stale until its next sample.
     pub value: Option<f64>,
 }
 
-/// All series.
+/// The samples of all series.
 #[derive(Debug)]
 pub struct Store {
     kept: i64,
@@ -25,12 +25,12 @@ pub struct Store {
 }
 
 impl Store {
-    /// Keeps samples for so long.
+    /// Creates a store that keeps samples for `retention`.
     pub fn new(kept: Duration) -> Self {
         Self { kept: i64::try_from(kept.as_millis()).unwrap_or(i64::MAX), series: BTreeMap::new() }
     }
 
-    /// Adds a sample; `false` where there are too many series already.
+    /// Adds a sample. Returns `false` if the series is new and the store is full.
     pub fn add(&mut self, labels: &Labels, at: i64, value: f64) -> bool {
         if !self.series.contains_key(labels) {
             if self.series.len() >= MOST_SERIES {
@@ -42,7 +42,7 @@ impl Store {
         true
     }
 
-    /// Says that a series has no value from now on.
+    /// Marks a series as stale from time `at`.
     pub fn end(&mut self, labels: &Labels, at: i64) {
         if self.series.get(labels).and_then(VecDeque::back).is_some_and(|last| last.value.is_some()) {
             self.push(labels, Sample { at, value: None });
@@ -51,7 +51,7 @@ impl Store {
 
     fn push(&mut self, labels: &Labels, sample: Sample) {
         let Some(samples) = self.series.get_mut(labels) else { return };
-        // a clock that was set back must not make series that run backwards
+        // Drop out-of-order samples, which occur if the clock is set back.
         if samples.back().is_some_and(|last| last.at >= sample.at) {
             return;
         }
@@ -61,13 +61,13 @@ impl Store {
         samples.push_back(sample);
     }
 
-    /// Forgets series that have had no sample for as long as samples are kept.
+    /// Removes the series that have no samples within the retention period.
     pub fn forget(&mut self, now: i64) {
         let since = now.saturating_sub(self.kept);
         self.series.retain(|_, samples| samples.back().is_some_and(|last| last.at >= since));
     }
 
-    /// The series, each with its samples in order.
+    /// Iterates over all series, each with its samples in time order.
     pub fn iter(&self) -> impl Iterator<Item = (&Labels, &VecDeque<Sample>)> {
         self.series.iter()
     }

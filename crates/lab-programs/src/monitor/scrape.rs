@@ -1,4 +1,4 @@
-//! Asks the targets of a job for their metrics, again and again, and reads Prometheus' text format.
+//! Periodically scrapes a job's targets and parses the Prometheus text format.
 
 use std::collections::BTreeSet;
 use std::sync::PoisonError;
@@ -9,25 +9,25 @@ use super::targets::Target;
 use super::{Monitor, now};
 use crate::fetch::{self, Server};
 
-/// Samples of one target; more are a mistake, or an attack.
+/// The maximum number of samples per scrape. More than this indicates a mistake or an attack.
 const MOST_SAMPLES: usize = 2000;
-/// Targets of one job that are scraped.
+/// The maximum number of targets scraped per job.
 const MOST_TARGETS: usize = 200;
 
-/// Finds and scrapes a job's targets, for ever.
+/// Discovers and scrapes a job's targets forever.
 pub fn keep_scraping(monitor: &Monitor, job: usize) {
     let interval = monitor.config.interval(job);
     loop {
         let began = Instant::now();
         let mut found = monitor.targets.find(&monitor.config.scrape_configs[job]);
         found.truncate(MOST_TARGETS);
-        // who answers late must not delay the others
+        // Scrape in parallel, so that a slow target doesn't delay the others.
         std::thread::scope(|scope| {
             for target in &mut found {
                 scope.spawn(|| scrape(monitor, target, interval));
             }
         });
-        // what was there before and is not any more has no values
+        // Mark the series of targets that have disappeared as stale.
         let at = now();
         let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
         for gone in monitor.targets.replace(job, found) {
@@ -52,7 +52,7 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
     let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
     let mut add = |mut labels: Labels, value: f64| {
         for (name, value) in &target.labels.0 {
-            // a target must not pass for another
+            // Target labels override scraped ones, so that a target can't impersonate another.
             if let Some(own) = labels.0.insert(name.clone(), value.clone()) {
                 labels.set(&format!("exported_{name}"), own);
             }
@@ -77,13 +77,13 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
     (target.series, target.scraped, target.took) = (seen, at, took);
 }
 
-/// Reads what a target says: `name{label="value"} 1.5`, a line each. Times are ignored, comments too.
+/// Parses one `name{label="value"} 1.5` sample per line. Timestamps and comments are ignored.
 fn read(text: &str) -> Result<Vec<(Labels, f64)>, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut samples = Vec::new();
     for line in lines {
         if samples.len() == MOST_SAMPLES {
-            return Err(format!("more than {MOST_SAMPLES} samples"));
+            return Err(format!("the target returned more than {MOST_SAMPLES} samples"));
         }
         samples.push(sample(line).ok_or_else(|| format!("expected a sample, got {:?}", cut(line)))?);
     }
@@ -113,7 +113,7 @@ fn sample(line: &str) -> Option<(Labels, f64)> {
     (name > 0).then_some((labels, value.parse().ok()?))
 }
 
-/// A text in quotes, and what follows it. Escapes are `\\`, `\"` and `\n`.
+/// Parses a quoted string and returns it with the remaining text. The escapes are `\\`, `\"` and `\n`.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let mut value = String::new();
     let mut chars = text.strip_prefix('"')?.char_indices();

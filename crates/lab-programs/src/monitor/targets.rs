@@ -1,5 +1,5 @@
-//! Who is scraped: targets by address, by name, and those that a swarm's managers know. The labels that a swarm gives them are
-//! those of Prometheus' `dockerswarm_sd_configs`.
+//! Target discovery from static addresses, DNS and a swarm's managers. Swarm targets get the same labels as with
+//! Prometheus's `dockerswarm_sd_configs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -13,44 +13,44 @@ use super::lock;
 use crate::docker::Docker;
 use crate::resolve::{Kind, Resolver};
 
-/// The managers may take so long.
+/// The timeout for requests to a manager.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// Labels that only serve to find and name a target begin with this.
+/// The prefix of internal labels, which are removed after relabelling.
 const META: &str = "__";
 const SWARM: &str = "__meta_dockerswarm_";
 
-/// Somebody to scrape.
+/// A scrape target.
 #[derive(Debug, Clone, Default)]
 pub struct Target {
-    /// `host:port`.
+    /// The address as `host:port`.
     pub address: String,
-    /// Where the metrics are.
+    /// The URL path of the metrics.
     pub path: String,
-    /// What its series are labelled with.
+    /// The labels added to all of its series.
     pub labels: Labels,
-    /// The series that it had when last scraped.
+    /// The series from the last scrape.
     pub series: BTreeSet<Labels>,
-    /// When that was, in milliseconds since 1970; how long it took, in seconds; what went wrong.
+    /// The time of the last scrape in Unix milliseconds. `took` is its duration in seconds.
     pub scraped: i64,
     pub took: f64,
     pub error: Option<String>,
 }
 
-/// The targets of all jobs, as last found.
+/// The most recently discovered targets of each job.
 pub struct Targets(Vec<Mutex<Vec<Target>>>);
 
 impl Targets {
-    /// None yet.
+    /// Creates an empty target list for each job.
     pub fn new(config: &Config) -> Self {
         Self(config.scrape_configs.iter().map(|_| Mutex::default()).collect())
     }
 
-    /// All of them.
+    /// Returns the targets of all jobs.
     pub fn all(&self) -> Vec<Target> {
         self.0.iter().flat_map(|job| lock(job).clone()).collect()
     }
 
-    /// The targets of a job now, with what is known of those that were there before.
+    /// Discovers a job's targets. Targets that were already known keep their list of series.
     pub fn find(&self, job: &Job) -> Vec<Target> {
         let found = discover(job);
         let known: Vec<Target> = self.0.iter().flat_map(|job| lock(job).clone()).collect();
@@ -106,7 +106,7 @@ fn discover(job: &Job) -> Vec<Target> {
     targets
 }
 
-/// What the job makes of it; `None`: no target.
+/// Applies the job's relabelling rules. Returns `None` if the target is dropped.
 fn target(job: &Job, mut labels: Labels) -> Option<Target> {
     labels.set("job", &job.job_name);
     labels.set("__metrics_path__", &job.metrics_path);
@@ -127,7 +127,7 @@ fn target(job: &Job, mut labels: Labels) -> Option<Target> {
 fn ask(swarm: &Swarm, path: &str) -> Result<Vec<Value>, String> {
     match Docker::at(&swarm.host)?.get(path, PATIENCE) {
         Ok(Value::Array(all)) => Ok(all),
-        Ok(_) => Err(format!("{path} is answered with something else than a list")),
+        Ok(_) => Err(format!("the response to {path} is not a JSON array")),
         Err(trouble) => Err(trouble.to_string()),
     }
 }
@@ -184,7 +184,7 @@ fn text(value: &Value) -> String {
     }
 }
 
-/// Sets `prefix` and each label's name, made fit for Prometheus.
+/// Copies Docker labels under `prefix`, replacing the characters that Prometheus doesn't allow in label names.
 fn own_labels(labels: &mut Labels, prefix: &str, own: &Value) {
     for (name, value) in own.as_object().into_iter().flatten() {
         let name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();

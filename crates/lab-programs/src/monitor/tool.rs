@@ -1,5 +1,5 @@
-//! `promtool`: asks a Prometheus, this small one or a genuine one, and checks configuration files. The two of its many commands that
-//! labs need, with its output.
+//! The two `promtool` commands that the labs need, with promtool's output format. One queries this monitor or a real
+//! Prometheus, and the other checks a configuration file.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,5 +1,5 @@
-//! Names and passwords for registries, from a file as `docker login` writes it. Leaves out helpers that keep them elsewhere: no such
-//! program is in a container.
+//! Reads registry credentials from a `config.json` written by `docker login`. Credential helpers are not supported,
+//! because the container has none.
 
 use std::io::Read;
 use std::path::Path;
@@ -8,16 +8,16 @@ use base64::Engine;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use serde_json::{Value, json};
 
-/// The longest file that is read.
+/// The maximum number of bytes read from the file.
 const MOST: u64 = 1 << 20;
-/// What Docker's own registry is called in such files.
+/// The name of Docker Hub in `config.json`.
 const HUB: &str = "index.docker.io";
 
-/// What a file knows; nothing, where there is none.
+/// The contents of `config.json`, or no credentials if the file doesn't exist.
 #[derive(Debug, Default)]
 pub struct Credentials(Value);
 
-/// The registry that an image comes from, by the rules of `docker pull`.
+/// Returns the registry of an image reference, following the rules of `docker pull`.
 pub fn registry(image: &str) -> &str {
     match image.split_once('/') {
         Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => match host {
@@ -29,19 +29,19 @@ pub fn registry(image: &str) -> &str {
 }
 
 impl Credentials {
-    /// `Err`: there is a file that cannot be used.
+    /// Reads the file. A missing file is not an error.
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut text = String::new();
         let read = std::fs::File::open(path).and_then(|file| file.take(MOST).read_to_string(&mut text));
         match read {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
-            Err(error) => Err(format!("reading {}: {error}", path.display())),
-            // the parser's own words could quote a password
-            Ok(_) => serde_json::from_str(&text).map(Self).map_err(|_| format!("{} is no JSON", path.display())),
+            Err(error) => Err(format!("failed to read {}: {error}", path.display())),
+            // Omit the parser's error, because it could quote a password.
+            Ok(_) => serde_json::from_str(&text).map(Self).map_err(|_| format!("{} is not valid JSON", path.display())),
         }
     }
 
-    /// The header that lets an engine ask this image's registry.
+    /// Returns the `X-Registry-Auth` header for the image's registry, if there are credentials for it.
     pub fn header(&self, image: &str) -> Option<String> {
         let registry = registry(image);
         let host = |key: &str| {
@@ -78,7 +78,7 @@ mod tests {
         for image in ["nginx", "team/shop:1", "docker.io/library/nginx"] {
             assert_eq!(password(image).as_deref(), Some("hub"), "{image}");
         }
-        assert_eq!(password("registry/shop"), Some("hub".into()), "no registry without a dot or a port");
+        assert_eq!(password("registry/shop"), Some("hub".into()), "a registry host must have a dot or a port");
         assert_eq!(password("registry:5001/shop"), None);
         assert_eq!(Credentials::read(Path::new("/nonexistent")).unwrap().header("nginx"), None);
     }

@@ -1,37 +1,37 @@
-//! What is to be done about a service, given what it is and what its tag means now. Pure.
+//! Decides what to do with a service, given its state and its tag's current digest. This module does no I/O.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// A service, as far as it matters here.
+/// A service whose image tag is being followed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Followed {
     pub id: String,
     pub name: String,
-    /// Its version: an update is refused if somebody else has changed the service since.
+    /// The service's version. An update is rejected if the service has changed since.
     pub version: u64,
     /// Repository and tag.
     pub image: String,
-    /// All that it is to be, as its users wrote it.
+    /// The complete service spec.
     pub spec: Value,
-    /// What it runs; none, where its image was given without.
+    /// The digest that the image is pinned to, if any.
     pub digest: Option<String>,
-    /// How its last update stands: `updating`, `completed`, `rollback_completed` and others.
+    /// The state of the last update, such as `updating`, `completed` or `rollback_completed`.
     pub update: String,
 }
 
-/// What a service's tasks tell.
+/// The image digests of a service's tasks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tasks {
-    /// The digests that they have had.
+    /// The digests of all tasks, including old ones.
     pub digests: BTreeSet<String>,
-    /// Those of the ones that are to run.
+    /// The digests of the tasks whose desired state is `running`.
     pub running: BTreeSet<String>,
 }
 
 impl Tasks {
-    /// From an engine's list.
+    /// Collects the digests from a task list returned by the engine.
     pub fn read(tasks: &Value) -> Self {
         let mut all = Self::default();
         for task in tasks.as_array().into_iter().flatten() {
@@ -46,23 +46,23 @@ impl Tasks {
     }
 }
 
-/// What is to be done.
+/// The next action for a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
-    /// It runs what its tag means.
+    /// The service is up to date.
     Nothing,
-    /// An update is under way, and its end is awaited.
+    /// An update is in progress, so wait for it to finish.
     Wait,
-    /// Its update has stopped half-way.
+    /// The update is paused.
     Stuck,
     Update,
-    /// The tag means what was rolled back from.
+    /// The tag points to an image that the service was rolled back from.
     RolledBack,
-    /// The tag means what the service had before the present one.
+    /// The tag points to an image that the service ran before its current one.
     Older,
 }
 
-/// `None`: it names a digest alone, or nothing, and there is no tag to follow.
+/// Parses a service. Returns `None` if it has no image, or only a digest without a tag to follow.
 pub fn read(service: &Value) -> Option<Followed> {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let image = service.pointer("/Spec/TaskTemplate/ContainerSpec/Image")?.as_str()?;
@@ -85,7 +85,7 @@ fn has_tag(image: &str) -> bool {
     image.rsplit('/').next().is_some_and(|last| last.contains(':'))
 }
 
-/// Repository and tag, and the digest.
+/// Splits an image reference into `repository:tag` and the digest.
 pub fn split(image: &str) -> (&str, Option<String>) {
     match image.split_once('@') {
         Some((image, digest)) => (image, Some(digest.to_owned())),
@@ -94,15 +94,17 @@ pub fn split(image: &str) -> (&str, Option<String>) {
 }
 
 impl Followed {
-    /// `now`: the digest that the tag means. `back`: the service may return to one that it had before, since the same build gives the
-    /// same digest, but never to one that was rolled back from. `moved`: the tag was seen to move there, so somebody wants it,
-    /// whatever the service had before.
+    /// Returns the next action, given that the tag currently resolves to the digest `now`.
+    ///
+    /// `back` allows returning to a previous image, because rebuilding the same source gives the same digest. It never
+    /// allows an image that was rolled back. `moved` means that the tag was seen moving to `now`. That is deliberate,
+    /// so it overrides the service's history.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
         let had = tasks.digests.contains(now);
         match self.update.as_str() {
             "updating" | "rollback_started" => Step::Wait,
             _ if self.digest.as_deref() == Some(now) => match tasks.running.iter().any(|running| running != now) {
-                // so it is until the managers begin an update, and when they have given one up
+                // Tasks also differ from the spec before the managers start an update, and after they pause one.
                 true if self.update.ends_with("paused") => Step::Stuck,
                 true => Step::Wait,
                 false => Step::Nothing,
@@ -136,17 +138,21 @@ mod tests {
         };
         assert_eq!(step("now", "completed", false), Step::Nothing);
         assert_eq!(step("new", "completed", false), Step::Update);
-        assert_eq!(step("new", "rollback_completed", false), Step::Update, "the mended one after the bad one");
+        assert_eq!(step("new", "rollback_completed", false), Step::Update, "a fixed image follows the bad one");
         assert_eq!(step("new", "updating", false), Step::Wait);
         assert_eq!(step("old", "completed", false), Step::Older);
         assert_eq!(step("old", "completed", true), Step::Update);
-        assert_eq!(step("bad", "rollback_completed", true), Step::RolledBack, "else it would fail for ever");
+        assert_eq!(
+            step("bad", "rollback_completed", true),
+            Step::RolledBack,
+            "otherwise it would retry the bad image forever"
+        );
         let fresh = service("r:5000/shop:1@new", "").unwrap();
-        assert_eq!(fresh.step("new", &tasks, false, false), Step::Wait, "nobody has begun the update yet");
+        assert_eq!(fresh.step("new", &tasks, false, false), Step::Wait, "the update has not started yet");
         assert_eq!(fresh.step("new", &Tasks::default(), false, false), Step::Nothing, "a service without tasks");
         assert_eq!(service("r:5000/shop:1@new", "paused").unwrap().step("new", &tasks, false, false), Step::Stuck);
         let wanted = |update| service("r:5000/shop:1@now", update).unwrap().step("old", &tasks, false, true);
-        assert_eq!(wanted("completed"), Step::Update, "somebody has moved the tag back");
+        assert_eq!(wanted("completed"), Step::Update, "the tag was moved back deliberately");
         assert_eq!(wanted("rollback_completed"), Step::Update);
         assert_eq!(wanted("updating"), Step::Wait);
     }

@@ -1,9 +1,9 @@
-//! Follows services' tags: where a registry has a new image for a tag, the service is updated to it, and Docker's rolling update does
-//! the rest. Swarmpit's label says which services want that.
+//! Updates services when their image tag points to a new image in the registry. Docker's rolling update does the rest.
+//! Services opt in with Swarmpit's label.
 //!
-//! The registries are asked by the engine, not from here: so its certificates, its insecure registries and its view of the network
-//! hold, and what it finds its nodes find too. What a service had before tell its own tasks, so nothing is kept here but what the tags
-//! meant at the last look.
+//! Registries are queried through the engine, so its certificates, insecure registries and network access apply, and
+//! the nodes can pull whatever it finds. A service's history is derived from its tasks, so the only state kept here is
+//! each tag's digest at the last poll.
 
 mod credentials;
 mod follow;
@@ -21,24 +21,24 @@ use follow::{Followed, Step, Tasks};
 use crate::docker::{Docker, SOCKET, Trouble, printable, query};
 use crate::server;
 
-/// Swarmpit's own, with the value `true`.
+/// Swarmpit's autoredeploy label, as a filter.
 const LABEL: &str = "swarmpit.service.deployment.autoredeploy=true";
-/// How long the engine may take, which itself asks a registry.
+/// The timeout for requests to the engine, which may itself be waiting for a registry.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// How often an update is looked at while its end is awaited.
+/// The polling interval while waiting for an update to finish.
 const MOMENT: Duration = Duration::from_millis(500);
-/// `sha256:` and twelve digits.
+/// The length of a shortened digest: `sha256:` and twelve digits.
 const SHOWN: usize = 19;
 const USAGE: &str = "usage: redeploy [OPTIONS] [SERVICE...]
 
-Updates services when their images' tags mean something new: those named, or all with the label
-swarmpit.service.deployment.autoredeploy=true. It runs where a manager's /var/run/docker.sock is mounted. For registries with
-passwords mount a file of `docker login` as /root/.docker/config.json.
+Updates services when their image tag points to a new image. Follows the named services, or else all services with
+the label swarmpit.service.deployment.autoredeploy=true. Requires a manager's /var/run/docker.sock to be mounted.
+For private registries, mount the file written by `docker login` at /root/.docker/config.json.
 
-  --interval SECONDS  time between two looks, 60 unless said (REDEPLOY_INTERVAL); Docker Hub counts each
-  --once              look once, await the updates, and end: with 0 if all services run what their tags mean, else with 1
-  --timeout SECONDS   with --once: how long the updates may take, 600 unless said
-  --back              also return to an image that the service had before";
+  --interval SECONDS  time between polls (default: 60, or REDEPLOY_INTERVAL); Docker Hub counts each poll
+  --once              poll once and wait for the updates; exit with 0 if all services are up to date, or else 1
+  --timeout SECONDS   with --once, how long to wait for the updates (default: 600)
+  --back              allow returning to an image that the service ran before";
 
 struct Options {
     interval: Duration,
@@ -52,7 +52,7 @@ impl Options {
     fn read(args: Vec<String>) -> Result<Self, String> {
         let seconds = |name: &str, text: Option<String>| {
             let seconds = text.as_deref().and_then(|text| text.parse().ok()).filter(|seconds| *seconds > 0);
-            seconds.map(Duration::from_secs).ok_or(format!("{name} needs a number of seconds"))
+            seconds.map(Duration::from_secs).ok_or(format!("{name} must be a positive number of seconds"))
         };
         let interval = std::env::var("REDEPLOY_INTERVAL").ok().filter(|text| !text.is_empty());
         let mut options = Self {
@@ -96,7 +96,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
         }
     };
     let once = options.once;
-    // an update that is under way is the managers', and needs nobody here
+    // It is safe to exit at any time, because the managers finish any update in progress.
     if let Err(error) = server::end_when_stopped(move |_| i32::from(once)) {
         eprintln!("redeploy: {error}");
     }
@@ -110,24 +110,24 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
     if options.once {
         return if redeploy.once(options.timeout) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
-    println!("redeploy looks every {} s", options.interval.as_secs());
+    println!("redeploy polls every {} s", options.interval.as_secs());
     loop {
         redeploy.look(&mut BTreeMap::new());
         std::thread::sleep(options.interval);
     }
 }
 
-/// What tags mean, or why nobody knows.
+/// The digest of each tag, or the error from resolving it.
 type Meanings = BTreeMap<String, Result<String, String>>;
 
 struct Redeploy {
     docker: Docker,
     back: bool,
-    /// Only these.
+    /// The services to follow. If empty, all services with the label are followed.
     services: Vec<String>,
-    /// What was last said of each service: only what is new is said.
+    /// The last message logged for each service, used to suppress repeats.
     said: BTreeMap<String, String>,
-    /// What each service's tag meant at the last look, and whether it has moved since the last update.
+    /// For each service, its tag's digest at the last poll, and whether the tag has moved since the last update.
     meant: BTreeMap<String, (String, bool)>,
 }
 
@@ -139,7 +139,7 @@ impl Redeploy {
         }
     }
 
-    /// Looks until nothing is under way any more. Whether all services run what their tags mean.
+    /// Polls until no update is in progress. Returns whether all services are up to date.
     fn once(&mut self, timeout: Duration) -> bool {
         let (end, mut tags) = (Instant::now() + timeout, BTreeMap::new());
         loop {
@@ -152,7 +152,7 @@ impl Redeploy {
                 }
                 Some(Outcome::UnderWay) if Instant::now() < end => std::thread::sleep(MOMENT),
                 Some(Outcome::UnderWay) => {
-                    println!("updates still run after {} seconds", timeout.as_secs());
+                    println!("updates are still in progress after {} seconds", timeout.as_secs());
                     return false;
                 }
                 _ => return false,
@@ -160,8 +160,8 @@ impl Redeploy {
         }
     }
 
-    /// Looks at all services once, and updates those that want it. `tags`: what is known of them already. `None`: there was no way to
-    /// look.
+    /// Checks every service once and updates those that are out of date. `tags` caches resolved digests. Returns `None`
+    /// if the services could not be listed.
     fn look(&mut self, tags: &mut Meanings) -> Option<Outcome> {
         let services = match self.followed() {
             Ok(services) => services,
@@ -172,21 +172,21 @@ impl Redeploy {
         };
         self.said.remove("swarm");
         let credentials = Credentials::read(&credentials_file()).unwrap_or_else(|why| {
-            self.say("passwords", why);
+            self.say("credentials", why);
             Credentials::default()
         });
-        // a registry is not waited for again and again
+        // Remember unreachable registries, so that each causes only one timeout per poll.
         let mut away = BTreeSet::new();
         let mut all = Outcome::Done;
         for service in &services {
             let registry = credentials::registry(&service.image).to_owned();
             let now = tags.entry(service.image.clone()).or_insert_with(|| match away.contains(&registry) {
-                true => Err(format!("{registry} does not answer")),
+                true => Err(format!("registry {registry} is unavailable")),
                 false => self.meant(&service.image, &credentials).map_err(|trouble| {
                     if matches!(trouble.status, 0 | 500..) {
                         away.insert(registry);
                     }
-                    format!("asking for {}: {trouble}", service.image)
+                    format!("failed to resolve {}: {trouble}", service.image)
                 }),
             });
             let outcome = match now.clone() {
@@ -211,7 +211,7 @@ impl Redeploy {
         let mut all = Vec::new();
         for service in found.as_array().into_iter().flatten() {
             let name = service["Spec"]["Name"].as_str().unwrap_or_default();
-            // the engine also finds names that only begin so
+            // The engine's name filter also matches prefixes.
             if !self.services.is_empty() && !self.services.iter().any(|wanted| wanted == name) {
                 continue;
             }
@@ -222,12 +222,12 @@ impl Redeploy {
         }
         let missing = |name: &&String| !all.iter().any(|service| service.name == **name);
         match self.services.iter().find(missing) {
-            Some(name) => Err(format!("no service {name:?} with a tag to follow")),
+            Some(name) => Err(format!("service {name:?} does not exist or has no tag to follow")),
             None => Ok(all),
         }
     }
 
-    /// The digest that a tag means.
+    /// Resolves a tag to its digest.
     fn meant(&self, image: &str, credentials: &Credentials) -> Result<String, Trouble> {
         let headers: Vec<String> = credentials.header(image).into_iter().collect();
         let target = format!("/distribution/{image}/json");
@@ -235,7 +235,9 @@ impl Redeploy {
         let answer = self.docker.ask(question, PATIENCE)?;
         let digest = answer.pointer("/Descriptor/digest").and_then(Value::as_str);
         let digest = digest.filter(|digest| digest.len() < 256 && !digest.chars().any(char::is_control));
-        digest.map(str::to_owned).ok_or(Trouble { status: 500, message: "the registry names no digest".to_owned() })
+        digest
+            .map(str::to_owned)
+            .ok_or(Trouble { status: 500, message: "the registry returned no valid digest".to_owned() })
     }
 
     fn tasks(&self, service: &Followed) -> Result<Tasks, Trouble> {
@@ -249,29 +251,31 @@ impl Redeploy {
         let tasks = match self.tasks(service) {
             Ok(tasks) => tasks,
             Err(trouble) => {
-                self.say(&service.name, format!("asking for its tasks: {trouble}"));
+                self.say(&service.name, format!("failed to list tasks: {trouble}"));
                 return Outcome::Failed;
             }
         };
         let (image, name) = (&service.image, &service.name);
-        // as much of it as Docker shows of ids
+        // Shorten the digest to the length of Docker's short IDs.
         let short = now.get(..SHOWN).unwrap_or(now);
         let (before, moved) = self.meant.remove(name).unwrap_or_else(|| (now.to_owned(), false));
         let mut moved = moved || before != now;
         let (what, outcome) = match service.step(now, &tasks, self.back, moved) {
-            Step::Nothing => (format!("runs {image} as it is now, {short}"), Outcome::Done),
-            Step::Wait => ("an update is under way".to_owned(), Outcome::UnderWay),
+            Step::Nothing => (format!("runs {image} and is up to date ({short})"), Outcome::Done),
+            Step::Wait => ("an update is in progress".to_owned(), Outcome::UnderWay),
             Step::Stuck => {
-                let what = format!("its update to {short} has stopped half-way; docker service ps {name} says more");
+                let what = format!("the update to {short} is paused; run `docker service ps {name}` for details");
                 (what, Outcome::Failed)
             }
             Step::RolledBack => {
-                let what = format!("was rolled back from {short}, which {image} still means; waits for another");
+                let what =
+                    format!("was rolled back from {short}, which {image} still points to; waiting for a new image");
                 (what, Outcome::Failed)
             }
             Step::Older => {
-                let what =
-                    format!("{image} is back at {short}, which the service had before; left as it is (see --back)");
+                let what = format!(
+                    "{image} points to {short}, which the service ran before; not updating (pass --back to allow this)"
+                );
                 (what, Outcome::Failed)
             }
             Step::Update => match self.update(service, now, credentials) {
@@ -279,9 +283,9 @@ impl Redeploy {
                     moved = false;
                     (format!("{image} has moved: updating to {short}"), Outcome::UnderWay)
                 }
-                // somebody else was faster; what that was is seen at the next look
+                // Another client updated the service first. The next poll will see that change.
                 Err(trouble) if trouble.message.contains("out of sequence") => return Outcome::UnderWay,
-                Err(trouble) => (format!("updating to {short}: {trouble}"), Outcome::Failed),
+                Err(trouble) => (format!("failed to update to {short}: {trouble}"), Outcome::Failed),
             },
         };
         self.meant.insert(name.clone(), (now.to_owned(), moved));
@@ -290,7 +294,7 @@ impl Redeploy {
     }
 
     fn update(&self, service: &Followed, digest: &str, credentials: &Credentials) -> Result<(), Trouble> {
-        // the whole specification goes back; if it has another version by now, the engine refuses it
+        // Send the whole spec back. The engine rejects it if the service's version has changed.
         let mut spec = service.spec.clone();
         spec["TaskTemplate"]["ContainerSpec"]["Image"] = format!("{}@{digest}", service.image).into();
         let version = service.version.to_string();
@@ -301,7 +305,8 @@ impl Redeploy {
     }
 }
 
-/// How it stands with a service; with all, what comes last here: an end is awaited also where another has failed.
+/// The status of a service. The overall status is the maximum, so that updates are awaited even if another one has
+/// failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Done,

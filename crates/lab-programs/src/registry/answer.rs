@@ -1,4 +1,4 @@
-//! What a registry answers: statuses, headers, and errors in the words of Docker's registry, which clients show to people.
+//! Registry responses. Errors use the wording of Docker's registry, because clients show them to users.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::names::Digest;
 use crate::server::reason;
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
@@ -18,15 +18,15 @@ pub struct Answer {
 
 #[derive(Debug)]
 enum Body {
-    /// Nothing, or only its length (for HEAD).
+    /// No body, only a length (for HEAD).
     Length(u64),
     Bytes(Vec<u8>),
-    /// So much of a file, from where it stands.
+    /// This many bytes of a file, from its current position.
     File(File, u64),
 }
 
 impl Answer {
-    /// Without a body.
+    /// Creates a response without a body.
     pub fn new(status: u16) -> Self {
         Self { status, headers: Vec::new(), body: Body::Length(0) }
     }
@@ -50,12 +50,12 @@ impl Answer {
         self
     }
 
-    /// Says which content this is, or where it is kept.
+    /// Adds the `Docker-Content-Digest` header.
     pub fn about(self, digest: &Digest) -> Self {
         self.with("Docker-Content-Digest", digest)
     }
 
-    /// Writes it. `head_only`: the client has asked by HEAD.
+    /// Writes the response. Set `head_only` for a HEAD request.
     pub fn write(self, to: &mut impl Write, head_only: bool) -> io::Result<()> {
         let length = match &self.body {
             Body::Length(length) | Body::File(_, length) => *length,
@@ -83,7 +83,7 @@ impl Answer {
     }
 }
 
-/// What went wrong, as the specification names it.
+/// An error code from the distribution specification.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Code {
     BlobUnknown,
@@ -105,7 +105,7 @@ pub enum Code {
 }
 
 impl Code {
-    /// Status, name and message.
+    /// Returns the HTTP status, the code's name and its message.
     fn words(self) -> (u16, &'static str, &'static str) {
         match self {
             Self::BlobUnknown => (404, "BLOB_UNKNOWN", "blob unknown to registry"),
@@ -127,7 +127,7 @@ impl Code {
         }
     }
 
-    /// The error, with what it is about.
+    /// Builds the error response with the given `detail`.
     pub fn about(self, detail: Value) -> Answer {
         let (status, code, message) = self.words();
         let mut answer = Answer::json(&json!({ "errors": [{ "code": code, "message": message, "detail": detail }] }));

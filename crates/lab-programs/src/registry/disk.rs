@@ -1,8 +1,8 @@
-//! What a registry has on its disk: blobs once each, and for each repository small files that name the blobs, manifests and tags
-//! in it. The files are those of Docker's own registry, so either can go on with the other's volume.
+//! The registry's storage. Each blob is stored once, and each repository has small link files for its blobs, manifests
+//! and tags. The layout matches Docker's registry, so either can use the other's volume.
 //!
-//! Whatever is written stands beside its path first and is then renamed: who is killed half-way leaves nothing half there. Leaves
-//! out uploads ([`super::uploads`]) and collecting what nothing names any more.
+//! Files are written under a temporary name and then renamed, so a crash never leaves a partial file. Uploads are
+//! handled in [`super::uploads`]. There is no garbage collection.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
@@ -12,13 +12,13 @@ use super::manifest;
 use super::names::{Digest, Name, Reference, Tag, by_parts};
 use crate::random_name;
 
-/// The files, below `docker/registry/v2` as there.
+/// The files under `docker/registry/v2`, as in Docker's registry.
 #[derive(Debug)]
 pub struct Store {
     root: PathBuf,
 }
 
-/// What is not there is no failure.
+/// Converts a "not found" error to `None`.
 fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(there) => Ok(Some(there)),
@@ -28,7 +28,7 @@ fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
 }
 
 impl Store {
-    /// `folder`: the volume. It is made if it is missing, so that a registry that cannot write says so when it starts.
+    /// Opens the store in `folder`. Missing directories are created, so that an unwritable volume fails at startup.
     pub fn open(folder: &Path) -> io::Result<Self> {
         let root = folder.join("docker/registry/v2");
         fs::create_dir_all(root.join("blobs"))?;
@@ -57,7 +57,7 @@ impl Store {
         self.repository(name).join("_manifests/tags").join(tag.as_str())
     }
 
-    /// A blob of this repository, and its length.
+    /// Opens a blob in this repository and returns it with its length.
     pub fn blob(&self, name: &Name, digest: &Digest) -> io::Result<Option<(File, u64)>> {
         if !self.layer(name, digest).join("link").exists() {
             return Ok(None);
@@ -67,7 +67,7 @@ impl Store {
         Ok(Some((file, length)))
     }
 
-    /// Takes a file that was received whole as a blob.
+    /// Moves a completed upload into the store as a blob.
     pub fn take_blob(&self, name: &Name, digest: &Digest, file: &Path) -> io::Result<()> {
         let path = self.blob_file(digest);
         fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
@@ -75,7 +75,7 @@ impl Store {
         name_it(&self.layer(name, digest), digest)
     }
 
-    /// Has a blob of another repository in this one, too. Whether it was there.
+    /// Mounts a blob from another repository into this one. Returns whether the blob exists.
     pub fn mount(&self, name: &Name, digest: &Digest, from: &Name) -> io::Result<bool> {
         if self.blob(from, digest)?.is_none() {
             return Ok(false);
@@ -84,17 +84,17 @@ impl Store {
         Ok(true)
     }
 
-    /// Takes a blob out of a repository. Whether it was there.
+    /// Removes a blob from a repository. Returns whether it existed.
     pub fn remove_blob(&self, name: &Name, digest: &Digest) -> io::Result<bool> {
         Ok(found(fs::remove_dir_all(self.layer(name, digest)))?.is_some())
     }
 
-    /// Whether this manifest is in the repository.
+    /// Returns whether the repository has this manifest.
     pub fn has_manifest(&self, name: &Name, digest: &Digest) -> bool {
         self.revision(name, digest).join("link").exists()
     }
 
-    /// A manifest's digest and its bytes.
+    /// Returns a manifest's digest and contents.
     pub fn manifest(&self, name: &Name, reference: &Reference) -> io::Result<Option<(Digest, Vec<u8>)>> {
         let digest = match reference {
             Reference::Digest(digest) => digest.clone(),
@@ -102,7 +102,8 @@ impl Store {
                 let Some(text) = found(fs::read_to_string(self.tag(name, tag).join("current/link")))? else {
                     return Ok(None);
                 };
-                let broken = || io::Error::other(format!("the file of the tag {name}:{tag} holds no digest"));
+                let broken =
+                    || io::Error::other(format!("the link file of tag {name}:{tag} does not contain a valid digest"));
                 Digest::new(text.trim()).ok_or_else(broken)?
             }
         };
@@ -115,7 +116,7 @@ impl Store {
         Ok(Some((digest, bytes)))
     }
 
-    /// Keeps a manifest, and has the tag mean it from now on.
+    /// Stores a manifest and points `tag` to it.
     pub fn put_manifest(&self, name: &Name, tag: Option<&Tag>, bytes: &[u8]) -> io::Result<Digest> {
         let digest = Digest::of(bytes);
         let path = self.blob_file(&digest);
@@ -131,7 +132,7 @@ impl Store {
         Ok(digest)
     }
 
-    /// Removes a tag, or a manifest and all tags that mean it. Whether it was there.
+    /// Removes a tag, or a manifest and all tags that point to it. Returns whether it existed.
     pub fn remove_manifest(&self, name: &Name, reference: &Reference) -> io::Result<bool> {
         let digest = match reference {
             Reference::Tag(tag) => return Ok(found(fs::remove_dir_all(self.tag(name, tag)))?.is_some()),
@@ -146,7 +147,7 @@ impl Store {
         Ok(found(fs::remove_dir_all(self.revision(name, digest)))?.is_some())
     }
 
-    /// A repository's tags, sorted; none where there is no such repository.
+    /// Returns a repository's sorted tags, or `None` if the repository doesn't exist.
     pub fn tags(&self, name: &Name) -> io::Result<Option<Vec<String>>> {
         let Some(entries) = found(fs::read_dir(self.repository(name).join("_manifests/tags")))? else {
             return Ok(None);
@@ -157,7 +158,7 @@ impl Store {
         Ok(Some(tags))
     }
 
-    /// All repositories with a manifest, sorted by their parts.
+    /// Returns all repositories that have a manifest, sorted by path component.
     pub fn repositories(&self) -> Vec<String> {
         let mut all = Vec::new();
         self.visit(&mut |name, folder| {
@@ -169,13 +170,13 @@ impl Store {
         all
     }
 
-    /// Shows each folder of the repositories, with the name that belongs to it.
+    /// Calls `show` with the repository name and path of every directory under `repositories`.
     pub fn visit(&self, show: &mut dyn FnMut(&str, &Path)) {
         let mut folders = vec![(String::new(), self.root.join("repositories"))];
         while let Some((name, folder)) = folders.pop() {
             for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
                 let part = entry.file_name().to_string_lossy().into_owned();
-                // what begins so belongs to a repository and is none
+                // Directories that start with `_` hold a repository's data and are not repositories.
                 if !part.starts_with('_') && entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     let name = if name.is_empty() { part } else { format!("{name}/{part}") };
                     show(&name, &entry.path());
@@ -186,12 +187,12 @@ impl Store {
     }
 }
 
-/// Leaves the digest in a folder, which says that it is there.
+/// Writes the `link` file that marks the digest as present.
 fn name_it(folder: &Path, digest: &Digest) -> io::Result<()> {
     write(&folder.join("link"), digest.as_str().as_bytes())
 }
 
-/// Writes a file that is there whole or not at all.
+/// Writes a file atomically.
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(path);
     fs::create_dir_all(folder)?;

@@ -1,10 +1,10 @@
-//! Manifests, read as far as a registry must: their kind, and what else has to be there for them. Pure.
+//! Parses just enough of a manifest to get its media type and its references. This module does no I/O.
 
 use serde::Deserialize;
 
 use super::names::Digest;
 
-/// The longest manifest, as in Docker's registry.
+/// The maximum size of a manifest in bytes, as in Docker's registry.
 pub const LONGEST: u64 = 4 << 20;
 
 const IMAGES: [&str; 2] =
@@ -12,12 +12,12 @@ const IMAGES: [&str; 2] =
 const INDEXES: [&str; 2] =
     ["application/vnd.docker.distribution.manifest.list.v2+json", "application/vnd.oci.image.index.v1+json"];
 
-/// What a registry knows of a manifest.
+/// The parts of a manifest that the registry needs.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Manifest {
     /// Its media type.
     pub kind: String,
-    /// The blobs that it is made of.
+    /// The config and layer blobs that it references.
     pub blobs: Vec<Digest>,
     /// The manifests that it lists.
     pub manifests: Vec<Digest>,
@@ -36,37 +36,38 @@ struct Written {
 #[derive(Deserialize)]
 struct Descriptor {
     digest: String,
-    /// Where a layer is that nobody may push.
+    /// The locations of a foreign layer, which is not pushed to the registry.
     #[serde(default)]
     urls: Vec<String>,
 }
 
 impl Manifest {
-    /// `claimed`: the media type that its sender names. `Err` says why it is none.
+    /// Parses and validates a manifest. `claimed` is the media type that the client sent.
     pub fn parse(bytes: &[u8], claimed: Option<&str>) -> Result<Self, String> {
         let written: Written = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if written.schema_version != 2 {
-            return Err(format!("schema version {} is not supported; there is 2", written.schema_version));
+            return Err(format!("schema version {} is not supported; expected 2", written.schema_version));
         }
-        // whoever sees an image where others see an index could be shown another image than they
+        // Reject a document that is both an image and an index, because different clients could resolve it to different
+        // images.
         let (known, blobs, manifests) = match (written.config, written.layers, written.manifests) {
             (Some(config), Some(layers), None) => {
                 let pushed = layers.into_iter().filter(|layer| layer.urls.is_empty());
                 (IMAGES, std::iter::once(config).chain(pushed).collect(), vec![])
             }
             (None, None, Some(manifests)) => (INDEXES, vec![], manifests),
-            _ => return Err("it is neither an image (config, layers) nor an index (manifests)".to_owned()),
+            _ => return Err("the manifest is neither an image (config, layers) nor an index (manifests)".to_owned()),
         };
         let kind = written.media_type.unwrap_or_else(|| known[1].to_owned());
         if !known.contains(&kind.as_str()) {
-            return Err(format!("its media type {kind:?} does not fit what it holds"));
+            return Err(format!("media type {kind:?} does not match the manifest's contents"));
         }
         if let Some(claimed) = claimed.filter(|claimed| *claimed != kind) {
-            return Err(format!("its media type is {kind:?}, and it was sent as {claimed:?}"));
+            return Err(format!("the manifest's media type is {kind:?}, but it was sent as {claimed:?}"));
         }
         let digests = |all: Vec<Descriptor>| -> Result<Vec<Digest>, String> {
             let read =
-                |one: Descriptor| Digest::new(&one.digest).ok_or(format!("{:?} is no SHA-256 digest", one.digest));
+                |one: Descriptor| Digest::new(&one.digest).ok_or(format!("{:?} is not a SHA-256 digest", one.digest));
             all.into_iter().map(read).collect()
         };
         Ok(Self { kind, blobs: digests(blobs)?, manifests: digests(manifests)? })
@@ -86,13 +87,16 @@ mod tests {
         let image =
             format!("\"schemaVersion\":2,\"config\":{one},\"layers\":[{one},{{\"digest\":\"?\",\"urls\":[\"u\"]}}]");
         let found = read(format!("{{{image}}}"), Some(IMAGES[1])).unwrap();
-        assert_eq!((found.kind.as_str(), found.blobs.len()), (IMAGES[1], 2), "a layer of elsewhere need not be here");
+        assert_eq!((found.kind.as_str(), found.blobs.len()), (IMAGES[1], 2), "foreign layers are not required");
         let index =
             read(format!("{{\"schemaVersion\":2,\"mediaType\":\"{}\",\"manifests\":[{one}]}}", INDEXES[0]), None);
         assert_eq!(index.unwrap().manifests, [digest]);
-        assert!(read(format!("{{{image},\"manifests\":[{one}]}}"), None).is_err(), "both");
-        assert!(read(format!("{{{image},\"mediaType\":\"{}\"}}", INDEXES[1]), None).is_err(), "no index");
-        assert!(read(format!("{{{image}}}"), Some(IMAGES[0])).is_err(), "sent as another");
+        assert!(read(format!("{{{image},\"manifests\":[{one}]}}"), None).is_err(), "both an image and an index");
+        assert!(
+            read(format!("{{{image},\"mediaType\":\"{}\"}}", INDEXES[1]), None).is_err(),
+            "an image with an index's media type"
+        );
+        assert!(read(format!("{{{image}}}"), Some(IMAGES[0])).is_err(), "sent with a different media type");
         assert!(read("{\"schemaVersion\":1}".to_owned(), None).is_err());
     }
 }

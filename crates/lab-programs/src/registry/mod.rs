@@ -1,8 +1,8 @@
-//! A small registry: keeps images and hands them out, to Docker's own clients and engines, in the files of Docker's own registry and
-//! set up by the same variables.
+//! A small image registry. It works with Docker's clients and engines, and uses the same storage layout and environment
+//! variables as Docker's registry.
 //!
-//! Leaves out signatures, referrers, other stores than the disk, being a mirror, and collecting garbage: what is deleted is no longer
-//! handed out, and its bytes stay, until Docker's registry collects them.
+//! Not supported: signatures, referrers, storage backends other than the filesystem, mirroring and garbage collection.
+//! Deleted content is no longer served, but stays on disk until Docker's registry collects it.
 
 mod answer;
 mod disk;
@@ -37,15 +37,15 @@ use users::Users;
 use crate::http::host_and_port;
 use crate::server::{self, Connections, Head};
 
-/// Clients at the same time: each engine takes three layers at once, and pushes five.
+/// The maximum number of concurrent connections. Each engine pulls three layers at a time and pushes five.
 const MOST_CLIENTS: usize = 256;
-/// How often abandoned uploads are looked for.
+/// The interval between purges of abandoned uploads.
 const CLEANING: Duration = Duration::from_secs(24 * 3600);
-/// How long a client may go on sending what nobody wants any more, so that it reads why; and how much.
+/// The limits on time and bytes for draining a rejected request, so that the client can read the error.
 const FAREWELL: Duration = Duration::from_secs(5);
 const MOST_UNWANTED: u64 = 64 << 20;
 
-/// A registry.
+/// The registry's shared state.
 struct Registry {
     store: Store,
     uploads: Uploads,
@@ -65,25 +65,28 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
 
 fn begin(args: &[String]) -> Result<(), String> {
     if let Some(arg) = args.first() {
-        return Err(format!("unknown argument {arg:?}; it is set up by variables, such as REGISTRY_HTTP_ADDR=:5000"));
+        return Err(format!(
+            "unknown argument {arg:?}; configure the registry with environment variables such as REGISTRY_HTTP_ADDR=:5000"
+        ));
     }
     let settings = Settings::read(std::env::vars())?;
     for name in &settings.ignored {
-        eprintln!("registry: {name} has no effect here");
+        eprintln!("registry: {name} is not supported and will be ignored");
     }
     let failed = |what: String| move |error: io::Error| format!("{what}: {error}");
     let users = match settings.users {
         Some((realm, path)) => {
-            let reading = failed(format!("reading the users in {}", path.display()));
+            let reading = failed(format!("failed to read the htpasswd file {}", path.display()));
             Some(Users::new(realm, path).map_err(reading)?)
         }
         None => None,
     };
     let tls = settings.tls.map(|(certificate, key)| encryption(&certificate, &key)).transpose()?;
-    let store = Store::open(&settings.folder).map_err(failed(format!("using {}", settings.folder.display())))?;
-    // whatever is under way can go on after the next start
+    let store = Store::open(&settings.folder)
+        .map_err(failed(format!("failed to open the storage directory {}", settings.folder.display())))?;
+    // It is safe to exit at any time, because uploads can be resumed after a restart.
     server::end_when_stopped(|_| 0)?;
-    let listener = listen(&settings.address).map_err(failed(format!("listening on {}", settings.address)))?;
+    let listener = listen(&settings.address).map_err(failed(format!("failed to listen on {}", settings.address)))?;
     println!("registry listening on {}, images in {}", settings.address, settings.folder.display());
     let registry = Arc::new(Registry { store, uploads: Uploads::default(), users, deletes: settings.deletes });
     let cleaned = registry.clone();
@@ -98,7 +101,7 @@ fn begin(args: &[String]) -> Result<(), String> {
 }
 
 fn encryption(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
-    let wrong = |path: &Path, why: String| format!("reading {}: {why}", path.display());
+    let wrong = |path: &Path, why: String| format!("failed to load {}: {why}", path.display());
     let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
     let chain: Vec<CertificateDer<'_>> = chain.map_err(|error| wrong(certificate, error.to_string()))?;
     let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, error.to_string()))?;
@@ -118,11 +121,11 @@ fn listen(address: &str) -> io::Result<TcpListener> {
     }
 }
 
-/// Answers for ever.
+/// Serves requests forever.
 fn serve(registry: &Arc<Registry>, listener: &TcpListener, tls: Option<Arc<ServerConfig>>) {
     let connections = Connections::new(MOST_CLIENTS, 1 << 20);
     let registry = registry.clone();
-    // whoever hangs up is told nothing, and nobody else is concerned
+    // Ignore I/O errors, because they affect only this client's connection.
     connections.serve(listener, server::too_many, move |stream| drop(connection(&registry, stream, tls.clone())));
 }
 
@@ -140,7 +143,7 @@ fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerCon
         None => exchange(registry, &mut stream.try_clone()?, stream)?,
     };
     if !taken {
-        // closed at once, the answer could be lost behind what the client still sends
+        // Drain the request first. Closing while the client is still sending could discard the response.
         stream.shutdown(Shutdown::Write)?;
         let (end, mut stream) = (Instant::now() + FAREWELL, stream.take(MOST_UNWANTED));
         let mut piece = vec![0; 16 << 10];
@@ -149,7 +152,7 @@ fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerCon
     Ok(())
 }
 
-/// Two directions of one connection, which is read by a buffer and written to past it.
+/// Shares a connection between a buffered reader and direct writes.
 struct Both<'a, S>(&'a std::cell::RefCell<&'a mut S>);
 
 impl<S: Read> Read for Both<'_, S> {
@@ -158,7 +161,7 @@ impl<S: Read> Read for Both<'_, S> {
     }
 }
 
-/// Answers one request. Whether all of it was read.
+/// Handles one request. Returns whether its body was read completely.
 fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStream) -> io::Result<bool> {
     let stream = std::cell::RefCell::new(stream);
     let mut reader = BufReader::with_capacity(64 << 10, Both(&stream));
@@ -198,7 +201,7 @@ fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStr
     Ok(taken)
 }
 
-/// What goes wrong here is for the log, not for the client.
+/// Logs an internal error and returns a generic response that hides the details from the client.
 fn broken(head: &Head, error: &io::Error) -> Answer {
     eprintln!("registry: {} {}: {error}", head.method.escape_debug(), head.path().escape_debug());
     Code::Unknown.about(json!(null))

@@ -1,5 +1,5 @@
-//! What a registry's paths are made of: repositories, tags, digests, uploads. Each can only be had by its grammar, so that no name
-//! of a client's leads anywhere else on the disk.
+//! Validated path components: repository names, tags, digests and upload IDs. Each can only be created by parsing, so
+//! client input can't escape the storage directory.
 
 use std::cmp::Ordering;
 use std::{fmt, io};
@@ -8,9 +8,9 @@ use ring::digest::{Context, SHA256};
 
 use crate::random_name;
 
-/// The longest name of a repository, as in Docker's registry.
+/// The maximum length of a repository name, as in Docker's registry.
 const LONGEST_NAME: usize = 255;
-/// The longest tag (OCI distribution specification).
+/// The maximum length of a tag (OCI distribution specification).
 const LONGEST_TAG: usize = 128;
 
 macro_rules! checked_text {
@@ -33,10 +33,10 @@ macro_rules! checked_text {
     };
 }
 
-checked_text!(Name, "A repository: parts of small letters and digits, with slashes between.");
+checked_text!(Name, "A repository name: lowercase alphanumeric components separated by slashes.");
 checked_text!(Tag, "A tag.");
-checked_text!(Digest, "`sha256:` and 64 digits. Other algorithms are left out: nobody pushes with them.");
-checked_text!(UploadId, "An upload's own name.");
+checked_text!(Digest, "`sha256:` and 64 hex digits. Other algorithms are unsupported because clients don't use them.");
+checked_text!(UploadId, "The ID of an upload.");
 
 impl Name {
     pub fn new(text: &str) -> Option<Self> {
@@ -45,7 +45,7 @@ impl Name {
     }
 }
 
-/// Whether letters and digits stand at both ends, and between them single separators: `.`, `_`, `__` or dashes.
+/// Returns whether `part` consists of lowercase alphanumeric runs joined by `.`, `_`, `__` or dashes.
 fn is_part(part: &str) -> bool {
     let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let separators = part.split(plain).filter(|between| !between.is_empty());
@@ -53,7 +53,7 @@ fn is_part(part: &str) -> bool {
     part.starts_with(plain) && part.ends_with(plain) && separators.into_iter().all(known)
 }
 
-/// The order of repositories in a catalogue: part by part, so that a folder's repositories stay together.
+/// Compares repository names by path component, so that those with a common parent stay together in the catalog.
 pub fn by_parts(a: &str, b: &str) -> Ordering {
     a.split('/').cmp(b.split('/'))
 }
@@ -73,19 +73,19 @@ impl Digest {
         fits.then(|| Self(text.to_owned()))
     }
 
-    /// That of a few bytes.
+    /// Computes the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Self {
         let mut hash = Context::new(&SHA256);
         hash.update(bytes);
         Self::from_hash(hash)
     }
 
-    /// That of all bytes that were hashed.
+    /// Finishes an incremental hash.
     pub fn from_hash(hash: Context) -> Self {
         Self(hash.finish().as_ref().iter().fold("sha256:".to_owned(), |text, byte| text + &format!("{byte:02x}")))
     }
 
-    /// Without the algorithm.
+    /// Returns the hex digits without the algorithm prefix.
     pub fn hex(&self) -> &str {
         &self.0["sha256:".len()..]
     }
@@ -97,13 +97,13 @@ impl UploadId {
         fits.then(|| Self(text.to_owned()))
     }
 
-    /// One that nobody can guess.
+    /// Generates an unguessable ID.
     pub fn draw() -> io::Result<Self> {
         random_name().map(Self)
     }
 }
 
-/// What a manifest is asked for by.
+/// A tag or digest that identifies a manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reference {
     Tag(Tag),

@@ -1,5 +1,5 @@
-//! The registry's routes: the OCI distribution specification 1.1, as far as Docker's own registry has it (no referrers), in its
-//! words.
+//! The registry's HTTP routes. They implement the OCI distribution specification 1.1 as Docker's registry does, without
+//! referrers.
 
 use std::io::{self, BufRead, Seek, SeekFrom};
 
@@ -13,20 +13,20 @@ use super::uploads::{Refused, Upload};
 use crate::http::{self, Body, BodyError};
 use crate::server::Head;
 
-/// Names on one page unless fewer are asked for, and at most.
+/// The default and maximum page sizes for listings.
 const PAGE: usize = 100;
 const MOST_ON_A_PAGE: usize = 1000;
 
-/// What follows a request's head.
+/// The body of a request.
 pub struct Payload<'a> {
     reader: &'a mut dyn BufRead,
     body: Body,
-    /// Whether all of it was read: else the client may still be sending.
+    /// Whether the body was read completely. If not, the client may still be sending.
     pub taken: bool,
 }
 
 impl<'a> Payload<'a> {
-    /// `None`: the head does not say how long it is.
+    /// Returns `None` if the headers that determine the body's length are invalid.
     pub fn new(head: &Head, reader: &'a mut dyn BufRead) -> Option<Self> {
         let chunked = head.header("transfer-encoding").is_some_and(|how| how.eq_ignore_ascii_case("chunked"));
         let body = match (chunked, head.header("content-length")) {
@@ -48,11 +48,11 @@ impl<'a> Payload<'a> {
 
 type Result<T, E = Failed> = std::result::Result<T, E>;
 
-/// Why a request is not answered as it was meant.
+/// The reason why a request failed.
 pub enum Failed {
-    /// The client is to be told this.
+    /// An error response to send to the client.
     Told(Box<Answer>),
-    /// Something on this side, which is for the log.
+    /// An internal error, which is logged.
     Here(io::Error),
 }
 
@@ -68,7 +68,7 @@ impl From<Answer> for Failed {
     }
 }
 
-/// Answers a request.
+/// Routes and handles a request.
 pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Result<Answer> {
     let (method, path) = (head.method.as_str(), head.path());
     let reads = matches!(method, "GET" | "HEAD");
@@ -149,7 +149,7 @@ fn parameter(head: &Head, name: &str) -> Option<String> {
     pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-/// The names of one page, and the address of the next one.
+/// Returns one page of names and the `Link` header for the next page, if any.
 fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> Result<(Vec<String>, Option<String>)> {
     let size = match parameter(head, "n") {
         Some(text) => {
@@ -217,7 +217,7 @@ fn take_manifest(
     });
     if let Err(error) = read {
         return Ok(match error {
-            BodyError::Write => Code::ManifestInvalid.about(json!("the manifest is longer than 4 MiB")),
+            BodyError::Write => Code::ManifestInvalid.about(json!("the manifest is larger than 4 MiB")),
             _ => Code::SizeInvalid.about(Value::Null),
         });
     }
@@ -263,8 +263,10 @@ fn blob(registry: &Registry, head: &Head, name: &Name, digest: &Digest) -> Resul
     }
 }
 
-/// The first and the last byte that a client wants. `None`: all, since it asks for what may be ignored (several ranges, other
-/// units; RFC 9110, section 14.2). `Err`: for none that there is.
+/// Parses a `Range` header into the first and last byte.
+///
+/// Returns `None` if the header may be ignored, as with multiple ranges or other units (RFC 9110, section 14.2).
+/// Returns `Err` if the range is unsatisfiable.
 fn wanted(range: &str, length: u64) -> Option<Result<(u64, u64), ()>> {
     let (first, last) = range.strip_prefix("bytes=")?.split_once('-')?;
     let (first, last) = match (first.parse::<u64>(), last.parse::<u64>()) {
@@ -288,7 +290,8 @@ fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Nam
     match parameter(head, "digest") {
         Some(_) => {
             let upload = registry.uploads.open(&registry.store, name, &id);
-            let upload = upload.map_err(|refused| io::Error::other(format!("a new upload: {refused:?}")))?;
+            let upload =
+                upload.map_err(|refused| io::Error::other(format!("failed to open a new upload: {refused:?}")))?;
             finish(registry, head, payload, name, upload)
         }
         None => Ok(state(202, name, &id, 0)),
@@ -327,7 +330,8 @@ fn go_on(
     }
 }
 
-/// Adds the request's body. What came before a connection broke stays, so that the client can go on from there.
+/// Appends the request body to the upload. If the connection breaks, the received data is kept so that the client can
+/// resume.
 fn receive(payload: &mut Payload<'_>, upload: &mut Upload<'_>) -> Result<()> {
     let mut failure = None;
     let received = payload.copy(|piece| {
@@ -339,7 +343,7 @@ fn receive(payload: &mut Payload<'_>, upload: &mut Upload<'_>) -> Result<()> {
     match (received, failure) {
         (Ok(()), _) => Ok(()),
         (_, Some(error)) => {
-            // the disk is full, most likely: it needs the room
+            // The disk is probably full, so free the space.
             upload.remove();
             Err(error.into())
         }

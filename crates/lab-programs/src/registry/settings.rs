@@ -1,8 +1,8 @@
-//! How a registry is set up: by the variables of Docker's own, as far as they are known here.
+//! The registry's configuration, read from a subset of the environment variables of Docker's registry.
 
 use std::path::PathBuf;
 
-/// What begins like a setting and is one of ours, or changes nothing that anybody would see.
+/// The `REGISTRY_*` variables that are supported or have no visible effect.
 const KNOWN: [&str; 9] = [
     "REGISTRY_HTTP_ADDR",
     "REGISTRY_HTTP_SECRET",
@@ -15,25 +15,25 @@ const KNOWN: [&str; 9] = [
     "REGISTRY_AUTH_HTPASSWD_PATH",
 ];
 
-/// The settings.
+/// The registry's configuration.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// `host:port`; without a host, all addresses.
+    /// The address to listen on, as `host:port`. An empty host means all addresses.
     pub address: String,
-    /// The volume.
+    /// The storage directory.
     pub folder: PathBuf,
     /// Whether manifests and blobs may be deleted.
     pub deletes: bool,
-    /// Realm and file of the users, if not everybody is one.
+    /// The realm and htpasswd file, if authentication is enabled.
     pub users: Option<(String, PathBuf)>,
-    /// Certificate and key.
+    /// The paths of the TLS certificate and key.
     pub tls: Option<(PathBuf, PathBuf)>,
-    /// Settings of Docker's registry that are not known here.
+    /// The `REGISTRY_*` variables that are set but not supported.
     pub ignored: Vec<String>,
 }
 
 impl Settings {
-    /// Reads them. What would leave the registry more open than was asked for is refused.
+    /// Parses the settings. Rejects any that would leave the registry less protected than requested.
     pub fn read(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
         let all: Vec<(String, String)> =
             variables.into_iter().filter(|(name, value)| name.starts_with("REGISTRY_") && !value.is_empty()).collect();
@@ -47,7 +47,7 @@ impl Settings {
         let users = both("REGISTRY_AUTH_HTPASSWD_REALM", "REGISTRY_AUTH_HTPASSWD_PATH")?;
         let users = match (of("REGISTRY_AUTH").as_deref(), users) {
             (Some("htpasswd") | None, Some((realm, path))) => {
-                // it stands in quotes in a header
+                // The realm is sent as a quoted string in a header.
                 let realm = realm.chars().filter(|c| !c.is_control() && !matches!(c, '"' | '\\')).collect();
                 Some((realm, path.into()))
             }
@@ -55,12 +55,12 @@ impl Settings {
             (Some("htpasswd"), None) => {
                 return Err("REGISTRY_AUTH=htpasswd needs REGISTRY_AUTH_HTPASSWD_REALM and _PATH".to_owned());
             }
-            (Some(other), _) => return Err(format!("REGISTRY_AUTH={other} is not supported; there is htpasswd")),
+            (Some(other), _) => return Err(format!("REGISTRY_AUTH={other} is not supported; use htpasswd")),
         };
         let deletes = match of("REGISTRY_STORAGE_DELETE_ENABLED").as_deref() {
             Some("true") => true,
             Some("false") | None => false,
-            Some(other) => return Err(format!("REGISTRY_STORAGE_DELETE_ENABLED is true or false, not {other:?}")),
+            Some(other) => return Err(format!("REGISTRY_STORAGE_DELETE_ENABLED must be true or false, not {other:?}")),
         };
         let tls = both("REGISTRY_HTTP_TLS_CERTIFICATE", "REGISTRY_HTTP_TLS_KEY")?;
         Ok(Self {

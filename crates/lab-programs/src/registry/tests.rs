@@ -16,7 +16,7 @@ use crate::http::{self, Body};
 
 const IMAGE: &str = "application/vnd.docker.distribution.manifest.v2+json";
 
-/// A registry that runs, with a folder of its own.
+/// A running registry with its own temporary directory.
 struct Lab {
     address: std::net::SocketAddr,
     folder: TempDir,
@@ -34,7 +34,7 @@ impl Reply {
         line.unwrap_or_else(|| panic!("no {name} in {}", self.head)).to_owned()
     }
 
-    /// The error's code.
+    /// Returns the error code in the response body.
     fn error(&self) -> String {
         let body: Value = serde_json::from_slice(&self.body).unwrap();
         body["errors"][0]["code"].as_str().unwrap().to_owned()
@@ -91,7 +91,7 @@ impl Lab {
         digest
     }
 
-    /// An image of one layer, as its manifest.
+    /// Pushes a single-layer image and returns its manifest's digest.
     fn push_image(&self, name: &str, tag: &str, layer: &str) -> Digest {
         let (config, layer) = (self.push_blob(name, b"{}"), self.push_blob(name, layer.as_bytes()));
         let manifest = manifest(&config, &layer);
@@ -135,7 +135,7 @@ fn a_blob_comes_in_pieces_and_goes_out_in_ranges() {
     let first = lab.ask("PATCH", &place, "Transfer-Encoding: chunked\r\n", b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n");
     assert_eq!((first.code, first.header("Range").as_str()), (202, "0-4"));
     let again = lab.ask("PATCH", &place, "Content-Range: 0-4\r\n", b"abcde");
-    assert_eq!((again.code, again.header("Range").as_str()), (416, "0-4"), "a piece that is there already");
+    assert_eq!((again.code, again.header("Range").as_str()), (416, "0-4"), "the chunk was already uploaded");
     assert_eq!(lab.ask("PATCH", &place, "Content-Range: 5-6\r\n", b"fg").code, 202);
     let digest = Digest::of(b"abcdefg");
     assert_eq!(lab.ask("PUT", &format!("{place}?digest={digest}"), "", b"").code, 201);
@@ -154,7 +154,7 @@ fn an_upload_that_was_cut_off_goes_on_after_a_new_start() {
     let mut lab = Lab::new();
     let place = lab.begin("shop");
     {
-        // five bytes are claimed, and three come
+        // Announce five bytes but send only three.
         let mut stream = TcpStream::connect(lab.address).unwrap();
         stream.write_all(format!("PATCH {place} HTTP/1.1\r\nContent-Length: 5\r\n\r\nabc").as_bytes()).unwrap();
         stream.shutdown(std::net::Shutdown::Write).unwrap();
@@ -175,7 +175,7 @@ fn nothing_is_kept_that_is_not_what_it_claims() {
     let (right, wrong) = (Digest::of(b"right"), Digest::of(b"wrong"));
     let place = lab.begin("shop");
     assert_eq!(lab.ask("PUT", &format!("{place}?digest={right}"), "", b"wrong").error(), "DIGEST_INVALID");
-    assert_eq!(lab.get(&place).error(), "BLOB_UPLOAD_UNKNOWN", "it is thrown away");
+    assert_eq!(lab.get(&place).error(), "BLOB_UPLOAD_UNKNOWN", "the upload should be discarded");
     for digest in [&right, &wrong] {
         assert_eq!(lab.get(&format!("/v2/shop/blobs/{digest}")).error(), "BLOB_UNKNOWN");
     }
@@ -196,7 +196,7 @@ fn blobs_belong_to_repositories_and_can_be_mounted_into_others() {
     let digest = lab.push_blob("shop", b"secret");
     assert_eq!(lab.get(&format!("/v2/other/blobs/{digest}")).code, 404);
     let mount = |from: &str| lab.ask("POST", &format!("/v2/other/blobs/uploads/?mount={digest}&from={from}"), "", b"");
-    assert_eq!(mount("nobody").code, 202, "an upload begins instead");
+    assert_eq!(mount("nobody").code, 202, "a failed mount starts an upload");
     assert_eq!(mount("shop").code, 201);
     assert_eq!(lab.get(&format!("/v2/other/blobs/{digest}")).body, b"secret");
 }

@@ -1,5 +1,5 @@
-//! Blobs on their way in: each grows in a file of its repository, in as many requests as its sender likes, and becomes a blob when
-//! its digest is right. One that was cut off can go on, also after the registry was started anew.
+//! Blob uploads. Each is appended to a file in its repository over any number of requests, and becomes a blob once its
+//! digest is verified. An interrupted upload can be resumed, even after the registry restarts.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -13,18 +13,18 @@ use ring::digest::{Context, SHA256};
 use super::disk::Store;
 use super::names::{Digest, Name, UploadId};
 
-/// So many are remembered with their hash; for others it is computed anew from the file.
+/// The maximum number of cached hash states. Other uploads are rehashed from their files.
 const MOST_REMEMBERED: usize = 1000;
-/// Uploads that nobody has gone on with for so long are given up, as in Docker's registry.
+/// Uploads that have been idle for this long are purged, as in Docker's registry.
 const ABANDONED: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// How far an upload has come: the hash of its bytes, and their number.
+/// The hash state and length of the data received so far.
 type Progress = (Context, u64);
 
-/// What is known of uploads besides their files.
+/// The in-memory state of uploads.
 #[derive(Default)]
 pub struct Uploads {
-    /// Nothing: somebody writes to it just now.
+    /// The progress of each upload, or `None` while a request is writing to it.
     known: Mutex<HashMap<UploadId, Option<Progress>>>,
 }
 
@@ -43,14 +43,14 @@ impl From<io::Error> for Refused {
     }
 }
 
-/// An upload that one request writes to.
+/// An upload that is open for writing by one request.
 pub struct Upload<'a> {
     uploads: &'a Uploads,
     id: UploadId,
     folder: PathBuf,
     file: File,
     progress: Progress,
-    /// Its progress is not to be remembered.
+    /// Whether to discard the cached progress on drop.
     ended: bool,
 }
 
@@ -60,11 +60,11 @@ fn folder(store: &Store, name: &Name, id: &UploadId) -> PathBuf {
 
 impl Uploads {
     fn known(&self) -> MutexGuard<'_, HashMap<UploadId, Option<Progress>>> {
-        // a panic elsewhere does not make it wrong: each change is one step
+        // Poisoning can be ignored because every update is a single step.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Begins one.
+    /// Starts a new upload.
     pub fn begin(&self, store: &Store, name: &Name) -> io::Result<UploadId> {
         let id = UploadId::draw()?;
         let folder = folder(store, name, &id);
@@ -73,7 +73,7 @@ impl Uploads {
         Ok(id)
     }
 
-    /// Opens one, behind what it has.
+    /// Opens an upload for appending.
     pub fn open(&self, store: &Store, name: &Name, id: &UploadId) -> Result<Upload<'_>, Refused> {
         let folder = folder(store, name, id);
         let file = OpenOptions::new().read(true).write(true).open(folder.join("data"))?;
@@ -91,20 +91,20 @@ impl Uploads {
         let (ended, progress) = (known.is_none(), known.unwrap_or_else(|| (Context::new(&SHA256), 0)));
         let mut upload = Upload { uploads: self, id: id.clone(), folder, file, progress, ended };
         if upload.ended {
-            // until that is known, nothing is to be remembered of it
+            // `ended` stays set until hashing succeeds, so that a failure doesn't cache wrong progress.
             upload.progress = hashed(&mut upload.file)?;
             upload.ended = false;
         }
-        // a piece that was written in part does not count
+        // Discard any partially written chunk.
         upload.file.set_len(upload.progress.1)?;
         upload.file.seek(SeekFrom::Start(upload.progress.1))?;
         Ok(upload)
     }
 
-    /// Removes what was abandoned.
+    /// Removes abandoned uploads.
     pub fn clean(store: &Store) {
         let old = |folder: &PathBuf| {
-            // one that was killed just after it became a blob has no data any more
+            // The data file is missing if the registry was killed just after moving it into the blob store.
             let data = fs::metadata(folder.join("data")).or_else(|_| fs::metadata(folder));
             let touched = data.and_then(|data| data.modified());
             touched.is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > ABANDONED))
@@ -132,12 +132,12 @@ fn hashed(file: &mut File) -> io::Result<Progress> {
 }
 
 impl Upload<'_> {
-    /// Bytes that it has.
+    /// Returns the number of bytes received.
     pub fn length(&self) -> u64 {
         self.progress.1
     }
 
-    /// Adds a piece.
+    /// Appends data to the upload.
     pub fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)?;
         self.progress.0.update(bytes);
@@ -145,7 +145,7 @@ impl Upload<'_> {
         Ok(())
     }
 
-    /// Makes a blob of it. If its digest is another, all of it is thrown away: whether it was right.
+    /// Stores the upload as a blob if it matches `digest`, and discards it otherwise. Returns whether it matched.
     pub fn finish(mut self, store: &Store, name: &Name, digest: &Digest) -> io::Result<bool> {
         let right = Digest::from_hash(self.progress.0.clone()) == *digest;
         if right {
@@ -156,7 +156,7 @@ impl Upload<'_> {
         Ok(right)
     }
 
-    /// Gives it up.
+    /// Cancels the upload and deletes its data.
     pub fn remove(&mut self) {
         let _ = fs::remove_dir_all(&self.folder);
         self.ended = true;

@@ -1,4 +1,5 @@
-//! Who may use a registry: the users of a file as `htpasswd -B` writes it. The command is here too, since no lab has Apache's.
+//! Registry authentication against a file written by `htpasswd -B`. Also implements the `htpasswd` command, because
+//! labs don't have Apache's.
 
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -11,12 +12,12 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::names::Digest;
 
-/// The longest file of users, and the longest name and password that are looked at.
+/// The maximum size of the htpasswd file, and the maximum length of a username or password, in bytes.
 const MOST: usize = 1 << 20;
 const LONGEST: usize = 1024;
-/// The hash of nobody's password: a name that is not there takes as long as a wrong password.
+/// A dummy hash, so that an unknown user takes as long to reject as a wrong password.
 const NOBODY: &str = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
-/// 2 to the power of this is the work that a guess costs, as with Apache's `htpasswd -B`.
+/// The bcrypt cost factor, as in Apache's `htpasswd -B`.
 const COST: u32 = 5;
 
 /// The users of a registry.
@@ -24,12 +25,13 @@ const COST: u32 = 5;
 pub struct Users {
     pub realm: String,
     path: PathBuf,
-    /// Who was let in, with the line that said so: a client asks hundreds of times, and the hash is made to be slow.
+    /// Digests of verified credentials and their htpasswd entries. Cached because bcrypt is slow and a client sends
+    /// hundreds of requests.
     known: Mutex<HashSet<Digest>>,
 }
 
 impl Users {
-    /// Fails where the file cannot be read. It is read anew for each request, so that users come and go without a restart.
+    /// Fails if the file can't be read. It is reread for each request, so users can be changed without a restart.
     pub fn new(realm: String, path: PathBuf) -> io::Result<Self> {
         let users = Self { realm, path, known: Mutex::default() };
         users.read().map(|_| users)
@@ -38,12 +40,12 @@ impl Users {
     fn read(&self) -> io::Result<String> {
         let text = fs::read_to_string(&self.path)?;
         if text.len() > MOST {
-            return Err(io::Error::other("the file is longer than 1 MiB"));
+            return Err(io::Error::other("the file is larger than 1 MiB"));
         }
         Ok(text)
     }
 
-    /// Whether a request with this `Authorization` may be answered.
+    /// Returns whether this `Authorization` header has valid credentials.
     pub fn admits(&self, authorization: Option<&str>) -> io::Result<bool> {
         let Some((name, password)) = authorization.and_then(credentials) else { return Ok(false) };
         let text = self.read()?;
@@ -57,7 +59,7 @@ impl Users {
         let right = bcrypt::verify(&password, hash.unwrap_or(NOBODY)).unwrap_or(false) && hash.is_some();
         if right {
             let mut known = known();
-            // former passwords pile up otherwise
+            // Clear the cache so that entries for old passwords don't accumulate.
             if known.len() > text.lines().count() {
                 known.clear();
             }
@@ -67,7 +69,7 @@ impl Users {
     }
 }
 
-/// Name and password of `Basic ...` (RFC 7617).
+/// Parses the username and password of a `Basic` authorization header (RFC 7617).
 fn credentials(authorization: &str) -> Option<(String, String)> {
     let (scheme, words) = authorization.split_once(' ')?;
     let words = BASE64_STANDARD.decode(words.trim()).ok()?;
@@ -76,7 +78,8 @@ fn credentials(authorization: &str) -> Option<(String, String)> {
     fits.then(|| (name.to_owned(), password.to_owned()))
 }
 
-/// `htpasswd -nbB NAME PASSWORD`, or `-niB NAME` with the password on standard input: prints the user's line.
+/// Prints an htpasswd entry. Supports `htpasswd -nbB NAME PASSWORD`, and `htpasswd -niB NAME` with the password on
+/// stdin.
 pub fn htpasswd(args: Vec<String>) -> ExitCode {
     const USAGE: &str =
         "usage: htpasswd -nbB NAME PASSWORD, or htpasswd -niB NAME (the password is read from standard input)";
@@ -95,7 +98,7 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
         }
     };
     if name.is_empty() || name.contains([':', '\n']) || name.len() > LONGEST {
-        eprintln!("htpasswd: a name has no colon and no new line, and at most {LONGEST} bytes");
+        eprintln!("htpasswd: the username must be 1 to {LONGEST} bytes long and contain no colon or newline");
         return ExitCode::from(6);
     }
     match bcrypt::hash_with_result(password, COST) {
@@ -120,7 +123,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("htpasswd");
         let basic = |words: &str| Some(format!("Basic {}", BASE64_STANDARD.encode(words)));
-        // written by Apache's htpasswd -nbB alice secret
+        // Build an entry like the one that Apache's `htpasswd -nbB alice secret` writes.
         let line = |password| format!("alice:{}\n", bcrypt::hash(password, 4).unwrap());
         fs::write(&path, line("secret")).unwrap();
         let users = Users::new("lab".into(), path.clone()).unwrap();
@@ -131,6 +134,6 @@ mod tests {
         fs::write(&path, line("other")).unwrap();
         assert!(!admits("alice:secret") && admits("alice:other"));
         assert!(Users::new("lab".into(), folder.path().join("none")).is_err());
-        assert!(bcrypt::verify("", NOBODY).is_ok(), "it takes as long as others");
+        assert!(bcrypt::verify("", NOBODY).is_ok(), "the dummy hash must be valid, or checking it would return early");
     }
 }

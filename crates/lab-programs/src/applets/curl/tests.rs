@@ -102,12 +102,12 @@ fn options_are_read_or_refused() {
         (vec!["/dev/null".to_owned()], vec!["web".to_owned(), "other".to_owned()])
     );
     assert_eq!(read("-m 0 web").unwrap().max_time, None);
-    assert_eq!(read("-L web").unwrap_err(), "option -L: is unknown to this small curl");
+    assert_eq!(read("-L web").unwrap_err(), "option -L: is not supported by the lab's curl");
     assert_eq!(read("-m x web").unwrap_err(), "option -m: expected a proper numerical parameter");
     assert_eq!(read("-s").unwrap_err(), "(2) no URL specified");
 }
 
-/// A server that gives one reply to one connection.
+/// Starts a server that sends `reply` on one connection, and returns its URL.
 fn server(reply: &'static str) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/", listener.local_addr().unwrap());

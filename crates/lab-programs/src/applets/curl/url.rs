@@ -1,9 +1,9 @@
-//! What people write after `curl`: `[http://]host[:port][/path][?query]`.
+//! The URL syntax that `curl` accepts.
 
 use super::Failure;
 use crate::http::{Url, host_and_port};
 
-/// Reads `[http://]host[:port][/path][?query]`.
+/// Parses `[http://]host[:port][/path][?query]`.
 pub(super) fn parse(text: &str) -> Result<Url, Failure> {
     let bad = |what: &str| Failure(3, format!("URL rejected: {what}"));
     let rest = match text.split_once("://") {
@@ -18,7 +18,7 @@ pub(super) fn parse(text: &str) -> Result<Url, Failure> {
     let at = rest.find(['/', '?']).unwrap_or(rest.len());
     let (authority, target) = rest.split_at(at);
     if authority.contains('@') {
-        return Err(bad("this small curl knows no users and passwords"));
+        return Err(bad("the lab's curl does not support credentials in URLs"));
     }
     let (host, port) = host_and_port(authority);
     let port = match port {

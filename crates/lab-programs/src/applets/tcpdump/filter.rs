@@ -1,13 +1,14 @@
-//! Which packets to show: `port 4789`, `esp`, `proto 50`, `udp and host 10.77.0.12`, `not port 7946`. `and` and `or` bind alike, from the
-//! left, as pcap's do. Pure.
+//! Packet filter expressions, such as `port 4789`, `esp`, `proto 50`, `udp and host 10.77.0.12` and `not port 7946`.
+//!
+//! As in pcap, `and` and `or` have equal precedence and are left-associative. This module does no I/O.
 
 use std::net::IpAddr;
 
 use super::packet::{ESP, ICMP, Packet, TCP, UDP};
 
-/// How deep brackets may be nested.
+/// The maximum nesting depth.
 const DEEPEST: usize = 16;
-/// The most words.
+/// The maximum number of tokens.
 const LONGEST: usize = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,7 +38,7 @@ impl Side {
 }
 
 impl Filter {
-    /// The error says where the text cannot be understood.
+    /// Parses a filter. The error names the offending token.
     pub fn read(text: &str) -> Result<Self, String> {
         let spaced = text.replace('(', " ( ").replace(')', " ) ");
         let mut words = Words { rest: spaced.split_whitespace().collect(), depth: 0 };
@@ -75,18 +76,18 @@ impl Filter {
 }
 
 fn not_read(word: &str) -> String {
-    format!("cannot read the filter at {word:?}")
+    format!("syntax error in filter at {word:?}")
 }
 
 struct Words<'a> {
-    /// The next one last.
+    /// The remaining tokens, in reverse order.
     rest: Vec<&'a str>,
     depth: usize,
 }
 
 impl<'a> Words<'a> {
     fn next(&mut self) -> Result<&'a str, String> {
-        self.rest.pop().ok_or_else(|| "the filter ends too early".to_owned())
+        self.rest.pop().ok_or_else(|| "unexpected end of filter".to_owned())
     }
 
     fn value<T: std::str::FromStr>(&mut self) -> Result<T, String> {
@@ -137,7 +138,7 @@ impl<'a> Words<'a> {
             "arp" => Filter::Arp,
             _ => {
                 let protocol = Filter::Protocol(by_name(word).ok_or_else(|| not_read(word))?);
-                // `udp port 4789`
+                // A protocol may be followed by a qualifier, as in `udp port 4789`.
                 match self.rest.last() {
                     Some(&("port" | "src" | "dst")) => Filter::And(Box::new(protocol), Box::new(self.part()?)),
                     _ => protocol,
@@ -148,7 +149,7 @@ impl<'a> Words<'a> {
         Ok(filter)
     }
 
-    /// What follows `src` and `dst`: `port 80`, `host 10.0.0.1`, or only the address.
+    /// Parses what follows `src` or `dst`: `port 80`, `host 10.0.0.1`, or a bare address.
     fn end(&mut self, side: Side) -> Result<Filter, String> {
         match self.rest.last() {
             Some(&"port") => {
@@ -170,7 +171,7 @@ impl<'a> Words<'a> {
 }
 
 fn by_name(word: &str) -> Option<u8> {
-    // the shell wants a backslash before names that are words of filters, too
+    // In pcap syntax, protocol names that are also keywords are escaped with a backslash.
     match word.trim_start_matches('\\') {
         "udp" => Some(UDP),
         "tcp" => Some(TCP),
@@ -193,7 +194,7 @@ mod tests {
 
     #[test]
     fn filters_choose_as_tcpdumps_do() {
-        // 4789 is 0x12b5
+        // Port 4789 is 0x12b5.
         let vxlan = |filter| takes(filter, UDP, [200, 0, 0x12, 0xb5]);
         let esp = |filter| takes(filter, ESP, [0x12, 0xb5, 0, 0]);
         for filter in ["", "port 4789", "udp port 4789", "dst port 4789", "udp", "host 10.77.0.13", "src 10.77.0.12"] {
@@ -207,17 +208,17 @@ mod tests {
             assert!(esp(filter), "{filter}");
         }
         assert!(!esp("esp and dst host 10.77.0.12") && !esp("arp") && !esp("ip6"));
-        // from the left, without "and" before "or"
+        // Evaluated from left to right: `and` doesn't bind tighter than `or`.
         assert!(!esp("esp or udp and tcp"));
     }
 
     #[test]
     fn what_is_no_filter_is_refused_where_it_goes_wrong() {
         let refused = |text: &str| Filter::read(text).unwrap_err();
-        assert_eq!(refused("port http"), "cannot read the filter at \"http\"");
-        assert_eq!(refused("udp 4789"), "cannot read the filter at \"4789\"");
-        assert_eq!(refused("(udp"), "the filter ends too early");
-        assert_eq!(refused("port"), "the filter ends too early");
+        assert_eq!(refused("port http"), "syntax error in filter at \"http\"");
+        assert_eq!(refused("udp 4789"), "syntax error in filter at \"4789\"");
+        assert_eq!(refused("(udp"), "unexpected end of filter");
+        assert_eq!(refused("port"), "unexpected end of filter");
         assert_eq!(refused(&"(".repeat(50)), "the filter is nested too deeply");
         assert_eq!(refused(&"not ".repeat(50)), "the filter is nested too deeply");
         assert_eq!(refused(&"udp and ".repeat(10_000)), "the filter is too long");

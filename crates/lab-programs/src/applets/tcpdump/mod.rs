@@ -1,8 +1,8 @@
-//! `tcpdump [-n] [-A] [-c COUNT] [-i INTERFACE] [FILTER]`: the packets that pass an interface, in the words of the real one as far as
-//! labs look: IP, UDP, TCP, ICMP, what VXLAN wraps, ESP. Whoever needs more has the machine's own, if there is one, in `/usr/bin`.
+//! `tcpdump [-n] [-A] [-c COUNT] [-i INTERFACE] [FILTER]`, with tcpdump's output format for the protocols that the labs
+//! use: IP, UDP, TCP, ICMP, VXLAN and ESP. For anything else, use the host's `/usr/bin/tcpdump` if it is installed.
 //!
-//! [`filter`] chooses packets, [`show`] puts them into words, both without IO. Leaves out names for numbers (`-n` is always on), files of
-//! packets, and TCP's numbers counted from a connection's start (`-S` is always on).
+//! [`filter`] selects packets and [`show`] formats them, both without I/O. Not supported: name resolution (`-n` is
+//! always on), capture files, and relative TCP sequence numbers (`-S` is always on).
 
 mod filter;
 mod packet;
@@ -24,13 +24,13 @@ use filter::Filter;
 use packet::Packet;
 
 const USAGE: &str = "usage: tcpdump [-n] [-A] [-c COUNT] [-i INTERFACE] [FILTER], with filters such as: port 4789, esp, udp and host 10.77.0.12";
-/// What the real one begins with: so many bytes of a packet are looked at.
+/// The number of bytes captured per packet. This is tcpdump's default snapshot length.
 const SNAPSHOT: usize = 262_144;
 
 struct Options {
     interface: String,
     count: Option<u64>,
-    /// The packet's text as well.
+    /// Whether to also print each packet as ASCII (`-A`).
     text: bool,
     filter: Filter,
 }
@@ -68,7 +68,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             eprint!("{}", summary(&captured));
             ExitCode::SUCCESS
         }
-        // who reads our words has heard enough
+        // The reader closed the pipe, which is not an error.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("tcpdump: {}: {}", options.interface, reason(&error));
@@ -96,7 +96,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 count = Some(number.ok_or("option -c needs a number")?);
             }
             "-A" => text = true,
-            // as it is in any case: numbers for names, and each line at once
+            // Numeric and unbuffered output is always on.
             "-n" | "-S" | "-l" | "-U" => {}
             other => return Err(format!("unknown option {other}")),
         }
@@ -104,21 +104,21 @@ fn read(args: Vec<String>) -> Result<Options, String> {
     Ok(Options { interface, count, text, filter: Filter::read(&words.join(" "))? })
 }
 
-/// Sees every packet that comes and goes, from the IP header on.
+/// Opens a packet socket that captures traffic in both directions, without link-layer headers.
 fn listen(interface: &str) -> io::Result<OwnedFd> {
     let name = CString::new(interface).map_err(|_| Errno::ENODEV)?;
-    // SAFETY: the name lives through the call.
+    // SAFETY: `name` is a valid C string that outlives the call.
     let index = unsafe { libc::if_nametoindex(name.as_ptr()) };
     if index == 0 {
         return Err(Errno::ENODEV.into());
     }
     let all = (libc::ETH_P_ALL as u16).to_be();
-    // SAFETY: no memory is involved; the file is just made, and nobody else's.
+    // SAFETY: `socket` takes no pointers, and the new descriptor has no other owner.
     let socket = unsafe {
         let file = libc::socket(libc::AF_PACKET, libc::SOCK_DGRAM | libc::SOCK_CLOEXEC, i32::from(all));
         OwnedFd::from_raw_fd(Errno::result(file)?)
     };
-    // SAFETY: a structure of numbers, for which zeros are valid; it lives through the call, and its size is told.
+    // SAFETY: `sockaddr_ll` is valid when zeroed. `address` outlives the call and is passed with its size.
     unsafe {
         let mut address: libc::sockaddr_ll = std::mem::zeroed();
         address.sll_family = libc::AF_PACKET as u16;
@@ -132,7 +132,7 @@ fn listen(interface: &str) -> io::Result<OwnedFd> {
 fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Result<()> {
     let mut buffer = vec![0; SNAPSHOT];
     while options.count.is_none_or(|count| captured.load(Ordering::Relaxed) < count) {
-        // SAFETY: buffer and address live through the call, and their sizes are told.
+        // SAFETY: `buffer` and `from` outlive the call and are passed with their sizes.
         let (size, kind) = unsafe {
             let mut from: libc::sockaddr_ll = std::mem::zeroed();
             let mut length = size_of_val(&from) as libc::socklen_t;
@@ -155,7 +155,7 @@ fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Resul
             line.push_str(&show::text(bytes));
             line.push('\n');
         }
-        // counted before it is told: whoever stops us having read the line finds it in the sum
+        // Count the packet before printing it, so that the summary after a signal includes every printed line.
         captured.fetch_add(1, Ordering::Relaxed);
         let mut out = io::stdout().lock();
         out.write_all(line.as_bytes())?;
@@ -164,11 +164,11 @@ fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Resul
     Ok(())
 }
 
-/// The time of day, by the machine's time zone.
+/// Returns the current time of day in the local time zone.
 fn clock() -> String {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
     let seconds = now.as_secs().try_into().unwrap_or_default();
-    // SAFETY: a structure of numbers and a pointer that is only read, for which zeros are valid; both values live through the call.
+    // SAFETY: `tm` holds integers and one pointer, so it is valid when zeroed. Both arguments outlive the call.
     let time = unsafe {
         let mut time: libc::tm = std::mem::zeroed();
         libc::localtime_r(&raw const seconds, &raw mut time);
@@ -197,6 +197,6 @@ mod tests {
         let refused = |line| read(line).err().unwrap();
         assert_eq!(refused("-c 0"), "option -c needs a number");
         assert_eq!(refused("-w file"), "unknown option -w");
-        assert_eq!(refused("portt 4789"), "cannot read the filter at \"portt\"");
+        assert_eq!(refused("portt 4789"), "syntax error in filter at \"portt\"");
     }
 }

@@ -1,8 +1,9 @@
-//! What a packet says of itself: addresses, protocol, ports. Pure; a packet that lies about its lengths is shown as far as it goes.
+//! Parses addresses, protocols and ports from packet headers, without I/O. A packet with wrong length fields is parsed
+//! as far as possible.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Numbers of protocols inside IP.
+/// The IP protocol number of ICMP.
 pub const ICMP: u8 = 1;
 pub const TCP: u8 = 6;
 pub const UDP: u8 = 17;
@@ -18,9 +19,9 @@ const IPV6: u16 = 0x86dd;
 pub enum Packet<'a> {
     /// IPv4 or IPv6.
     Ip(Ip<'a>),
-    /// A question for a link-layer address, or its answer.
+    /// An ARP request or reply.
     Arp(&'a [u8]),
-    /// Something else, by the number that Ethernet gives it.
+    /// Any other packet, with its EtherType and length.
     Other(u16, usize),
 }
 
@@ -29,14 +30,14 @@ pub enum Packet<'a> {
 pub struct Ip<'a> {
     pub from: IpAddr,
     pub to: IpAddr,
-    /// What it carries.
+    /// The IP protocol number of the payload.
     pub protocol: u8,
-    /// Behind the header.
+    /// The bytes after the IP header.
     pub payload: &'a [u8],
 }
 
 impl<'a> Packet<'a> {
-    /// `kind`: the number that Ethernet gives it.
+    /// Parses a packet whose EtherType is `kind`.
     pub fn read(kind: u16, bytes: &'a [u8]) -> Self {
         match kind {
             IPV4 | IPV6 => Ip::read(bytes).map_or(Self::Other(kind, bytes.len()), Self::Ip),
@@ -45,7 +46,7 @@ impl<'a> Packet<'a> {
         }
     }
 
-    /// A frame with its link-layer header, as VXLAN carries it.
+    /// Parses an Ethernet frame, such as the one inside a VXLAN packet.
     pub fn of_frame(frame: &'a [u8]) -> Option<Self> {
         let (head, rest) = frame.split_first_chunk::<14>()?;
         Some(Self::read(number(head, 12)?, rest))
@@ -70,19 +71,19 @@ impl<'a> Ip<'a> {
         }
     }
 
-    /// Source and destination, of protocols that have ports.
+    /// Returns the source and destination ports of a TCP or UDP packet.
     pub fn ports(&self) -> Option<(u16, u16)> {
         let has = matches!(self.protocol, TCP | UDP);
         has.then(|| Some((number(self.payload, 0)?, number(self.payload, 2)?)))?
     }
 }
 
-/// Two bytes, as networks order them.
+/// Reads a big-endian `u16` at offset `at`.
 pub fn number(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
-/// Four bytes, likewise.
+/// Reads a big-endian `u32` at offset `at`.
 pub fn long(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }

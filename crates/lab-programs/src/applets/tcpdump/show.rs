@@ -1,17 +1,17 @@
-//! Packets in tcpdump's words. Pure.
+//! Formats packets as tcpdump does, without I/O.
 
 use std::net::Ipv4Addr;
 
 use super::packet::{ESP, ICMP, ICMP6, Ip, Packet, TCP, UDP, long, number};
 
-/// UDP port of VXLAN.
+/// The UDP port of VXLAN.
 const VXLAN: u16 = 4789;
-/// Ports whose packets the real one looks into for HTTP.
+/// The ports on which tcpdump decodes HTTP.
 const HTTP: [u16; 2] = [80, 8080];
-/// How deep packets in packets are followed.
+/// The maximum depth of encapsulation to decode.
 const DEEPEST: usize = 4;
 
-/// The line, and those of packets that this one wraps.
+/// Formats a packet, with one more line for each encapsulated packet.
 pub fn words(packet: &Packet<'_>) -> String {
     wrapped(packet, 0)
 }
@@ -145,7 +145,7 @@ fn arp(message: &[u8]) -> Option<String> {
     })
 }
 
-/// The packet as text, with a dot for whatever is none.
+/// Formats a packet as ASCII, with a dot for each unprintable byte.
 pub fn text(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for (at, byte) in bytes.iter().enumerate() {
@@ -173,7 +173,7 @@ mod tests {
         words(&Packet::read(0x0800, packet))
     }
 
-    /// Compared with what tcpdump 4.99.3 says of the same packets.
+    /// The expected output matches that of tcpdump 4.99.3 for the same packets.
     #[test]
     fn packets_are_told_as_tcpdump_tells_them() {
         let udp = ip(UDP, &[&[0x9c, 0x40, 0x1f, 0x40, 0, 17, 0, 0][..], b"card 4711"].concat());
@@ -206,7 +206,7 @@ mod tests {
         for end in 0..whole.len() {
             said(&whole[..end]);
         }
-        // a VXLAN packet in itself, again and again
+        // Build a deeply nested VXLAN packet.
         let mut packet = ip(UDP, &[0; 8]);
         for _ in 0..20 {
             let frame = [&[0; 12][..], &[8, 0], &packet].concat();

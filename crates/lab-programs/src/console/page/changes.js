@@ -1,5 +1,5 @@
-// What may be changed, where the console was started for that. Each change is made to what is shown: if somebody else was faster, the
-// managers refuse it.
+// The controls for making changes, shown if the console was started with --allow-changes. Each update carries the
+// displayed version, so the managers reject it if the object has changed since.
 
 import { swarm } from "./console.js";
 import { make } from "./elements.js";
@@ -15,7 +15,7 @@ async function send(change, told) {
     mark(told, "data-state", trouble && "failed");
     return !trouble;
   } catch {
-    say(told, "the console does not answer");
+    say(told, "failed to reach the console");
     mark(told, "data-state", "failed");
     return false;
   }
@@ -32,8 +32,8 @@ function form(button, act, ...fields) {
   return element;
 }
 
-/// Asks before something is lost.
-function sure(question, button) {
+/// Asks the user to confirm a destructive action.
+function confirmAction(question, button) {
   return new Promise((answer) => {
     const no = make("button", { value: "no", text: "Cancel" });
     const yes = make("button", { value: "yes", class: "danger", text: button });
@@ -47,7 +47,7 @@ function sure(question, button) {
   });
 }
 
-/// Follows what the swarm has, until somebody types.
+/// Keeps an input in sync with the swarm until the user edits it.
 function follow(input, value) {
   if (input.follows !== value && (input.follows === undefined || input.value === String(input.follows))) {
     input.value = value;
@@ -69,8 +69,8 @@ export function createService() {
     field("Name", { name: "name", required: true }),
     field("Image", { name: "image", required: true }),
     field("Tasks", { name: "replicas", type: "number", min: 0, max: 10000, value: 1, required: true }),
-    field("Port", { name: "published", type: "number", min: 1, max: 65535 }),
-    field("leads to its port", { name: "target", type: "number", min: 1, max: 65535, placeholder: 80 }),
+    field("Published port", { name: "published", type: "number", min: 1, max: 65535 }),
+    field("Target port", { name: "target", type: "number", min: 1, max: 65535, placeholder: 80 }),
   ), told);
 }
 
@@ -84,7 +84,7 @@ export function changeService(id) {
   const update = form("Update", (data) => change({ do: "update", image: data.get("image") }), image);
   const back = make("button", { type: "button", text: "Roll back", onclick: () => change({ do: "rollback" }) });
   const remove = make("button", { type: "button", class: "danger", text: "Remove…", onclick: async () => {
-    if (await sure(`Remove ${now()?.name} with all its tasks?`, "Remove") && await send({ do: "remove", service: id }, told)) {
+    if (await confirmAction(`Remove ${now()?.name} with all its tasks?`, "Remove") && await send({ do: "remove", service: id }, told)) {
       location.hash = "services";
     }
   } });
@@ -107,7 +107,7 @@ export function changeNode(id) {
     const change = () => send({ do: "node", node: id, version: swarm.node.get(id)?.version, availability }, told);
     return make("button", { type: "button", text, onclick: change });
   };
-  const all = { active: one("active", "Give it tasks"), pause: one("pause", "Give it no new tasks"), drain: one("drain", "Take its tasks away") };
+  const all = { active: one("active", "Activate"), pause: one("pause", "Pause"), drain: one("drain", "Drain") };
   const element = make("div", { class: "changes" }, ...Object.values(all), told);
   const draw = (node) => Object.entries(all).forEach(([name, button]) => mark(button, "disabled", (!node || node.availability === name) && ""));
   return { element, draw };

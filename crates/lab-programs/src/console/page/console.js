@@ -1,11 +1,11 @@
-// The console: takes in what the server tells of the swarm, and has the view that is open draw it.
+// The console's entry point. Receives the swarm's state from the server and redraws the open view.
 
 import { mark, say } from "./keep.js";
 import { views } from "./views.js";
 
 const find = (id) => document.getElementById(id);
 
-/// What is known, by kind and id.
+/// The swarm's objects, by kind and ID.
 export const swarm = { console: {}, trouble: null, task: new Map(), node: new Map(), service: new Map(), network: new Map(), event: new Map() };
 
 let source = null;
@@ -29,7 +29,7 @@ function take(parts) {
   });
 }
 
-// How many tasks of each service are in which state, counted anew when something has changed.
+// The number of tasks in each state, by service. Recomputed after every change.
 let counts = null;
 
 function count() {
@@ -45,13 +45,13 @@ function count() {
   return counts;
 }
 
-/// What a service has of the tasks that it wants. Where nobody named a number, it wants those that are to run.
+/// Returns a service's current and desired task counts. Without a replica count, desired means desired state "running".
 export function standing(id, service) {
   const { running = 0, complete = 0, failed = 0, wanted = 0 } = (counts || count()).get(id) || {};
   return { now: service.mode.endsWith("Job") ? complete : running, wanted: service.wanted ?? wanted, failed };
 }
 
-// Tells people who do not see the page what matters: nodes that come and go, services that lack tasks or have them again.
+// Announces important changes to screen readers: node states, and services that lose or regain tasks.
 const known = new Map();
 let news = [];
 
@@ -71,7 +71,7 @@ function listen() {
 
 setInterval(() => {
   if (news.length > 0) {
-    say(find("told"), news.length > 4 ? `${news.length} things have changed` : news.join(". "));
+    say(find("told"), news.length > 4 ? `${news.length} changes` : news.join(". "));
     news = [];
   }
 }, 2000);
@@ -96,7 +96,7 @@ export function redraw() {
 
 function connect() {
   if (document.hidden) {
-    // nobody looks, and the managers have other things to do
+    // Disconnect while the page is hidden, to avoid needless load on the managers.
     source?.close();
     source = null;
     return;
@@ -112,17 +112,17 @@ function connect() {
     mark(find("link"), "data-state", "running");
   };
   source.onerror = () => {
-    say(find("link"), "not connected, trying again");
+    say(find("link"), "disconnected, retrying");
     mark(find("link"), "data-state", "failed");
     if (source?.readyState === EventSource.CLOSED) {
-      // the browser has given up, and the console may only be starting anew
+      // The browser has stopped retrying, but the console may just be restarting.
       source = null;
       setTimeout(connect, 5000);
     }
   };
   source.onmessage = (message) => {
     if (fresh) {
-      // the first message has everything, and what is not in it has gone
+      // The first message is a full snapshot, so discard the old state.
       Object.values(swarm).forEach((kind) => kind instanceof Map && kind.clear());
       fresh = false;
     }
@@ -130,7 +130,7 @@ function connect() {
     if (view) {
       redraw();
     } else {
-      // what there is to see depends on what the console may do
+      // The first view can only be built now, because it depends on whether changes are allowed.
       go();
     }
   };
@@ -147,7 +147,7 @@ function go() {
   document.querySelectorAll("nav a").forEach((link) => mark(link, "aria-current", link.hash === `#${tab}` && "page"));
   draw();
   if (before) {
-    // a reader goes on where the new view begins
+    // Move the scroll position and focus to the start of the new view.
     scrollTo(0, 0);
     view.element.querySelector("h2")?.focus({ preventScroll: true });
   }

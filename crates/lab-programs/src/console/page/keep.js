@@ -1,5 +1,5 @@
-// Draws what changed and nothing else: elements stay as long as what they show, and are written to only with something new. All text
-// goes in as text: names, labels and logs are never taken for markup.
+// Incremental DOM updates. Elements are reused and only written to when their content changes. Names, labels and logs
+// are always inserted as text, never as markup.
 
 export function say(element, text) {
   const value = String(text ?? "");
@@ -15,7 +15,7 @@ export function mark(element, name, value) {
   }
 }
 
-/// Has `parent` hold one element for each item, in their order. Items are pairs of a key and what is shown.
+/// Updates `parent` to have one child per item, in order. Each item is a pair of a key and the data to show.
 export function keep(parent, items, make, show) {
   const old = parent.kept || new Map();
   const now = new Map(items.map(([key]) => [key, old.get(key)]));

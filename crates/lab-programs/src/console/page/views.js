@@ -1,4 +1,4 @@
-// What can be looked at. Each view is made when it is opened, and then only drawn.
+// The console's views. Each is built once when it is opened, and then updated in place.
 
 import { changeNode, changeService, createService } from "./changes.js";
 import { redraw, standing, swarm } from "./console.js";
@@ -6,13 +6,13 @@ import { make } from "./elements.js";
 import { keep, mark, say } from "./keep.js";
 
 const ENDED = new Set(["complete", "shutdown", "failed", "rejected", "orphaned", "remove"]);
-/// So long a task that failed is still seen on its node.
+/// How long a failed task stays visible on its node, in milliseconds.
 const SEEN = 15000;
 const LINES = 1000;
 
 const heading = (text) => make("h2", { tabindex: "-1", text });
 const entries = (map) => [...map.entries()];
-// shop.2 comes before shop.10
+// Sort numerically, so that shop.2 comes before shop.10.
 const order = new Intl.Collator(undefined, { numeric: true }).compare;
 const byName = (of) => ([a], [b]) => order(of(a), of(b));
 
@@ -30,17 +30,17 @@ function when(at) {
 const bytes = (count) => `${(count / 2 ** 30).toFixed(1)} GiB`;
 const count = (number, one) => `${number} ${one}${number === 1 ? "" : "s"}`;
 const nodeName = (id) => swarm.node.get(id)?.name || "";
-const serviceName = (id) => swarm.service.get(id)?.name || "a service that is gone";
+const serviceName = (id) => swarm.service.get(id)?.name || "removed service";
 const taskName = (task) => `${serviceName(task.service)}${task.slot ? `.${task.slot}` : ""}`;
 
-// Services are told apart by a colour, besides their names.
+// Returns the hue that identifies a service in addition to its name.
 function hue(name) {
   const number = [...name].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 9973, 7);
-  // by the golden angle, so that neighbours are far from each other
+  // Step by the golden angle, so that similar names get very different hues.
   return Math.round(number * 137.5) % 360;
 }
 
-/// A table whose columns are a title and what each item shows there: text, or `{ text, href, state, more }`.
+/// Creates a table. Each column has a title and a function that maps an item to text or to `{ text, href, state, more }`.
 function table(label, columns) {
   const body = make("tbody");
   const head = columns.map(([title, , kind]) => make("th", { scope: "col", class: kind, text: title }));
@@ -68,7 +68,7 @@ function fill(cell, shown) {
   }
 }
 
-/// Names and what they are.
+/// Creates a list of name-value pairs.
 function facts() {
   const element = make("dl");
   const draw = (pairs) => {
@@ -85,8 +85,8 @@ function facts() {
 const labels = (all) => Object.entries(all || {}).map(([name, value]) => (value ? `${name}=${value}` : name)).join("\n");
 
 function standingOf(node) {
-  const role = node.role === "manager" ? (node.leader ? "manager, leads" : "manager") : "worker";
-  return [role, { drain: "drained", pause: "gets no new tasks" }[node.availability], node.state !== "ready" && node.state].filter(Boolean).join(", ");
+  const role = node.role === "manager" ? (node.leader ? "manager, leader" : "manager") : "worker";
+  return [role, { drain: "drained", pause: "paused" }[node.availability], node.state !== "ready" && node.state].filter(Boolean).join(", ");
 }
 
 function nodes() {
@@ -96,7 +96,7 @@ function nodes() {
     const name = id ? make("a", { href: `#node/${id}` }) : make("span");
     return make("section", { class: "node" }, make("h3", null, name, make("small")), make("ul"));
   };
-  // a click is a short cut; the keyboard has the services' own page
+  // Clicking a task is only a shortcut. Keyboard users reach the service from the Services page.
   const chip = () => make("li", { class: "task" });
   grid.addEventListener("click", (event) => {
     const service = event.target.closest?.(".task")?.dataset.service;
@@ -122,10 +122,10 @@ function nodes() {
       setTimeout(redraw, 1000);
     }
     const sorted = entries(swarm.node).sort((a, b) => (a[1].role === b[1].role ? byName((id) => nodeName(id))(a, b) : a[1].role === "manager" ? -1 : 1));
-    const lacking = { name: "No node yet", why: waiting.map(([, task]) => task.why).find(Boolean) || "these wait" };
+    const lacking = { name: "No node yet", why: waiting.map(([, task]) => task.why).find(Boolean) || "waiting to be scheduled" };
     const cards = waiting.length > 0 ? [["", lacking], ...sorted] : sorted;
     const down = sorted.filter(([, node]) => node.state !== "ready").length;
-    say(summary, sorted.length === 0 ? "Looking…" : `${count(sorted.length, "node")}, ${count(swarm.service.size, "service")}, ${count(running, "running task")}${down ? `; ${count(down, "node")} away` : ""}`);
+    say(summary, sorted.length === 0 ? "Loading…" : `${count(sorted.length, "node")}, ${count(swarm.service.size, "service")}, ${count(running, "running task")}${down ? `; ${count(down, "node")} not ready` : ""}`);
     keep(grid, cards, card, (section, node, id) => {
       const [name, about] = section.firstElementChild.children;
       say(name, node.name);
@@ -149,14 +149,14 @@ function nodes() {
 }
 
 const ports = (service) => service.ports.filter((port) => port.published)
-  .map((port) => `${port.published} → ${port.target}${port.protocol === "tcp" ? "" : `/${port.protocol}`}${port.host ? " on its nodes" : ""}`).join(", ");
+  .map((port) => `${port.published} → ${port.target}${port.protocol === "tcp" ? "" : `/${port.protocol}`}${port.host ? " (host mode)" : ""}`).join(", ");
 
 function tasksOf(id, service) {
   const { now, wanted, failed } = standing(id, service);
   return { text: `${now} of ${wanted}`, state: now >= wanted ? "running" : "waiting", more: failed ? `${failed} failed` : "" };
 }
 
-const updates = { updating: "being updated", paused: "update stopped", rollback_started: "being rolled back", rollback_paused: "rollback stopped", rollback_completed: "rolled back", completed: "updated" };
+const updates = { updating: "updating", paused: "update paused", rollback_started: "rolling back", rollback_paused: "rollback paused", rollback_completed: "rolled back", completed: "updated" };
 
 function services() {
   const all = table("Services", [
@@ -169,8 +169,8 @@ function services() {
   const create = swarm.console.changes ? createService() : null;
   const none = make("p", { class: "soft" });
   const draw = () => {
-    // a swarm has nodes: as long as none is known, nobody has answered yet
-    say(none, swarm.service.size > 0 ? "" : swarm.node.size === 0 ? "Looking…" : "There is no service.");
+    // Every swarm has a node, so an empty node list means that no data has arrived yet.
+    say(none, swarm.service.size > 0 ? "" : swarm.node.size === 0 ? "Loading…" : "No services.");
     all.draw(entries(swarm.service).sort(byName(serviceName)));
   };
   return { element: make("div", null, heading("Services"), all.element, none, create), draw, title: () => "Services" };
@@ -185,20 +185,20 @@ const columns = {
   image: ["Image", (task) => task.image, "wide"],
 };
 
-// one that is to end and has not yet
+// A task that should stop but hasn't yet is shown as "stopping".
 function stateOf(task) {
   return ["shutdown", "remove"].includes(task.wanted) && !ENDED.has(task.state) ? "stopping" : task.state;
 }
 
 const newest = (a, b) => (a[1].at < b[1].at ? 1 : -1);
 
-/// The tasks that are there, and those that were.
+/// Creates the tables of current and past tasks.
 function taskTables(which, ...names) {
   const all = [...names, columns.state, columns.since, columns.image];
-  const now = table("Tasks now", all);
-  const before = table("Tasks of before", all);
-  const past = make("h3", { text: "Before" });
-  const none = make("p", { class: "soft", text: "None now." });
+  const now = table("Current tasks", all);
+  const before = table("Task history", all);
+  const past = make("h3", { text: "Task history" });
+  const none = make("p", { class: "soft", text: "No current tasks." });
   const draw = () => {
     const own = entries(swarm.task).filter(([, task]) => which(task));
     const old = own.filter(([, task]) => ENDED.has(task.state)).sort(newest);
@@ -216,7 +216,7 @@ function logs(id) {
   let source = null;
   let queue = [];
   const flush = () => {
-    // each task's lines of before come one after the other
+    // Past log lines arrive grouped by task, so sort them by time.
     queue.sort((a, b) => (a.at < b.at ? -1 : a.at > b.at ? 1 : 0));
     const follows = lines.scrollTop + lines.clientHeight > lines.scrollHeight - 30;
     lines.append(...queue.map((line) => {
@@ -249,7 +249,7 @@ function logs(id) {
     source.onmessage = (message) => {
       const line = JSON.parse(message.data);
       if (line.end) {
-        // else the browser asks for the same lines again
+        // Otherwise the browser reconnects and fetches the same lines again.
         source?.close();
       }
       if (queue.push(line) === 1) {
@@ -268,13 +268,13 @@ function service(id) {
   const tasks = taskTables((task) => task.service === id, columns.task, columns.node);
   const log = logs(id);
   const happened = eventTable();
-  const since = make("h3", { text: "What happened to it while the console looks" });
+  const since = make("h3", { text: "Recent events" });
   const change = swarm.console.changes ? changeService(id) : null;
   const gone = make("p", { class: "soft" });
   const draw = () => {
     const it = swarm.service.get(id);
     say(title, it?.name || "Service");
-    say(gone, it ? "" : "There is no such service (any more).");
+    say(gone, it ? "" : "This service doesn't exist or has been removed.");
     if (it) {
       const { now, wanted } = standing(id, it);
       const networks = it.networks.map((network) => swarm.network.get(network)?.name || network).join(", ");
@@ -303,8 +303,8 @@ function node(id) {
     say(title, it?.name || "Node");
     if (it) {
       about.draw([
-        ["Role", standingOf(it)], ["Why", it.why], ["Address", it.address], ["Engine", it.engine],
-        ["Processors", it.cpus || ""], ["Memory", it.memory ? bytes(it.memory) : ""], ["Labels", labels(it.labels)],
+        ["Role", standingOf(it)], ["Message", it.why], ["Address", it.address], ["Engine", it.engine],
+        ["CPUs", it.cpus || ""], ["Memory", it.memory ? bytes(it.memory) : ""], ["Labels", labels(it.labels)],
       ]);
     }
     change?.draw(it);
@@ -329,8 +329,8 @@ function networks() {
 function eventTable() {
   return table("Events", [
     ["Time", (event) => when(event.at)],
-    ["What", (event) => ({ text: `${event.kind} ${event.name}`, more: event.what })],
-    ["Happened", (event) => ({ text: event.did, state: /die|oom/.test(event.did) ? "failed" : "" })],
+    ["Object", (event) => ({ text: `${event.kind} ${event.name}`, more: event.what })],
+    ["Action", (event) => ({ text: event.did, state: /die|oom/.test(event.did) ? "failed" : "" })],
   ]);
 }
 
@@ -338,7 +338,7 @@ const latest = ([a], [b]) => b - a;
 
 function events() {
   const all = eventTable();
-  const hint = make("p", { class: "soft", text: "What one manager tells: changes of the swarm, and its own containers." });
+  const hint = make("p", { class: "soft", text: "Events from one manager: swarm-wide changes, and events of that manager's own containers." });
   const draw = () => all.draw(entries(swarm.event).sort(latest));
   return { element: make("div", null, heading("Events"), hint, all.element), draw, title: () => "Events" };
 }

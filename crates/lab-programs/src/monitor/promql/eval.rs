@@ -1,5 +1,5 @@
-//! The answers. Rates are extrapolated to the ends of their range and survive a counter's fall to zero, as Prometheus' do, so that
-//! the same samples give the same figures.
+//! Evaluates queries. As in Prometheus, rates are extrapolated to the ends of their range and corrected for counter
+//! resets, so the same samples give the same results.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -7,12 +7,12 @@ use super::{Binary, Expr, Selector};
 use crate::monitor::labels::Labels;
 use crate::monitor::samples::{Sample, Store};
 
-/// A series without a newer sample counts for so long; Prometheus' figure.
+/// How long a series' last sample stays valid, in milliseconds. This is Prometheus's default lookback delta.
 const LOOK_BACK: i64 = 5 * 60 * 1000;
-/// Elements of an answer; more are of no use to people.
+/// The maximum number of series in a result. Nobody would read more.
 const MOST: usize = 10_000;
 
-/// An answer.
+/// The result of a query.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Value {
     Number(f64),
@@ -26,7 +26,7 @@ pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, String> {
     let vector = match expr {
         Expr::Number(number) => return Ok(Value::Number(*number)),
         Expr::Selector(Selector { range: Some(_), .. }) => {
-            return Err("a range such as [5m] is for functions such as rate()".to_owned());
+            return Err("a range such as [5m] can only be used in a function such as rate()".to_owned());
         }
         Expr::Selector(selector) => select(selector, store, at),
         Expr::Call("time", _) => return Ok(Value::Number(at as f64 / 1000.0)),
@@ -38,7 +38,7 @@ pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, String> {
         Expr::Binary(binary) => return operate(binary, store, at),
     };
     if vector.len() > MOST {
-        return Err(format!("the answer has more than {MOST} elements"));
+        return Err(format!("the result has more than {MOST} series"));
     }
     Ok(Value::Vector(vector))
 }
@@ -115,9 +115,11 @@ fn call(function: &str, arguments: &[Expr], store: &Store, at: i64) -> Result<Ve
     Ok(all)
 }
 
-/// By how much a series rose in the `length` before `at`. Its first and last sample rarely lie at the range's ends: what is missing
-/// there is added in proportion, but no more than half a step where the series seems to begin or end within the range, and never
-/// beyond the zero from which a counter began.
+/// Returns the increase of a series over the `length` milliseconds before `at`.
+///
+/// The first and last samples rarely fall on the ends of the range, so the result is extrapolated linearly.
+/// Extrapolation is limited to half a sample interval if the series appears to start or end within the range, and never
+/// takes a counter below zero.
 fn extrapolated(samples: &[(i64, f64)], at: i64, length: i64, counter: bool) -> Option<f64> {
     let [(first_at, first), .., (last_at, last)] = samples else { return None };
     let mut rise = last - first;
@@ -136,8 +138,8 @@ fn extrapolated(samples: &[(i64, f64)], at: i64, length: i64, counter: bool) -> 
     Some(rise * (sampled + before + after) / sampled)
 }
 
-/// The quantile of each histogram among the series, whose buckets have their upper end in `le`. Within a bucket values are taken to
-/// be spread evenly.
+/// Returns the quantile of each histogram in `vector`. The `le` label holds a bucket's upper bound, and values are
+/// interpolated linearly within a bucket.
 fn quantiles(quantile: f64, vector: Vector) -> Vector {
     let mut histograms: BTreeMap<Labels, Vec<(f64, f64)>> = BTreeMap::new();
     for (labels, count) in vector {
@@ -156,7 +158,7 @@ fn quantiles(quantile: f64, vector: Vector) -> Vector {
         let rank = quantile * all;
         let at = buckets.iter().position(|(_, count)| *count >= rank)?;
         if at == buckets.len() - 1 {
-            // all that is known: it is above the last end
+            // The quantile is in the `+Inf` bucket, so return the highest finite bound.
             return Some(buckets[at - 1].0);
         }
         let (end, count) = buckets[at];
@@ -208,7 +210,7 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
     let (left, right) = (value(&binary.left, store, at)?, value(&binary.right, store, at)?);
     let compares = matches!(*operator, "==" | "!=" | "<" | ">" | "<=" | ">=");
     let group = |one: &Labels| one.grouped(*on, labels);
-    // what stands for an element: its own value, 0 or 1, or nothing
+    // Arithmetic yields its result. A comparison yields 0 or 1 with `bool`, and otherwise filters the element.
     let result = |a: f64, b: f64, own: f64| match (compares, compute(operator, a, b)) {
         (false, value) => Some(value),
         (true, holds) if *as_number => Some(holds),
@@ -263,7 +265,7 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
     Ok(Value::Vector(vector))
 }
 
-/// A comparison is 1 where it holds and 0 where not.
+/// Applies a binary operator. Comparisons return 1 if true and 0 if false.
 fn compute(operator: &str, a: f64, b: f64) -> f64 {
     let truth = |holds: bool| if holds { 1.0 } else { 0.0 };
     match operator {
@@ -279,7 +281,7 @@ fn compute(operator: &str, a: f64, b: f64) -> f64 {
         ">" => truth(a > b),
         "<=" => truth(a <= b),
         ">=" => truth(a >= b),
-        // `and`, `or` and `unless` between a number and anything
+        // `and`, `or` and `unless` are undefined for scalars.
         _ => f64::NAN,
     }
 }

@@ -1,5 +1,5 @@
-//! Queries in Prometheus' language, a part of it: selectors with matchers, `rate` and its kin, aggregations, arithmetic, comparisons,
-//! `and`, `or`, `unless`. What is left out is refused by name: subqueries, `offset`, `@`, `group_left`.
+//! A subset of PromQL: selectors with matchers, `rate` and related functions, aggregations, arithmetic, comparisons,
+//! `and`, `or` and `unless`. Subqueries, `offset`, `@` and `group_left` are rejected with an error that names them.
 
 mod eval;
 mod parse;
@@ -14,23 +14,23 @@ use super::samples::Store;
 
 pub use eval::Value;
 
-/// A query that can be asked again and again.
+/// A parsed query, which can be evaluated repeatedly.
 #[derive(Debug, Clone)]
 pub struct Query(Expr);
 
-/// What a query is made of.
+/// A node of a query's syntax tree.
 #[derive(Debug, Clone)]
 enum Expr {
     Number(f64),
     Selector(Selector),
-    /// A function by its name, with its arguments.
+    /// A function call, with the function's name and arguments.
     Call(&'static str, Vec<Expr>),
     Aggregate {
         how: &'static str,
-        /// The number of `topk`, the quantile of `quantile`.
+        /// The scalar parameter of `topk`, `bottomk` or `quantile`.
         with: Option<Box<Expr>>,
         of: Box<Expr>,
-        /// `by` these labels, or `without` them.
+        /// `true` for `by (labels)`, and `false` for `without (labels)`.
         by: bool,
         labels: Vec<String>,
     },
@@ -40,7 +40,7 @@ enum Expr {
 #[derive(Debug, Clone)]
 struct Selector {
     matchers: Vec<Matcher>,
-    /// `[5m]`
+    /// The range of a range selector, such as `[5m]`.
     range: Option<Duration>,
 }
 
@@ -48,7 +48,7 @@ struct Selector {
 struct Matcher {
     label: String,
     want: Want,
-    /// `!=`, `!~`
+    /// Whether the matcher is negated (`!=` or `!~`).
     not: bool,
 }
 
@@ -74,20 +74,20 @@ struct Binary {
     operator: &'static str,
     left: Expr,
     right: Expr,
-    /// `bool`: comparisons say 0 or 1 instead of dropping what does not hold.
+    /// The `bool` modifier, which makes comparisons return 0 or 1 instead of filtering.
     as_number: bool,
-    /// `on` these labels, or `ignoring` them, two sides are matched.
+    /// `true` for `on (labels)`, and `false` for `ignoring (labels)`.
     on: bool,
     labels: Vec<String>,
 }
 
 impl Query {
-    /// Reads a query, or says what is wrong with it.
+    /// Parses a query.
     pub fn parse(text: &str) -> Result<Self, String> {
         parse::query(text).map(Self)
     }
 
-    /// Its answer at a time, in milliseconds since 1970.
+    /// Evaluates the query at time `at`, in milliseconds since the Unix epoch.
     pub fn at(&self, store: &Store, at: i64) -> Result<Value, String> {
         eval::value(&self.0, store, at)
     }

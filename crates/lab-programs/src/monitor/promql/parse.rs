@@ -1,14 +1,14 @@
-//! From text to [`Expr`].
+//! Parses PromQL into an [`Expr`].
 
 use super::{Binary, Expr, Matcher, Selector, Want};
 use crate::monitor::config::{Whole, span};
 use crate::monitor::labels::NAME;
 
-/// Longest query, and how deep its parentheses may go.
+/// The maximum length of a query in bytes, and its maximum nesting depth.
 const LONGEST: usize = 4096;
 const DEEPEST: usize = 40;
 
-/// Functions, with how many arguments they take.
+/// The supported functions and their numbers of arguments.
 const FUNCTIONS: [(&str, usize); 16] = [
     ("rate", 1),
     ("increase", 1),
@@ -30,7 +30,7 @@ const FUNCTIONS: [(&str, usize); 16] = [
 
 const AGGREGATIONS: [&str; 8] = ["sum", "avg", "min", "max", "count", "topk", "bottomk", "quantile"];
 
-/// Operators from the weakest to the strongest.
+/// The binary operators, from lowest to highest precedence.
 const OPERATORS: [&[&str]; 6] =
     [&["or"], &["and", "unless"], &["==", "!=", "<=", ">=", "<", ">"], &["+", "-"], &["*", "/", "%"], &["^"]];
 
@@ -65,7 +65,8 @@ impl<'t> Parser<'t> {
         self.at = self.text.len() - self.rest().trim_start().len();
     }
 
-    /// Takes `token` if it comes next, and the space behind it. A word ends where no letter follows.
+    /// Consumes `token` and any following whitespace if it comes next. A keyword doesn't match the start of a longer
+    /// name.
     fn take(&mut self, token: &str) -> bool {
         let Some(after) = self.rest().strip_prefix(token) else { return false };
         if token.ends_with(|c: char| c.is_alphabetic()) && after.starts_with(is_name) {
@@ -86,7 +87,7 @@ impl<'t> Parser<'t> {
         format!("{}: parse error: expected {expected}, found {found}", self.position())
     }
 
-    /// Line and column, as Prometheus tells them.
+    /// Returns the current position as `line:column`, as in Prometheus's errors.
     fn position(&self) -> String {
         let before = &self.text[..self.at];
         let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
@@ -94,7 +95,7 @@ impl<'t> Parser<'t> {
     }
 
     fn unknown(&self, what: &str) -> String {
-        format!("{}: parse error: {what} is not known to this small monitor", self.position())
+        format!("{}: parse error: {what} is not supported by the lab's monitor", self.position())
     }
 
     fn name(&mut self) -> Option<&'t str> {
@@ -121,7 +122,7 @@ impl<'t> Parser<'t> {
                     return Err(self.unknown(word));
                 }
             }
-            // powers are read from the right: 2 ^ 3 ^ 2 is 2 ^ 9
+            // `^` is right-associative: `2 ^ 3 ^ 2` is `2 ^ 9`.
             let right = self.binary(if *operator == "^" { level } else { level + 1 })?;
             left = Expr::Binary(Box::new(Binary { operator, left, right, as_number, on, labels }));
         }
@@ -134,7 +135,7 @@ impl<'t> Parser<'t> {
             return Err("parse error: the query is nested too deeply".to_owned());
         }
         let expr = if self.take("-") {
-            // binds weaker than a power, as everywhere
+            // Unary minus has lower precedence than `^`.
             let right = self.binary(OPERATORS.len() - 1)?;
             let (left, labels) = (Expr::Number(-1.0), Vec::new());
             Expr::Binary(Box::new(Binary { operator: "*", left, right, as_number: false, on: false, labels }))
@@ -199,7 +200,7 @@ impl<'t> Parser<'t> {
         Ok(Expr::Number(number))
     }
 
-    /// A list in parentheses, with commas.
+    /// Parses a comma-separated list in parentheses.
     fn list<T>(&mut self, one: impl Fn(&mut Self) -> Result<T, String>) -> Result<Vec<T>, String> {
         self.expect("(")?;
         let mut all = Vec::new();
@@ -220,7 +221,7 @@ impl<'t> Parser<'t> {
         self.list(|parser| parser.name().map(str::to_owned).ok_or_else(|| parser.unexpected("a label")))
     }
 
-    /// `sum by (a) (b)` or `sum (b) by (a)`
+    /// Parses `sum by (a) (b)` or `sum (b) by (a)`.
     fn aggregate(&mut self, how: &'static str) -> Result<Expr, String> {
         let mut grouping = self.grouping()?;
         let mut arguments = self.arguments()?;
@@ -261,7 +262,7 @@ impl<'t> Parser<'t> {
                 return Err(self.unknown("a subquery"));
             }
             let read = span(text).filter(|range| !range.is_zero());
-            range = Some(read.ok_or_else(|| self.unexpected("a time such as 30s or 5m"))?);
+            range = Some(read.ok_or_else(|| self.unexpected("a duration such as 30s or 5m"))?);
             self.at += end;
             self.expect("]")?;
         }
@@ -286,11 +287,11 @@ impl<'t> Parser<'t> {
         Ok(Matcher { label, want, not })
     }
 
-    /// A text in double or single quotes, with backslashes, or in backticks, without.
+    /// Parses a string in double or single quotes, which supports escapes, or a raw string in backticks.
     fn text(&mut self) -> Result<String, String> {
         let mut chars = self.rest().char_indices();
         let quote = chars.next().map(|(_, c)| c).filter(|c| matches!(c, '"' | '\'' | '`'));
-        let quote = quote.ok_or_else(|| self.unexpected("a text in quotes"))?;
+        let quote = quote.ok_or_else(|| self.unexpected("a quoted string"))?;
         let mut text = String::new();
         while let Some((at, c)) = chars.next() {
             match c {

@@ -1,4 +1,5 @@
-//! Queries and their answers over a few series. The figures are those of `promtool test rules` (2.42) for the same samples.
+//! Evaluates queries over a few series. The expected values are those of `promtool test rules` 2.42 for the same
+//! samples.
 #![allow(clippy::unwrap_used)]
 
 use proptest::prelude::*;
@@ -6,7 +7,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::monitor::labels::NAME;
 
-/// A sample each ten seconds until 60 s: `requests` rises by 10, on b by 20 and starts anew in between.
+/// Returns a store with a sample every 10 s up to 60 s. `requests` rises by 10 on node `a`, and by 20 on node `b`,
+/// where it resets once.
 fn store() -> Store {
     let mut store = Store::new(Duration::from_secs(3600));
     let mut add = |labels: &[(&str, &str)], at: i64, value: f64| {
@@ -95,9 +97,9 @@ fn a_quantile_lies_within_its_bucket() {
 #[test]
 fn what_cannot_be_read_is_told_with_its_place() {
     assert_eq!(ask("sum("), "error: 1:5: parse error: expected a metric, a number or a function, found the end");
-    assert!(ask("up offset 5m").contains("offset is not known to this small monitor"));
+    assert!(ask("up offset 5m").contains("offset is not supported by the lab's monitor"));
     assert!(ask("rate(up)").contains("expected type range vector"));
-    assert!(ask("deriv(up[1m])").contains("the function \"deriv\" is not known"));
+    assert!(ask("deriv(up[1m])").contains("the function \"deriv\" is not supported"));
     assert!(ask(&"(".repeat(100)).contains("nested too deeply"));
     for wrong in ["", "up{", "up{a}", "up{a=\"b}", "up[5]", "up up", "{}", "1 +"] {
         assert!(ask(wrong).starts_with("error: "), "{wrong}");
