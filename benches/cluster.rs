@@ -1,15 +1,16 @@
-//! `cargo bench --bench cluster`: whole clusters, side by side with genuine Docker in one run where that is possible
-//! (root, `dockerd`).
+//! `cargo bench --bench cluster`: benchmarks whole clusters, and compares them with Docker Engine in the same run if
+//! possible (requires root and `dockerd`).
 //!
-//! Measured from outside, through the command line and the Docker API, alike for both engines: five nodes booted and
-//! joined, 10 and 50 tasks running, the 50 replaced, a stack deployed, memory of an idle node and of a container's shim. Of ours alone:
-//! what a console costs that somebody looks at while nothing happens. Prints a table, one line of JSON for each figure, and writes them to
-//! `target/bench/cluster.json`. The scheduler's figures are in
-//! `crates/swarm-manager/benches/scheduler.rs`, those of networks in `network.rs`.
+//! Both engines are measured from outside, through the CLI and the Docker API: booting and joining five nodes, starting
+//! 10 and 50 tasks, replacing the 50, deploying a stack, and the memory of an idle node and of a container's shim. The
+//! CPU usage of an open, idle console is measured for our engine only.
 //!
-//! Genuine Docker is not charged for the lab images, which our engine has built in: they are packed by a boot that is not
-//! measured, and loaded after the boots that are. Memory is the private part (what ending the process would give
-//! back), of processes of the measured cluster only.
+//! Prints a table and one line of JSON per figure, and writes the figures to `target/bench/cluster.json`. The scheduler
+//! is benchmarked in `crates/swarm-manager/benches/scheduler.rs`, and networking in `network.rs`.
+//!
+//! Our engine has the lab images built in, so Docker Engine isn't charged for them. They are packed during an
+//! unmeasured boot and loaded after each measured one. Memory means the private memory (what is freed on exit) of the
+//! measured cluster's processes.
 
 mod common;
 
@@ -23,7 +24,7 @@ use common::{Cluster, Outcome, SWARMLAB, node_memory, shim_memory, work_of};
 
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
-/// How long until so many more tasks run.
+/// Creates a service and returns the time until all of its tasks are running.
 fn tasks(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
     let began = Instant::now();
     let count = replicas.to_string();
@@ -34,7 +35,7 @@ fn tasks(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
     Ok(began.elapsed())
 }
 
-/// How long until all tasks of a service are replaced, ten at a time and without a pause.
+/// Returns the time to replace all tasks of a service, ten at a time with no delay.
 fn update(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
     let began = Instant::now();
     let pace = ["--update-parallelism", "10", "--update-delay", "0s", "--update-monitor", "100ms"];
@@ -46,7 +47,7 @@ fn update(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
     Ok(began.elapsed())
 }
 
-/// How long until every service of a stack runs.
+/// Deploys a stack and returns the time until all of its services are running.
 fn stack(cluster: &Cluster, services: usize) -> Outcome<Duration> {
     let one = |n: usize| {
         format!("  part{n}:\n    image: swarmlab/tools:1.0\n    command: sleep infinity\n    stop_grace_period: 0s\n")
@@ -61,7 +62,7 @@ fn stack(cluster: &Cluster, services: usize) -> Outcome<Duration> {
     Ok(began.elapsed())
 }
 
-/// Percent of a processor that a console uses while a page shows the cluster and nothing changes.
+/// Returns the CPU usage of a console, in percent of one CPU, while a page shows an idle cluster.
 fn console(cluster: &Cluster) -> Outcome<f64> {
     const CALM: Duration = Duration::from_secs(10);
     const LONG: Duration = Duration::from_secs(20);
@@ -102,7 +103,7 @@ fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
     for _ in 0..RUNS {
         let (cluster, took) = Cluster::up(engine, false)?;
         boot.values.push(took.as_secs_f64());
-        // idle is what remains once the daemons have let go of what they started with
+        // Wait for the daemons to release the memory that they needed at startup.
         std::thread::sleep(IDLE_AFTER);
         node.values.extend(node_memory(&cluster.name));
         cluster.load_images()?;

@@ -1,9 +1,11 @@
-//! `cargo bench --bench grading`: how long it takes to grade 120 sheets of each chapter, or of some (`-- 6 11`). It needs root,
-//! because grading holds strangers' commands to a budget.
+//! `cargo bench --bench grading`: the time to grade 120 answer sheets for each chapter, or for selected ones (`-- 6
+//! 11`). Requires root, because grading enforces resource limits on untrusted commands.
 //!
-//! Every student answers every exercise. One answer in three is one of the exercise's wrong answers, and the others are its solution
-//! and alternatives. No two answers are equal, which is the worst case, because equal answers are replayed once. A run in which an
-//! answer gets the wrong verdict fails. Memory is the most that the machine lost per cluster while at least five were running.
+//! Every student answers every exercise. One answer in three is a known wrong answer, and the rest are the solution and
+//! its alternatives. All answers are distinct, which is the worst case because identical answers are replayed only
+//! once. The run fails if any answer gets the wrong verdict.
+//!
+//! Memory is the peak drop in available memory per cluster while at least five clusters are running.
 
 mod common;
 
@@ -21,7 +23,7 @@ use lab::{Example, ExampleKind};
 
 const STUDENTS: usize = 120;
 
-/// What a student copied from the output of a command, by what that prints.
+/// Stand-ins for the join token or ID that a student copies from a command's output.
 const TOKEN: &str = "SWMTKN-1-3k2j5h7g9f1d4s6a8q0w2e4r6t8y1u3i5o7p9l2k4j6h8g0f1d-7z5x3c1v9b8n6m4k2j0h8g6f4";
 const ID: &str = "x6m2rkqz1c7dnvg0t8wlbe4fy";
 
@@ -42,14 +44,14 @@ fn is_wrong(answer: &Example) -> bool {
     matches!(answer.kind, ExampleKind::Wrong { .. })
 }
 
-/// The answer that a student gives to the exercise at this position.
+/// Returns the answer that a student gives to the exercise at this position.
 fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
     let errs = (student + position).is_multiple_of(3);
     let fitting: Vec<&Example> = answers.iter().filter(|answer| is_wrong(answer) == errs).collect();
     fitting[student / 3 % fitting.len()]
 }
 
-/// An answer as a block of a sheet. Its last command makes it differ from everyone else's.
+/// Formats an answer as a block in a sheet. An extra final command makes it unique to the student.
 fn block(answer: &Example, student: usize) -> Outcome<String> {
     let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
     for command in &answer.commands {
@@ -74,7 +76,7 @@ fn available() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades a chapter. Returns how long that took, and the memory for each answer in flight in MiB.
+/// Grades a chapter. Returns the time taken and the memory per concurrent answer in MiB.
 fn grade(chapter: &str) -> Outcome<(Duration, f64)> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;
@@ -87,7 +89,7 @@ fn grade(chapter: &str) -> Outcome<(Duration, f64)> {
         let mut own = sheet.replace("- Student:", &format!("- Student: s{student}"));
         for (position, (step, answers)) in exercises.iter().enumerate() {
             let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
-            // an empty prompt of the exercise's node waits there
+            // Replace the empty prompt that the handout has at the start of the block.
             let fence = format!("```console {{step={exercise}}}\n");
             let (before, after) = own.split_once(&fence).ok_or("the sheet lacks an exercise")?;
             let (_, after) = after.split_once('\n').ok_or("the sheet is cut off")?;

@@ -1,8 +1,8 @@
-//! `cargo bench --bench images`: an image pulled from a registry on the same machine, beside `tar -x` of the same layers, and side by
-//! side with genuine Docker where that is possible (root, `dockerd`).
+//! `cargo bench --bench images`: the time to pull an image from a local registry. It is compared with `tar -x` on the
+//! same layers, and with Docker Engine if possible (requires root and `dockerd`).
 //!
-//! The image has three layers of made-up files, some of them large: 300 MB that compress to a third. Everything is on one node, so no
-//! cable is measured.
+//! The image has three layers of generated files, some of them large. It is 300 MB in total and compresses to a third.
+//! Everything runs on one node, so the network isn't measured.
 
 mod common;
 
@@ -15,12 +15,12 @@ use common::report::{Figure, Goal, RUNS, is_asked_for, side_by_side};
 use common::{Cluster, Outcome};
 
 const LAYERS: [&str; 3] = ["system", "packages", "program"];
-/// Files of each layer, and the bytes of all.
+/// The number of files and total bytes in each layer.
 const FILES: usize = 4000;
 const BYTES: usize = 100 << 20;
 const IMAGE: &str = "localhost:5000/bench:1";
 
-/// Fills a folder with text that compresses as programs do. The same for the same number.
+/// Fills a directory with data that compresses like executables do. The same seed gives the same data.
 fn fill(folder: &Path, seed: u64) -> Outcome<()> {
     let mut random = seed;
     let mut next = move || {
@@ -34,12 +34,12 @@ fn fill(folder: &Path, seed: u64) -> Outcome<()> {
     for file in 0..FILES {
         let folder = folder.join(format!("part{}", file % 50));
         fs::create_dir_all(&folder)?;
-        // one in a hundred has half of what is left
+        // Every hundredth file takes half of the remaining bytes.
         let size = if file % 100 == 99 { left / 2 } else { (next() % 16_384) as usize }.min(left);
         left -= size;
         let mut text = Vec::with_capacity(size + 8);
         while text.len() < size {
-            // half a word of noise, and half of what stands everywhere
+            // Alternate four random bytes with four constant ones.
             text.extend_from_slice(&next().to_le_bytes()[..4]);
             text.extend_from_slice(b"\0\0\x48\x89");
         }
@@ -49,7 +49,7 @@ fn fill(folder: &Path, seed: u64) -> Outcome<()> {
     Ok(())
 }
 
-/// How long `tar -x` takes for the layers, one after the other.
+/// Returns the time that `tar -x` takes to extract the layers sequentially.
 fn unpacked(context: &Path) -> Outcome<Duration> {
     let run = |command: &mut Command| -> Outcome<()> {
         let status = command.status()?;

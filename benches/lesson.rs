@@ -1,7 +1,8 @@
-//! `cargo bench --bench lesson`: what a learner waits for at each exercise of the book, or of some chapters (`-- 6 11`).
+//! `cargo bench --bench lesson`: how long a learner waits at each exercise of the book, or of selected chapters (`-- 6
+//! 11`).
 //!
-//! The lab is started at the exercise twice, and the second start is measured. Then `solve` does the exercise, and a passing `check`
-//! is measured unless one of its checks has a `stable_for`.
+//! The lab is started at the exercise twice, and the second start is measured. Then `solve` completes the exercise, and
+//! a passing `check` is measured unless one of its checks has a `stable_for`.
 
 mod common;
 
@@ -13,7 +14,7 @@ use common::book::{chosen_chapters, exercises};
 use common::report::{Figure, Goal, is_asked_for, report};
 use common::{Outcome, SWARMLAB};
 
-/// Runs `swarmlab ARGS` as a learner with this home, and returns the seconds that it took.
+/// Runs `swarmlab ARGS` with this home directory and returns the elapsed seconds.
 fn swarmlab(home: &Path, args: &[&str]) -> Outcome<f64> {
     let mut command = Command::new(SWARMLAB);
     command.args(args).current_dir(home).stdin(Stdio::null()).env("HOME", home).env("XDG_RUNTIME_DIR", home);
@@ -26,7 +27,7 @@ fn swarmlab(home: &Path, args: &[&str]) -> Outcome<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// The times of the second start and of the passing check.
+/// Returns the durations of the second start and the passing check, in seconds.
 fn measure(home: &Path, chapter: &str, step: &lab::Step) -> Outcome<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;

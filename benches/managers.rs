@@ -1,8 +1,8 @@
-//! `cargo bench --bench managers`: what three managers cost a write, and a swarm whose leader dies; side by side with genuine Docker
-//! where that is possible (root, `dockerd`).
+//! `cargo bench --bench managers`: write latency with three managers, and failover time after the leader dies. Compared
+//! with Docker Engine if possible (requires root and `dockerd`).
 //!
-//! A write is a config of one byte, made by the Docker API of a manager: acknowledged once it is on the disks of two of them. Elections take
-//! their time by Docker's settings; chapter 11's cluster asks for shorter ones.
+//! Each write creates a one-byte config through a manager's Docker API, and is acknowledged once two managers have it
+//! on disk. Elections use Docker's default timeouts, and also the shorter ones of chapter 11's cluster.
 
 mod common;
 
@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use common::report::{Figure, Goal, RUNS, side_by_side};
 use common::{Cluster, Outcome, PATIENCE, SWARMLAB, socket, write_to};
 
-/// Writes one after the other, and by several clients at the same time.
+/// The number of writes per measurement, and the number of clients in the concurrent one.
 const WRITES: usize = 200;
 const CLIENTS: usize = 20;
 
@@ -23,7 +23,8 @@ fn one(socket: &str, name: &str) -> Outcome<Duration> {
     if done { Ok(began.elapsed()) } else { Err(format!("{name} was refused").into()) }
 }
 
-/// Has so many clients write side by side: the time of each write, in ms and in order of length, and the writes in a second.
+/// Runs writes from `clients` concurrent clients. Returns the sorted latencies in milliseconds and the writes per
+/// second.
 fn writes(socket: &str, clients: usize) -> Outcome<(Vec<f64>, f64)> {
     let began = Instant::now();
     let client = |client: usize| -> Outcome<Vec<Duration>> {
@@ -39,7 +40,7 @@ fn writes(socket: &str, clients: usize) -> Outcome<(Vec<f64>, f64)> {
     Ok((times, rate))
 }
 
-/// From the leader's power cut to the next write that is acknowledged.
+/// Returns the time from cutting the leader's power to the next acknowledged write.
 fn without_leader(cluster: &Cluster) -> Outcome<Duration> {
     let cut = Command::new(SWARMLAB).args(["fault", "kill", "manager1", "--cluster", &cluster.name]).output()?;
     if !cut.status.success() {

@@ -1,10 +1,12 @@
-//! `cargo bench --bench network`: the swarm's networks with real packets, side by side with genuine Docker in one run where
-//! that is possible. As root, since it makes its traffic inside the containers' network namespaces.
+//! `cargo bench --bench network`: benchmarks swarm networking with real packets, and compares it with Docker Engine in
+//! the same run if possible. Requires root, because it generates traffic inside the containers' network namespaces.
 //!
-//! Whole clusters of five nodes are booted, traffic is made by threads of this process (`traffic`), and what is compared is
-//! measured in turn. Prints a table, one line of JSON for each figure, and writes them to `target/bench/network.json`.
-//! What every figure compares is said in `benches/README.md`. Arguments choose parts: `cargo bench --bench network --
-//! connections`; there are `throughput`, `mesh`, `connections`, `answers`, `endpoints` and `memory`.
+//! It boots five-node clusters and generates traffic from its own threads (see `traffic`). Paths that are compared are
+//! measured alternately. It prints a table and one line of JSON per figure, and writes the figures to
+//! `target/bench/network.json`. `benches/README.md` explains each figure.
+//!
+//! Arguments select parts, as in `cargo bench --bench network -- connections`. The parts are `throughput`, `mesh`,
+//! `connections`, `answers`, `endpoints` and `memory`.
 
 #[path = "network/answers.rs"]
 mod answers;
@@ -28,15 +30,15 @@ use common::{Cluster, Outcome};
 use containers::{Node, Task, virtual_ip};
 use traffic::{Compared, Rate, Way};
 
-/// Pairs of measurements; the middle one counts.
+/// The number of pairs of measurements. The median is reported.
 const ROUNDS: usize = 11;
-/// Where the load generator listens in a task.
+/// The port that the load generator listens on inside a task.
 const PORT: u16 = 9000;
 /// The port that is published on all nodes.
 const PUBLISHED: u16 = 8900;
 const NETWORK: &str = "bench";
 const IMAGE: &str = "swarmlab/tools:1.0";
-/// Where the task is, and where a client in a container is.
+/// The nodes that run the server and client tasks.
 const SERVER: &str = "worker1";
 const CLIENT: &str = "worker2";
 
@@ -52,7 +54,7 @@ fn giga(values: Vec<f64>) -> Vec<f64> {
     values.into_iter().map(|value| value / 1e9).collect()
 }
 
-/// A cluster with a network on it, and on that a server and a client on two nodes.
+/// A cluster with a server and a client on different nodes of one overlay network.
 struct Stage {
     cluster: Cluster,
     server: Task,
@@ -80,13 +82,13 @@ impl Stage {
         Ok(Self { cluster, server, client })
     }
 
-    /// To the task's own address.
+    /// Returns the path from the client to the server task's own address.
     fn direct(&self) -> Way<'_> {
         Way::new(&self.server.place, &self.client.place, self.server.address, PORT)
     }
 }
 
-/// From a container to a container on another node.
+/// Measures throughput between containers on different nodes.
 fn throughput(stage: &Stage, bare: &Bare) -> Outcome<Vec<Figure>> {
     let plain = Way::new(&bare.other, &bare.one, bare.address, PORT);
     let compared = Compared::rounds(ROUNDS, || stage.direct().stream(), || plain.stream())?;
@@ -98,7 +100,7 @@ fn throughput(stage: &Stage, bare: &Bare) -> Outcome<Vec<Figure>> {
     ])
 }
 
-/// By a published port of a node that has no task, against the task's own address.
+/// Compares throughput via the routing mesh, on a node without a task, with throughput to the task's own address.
 fn mesh(stage: &Stage) -> Outcome<Vec<Figure>> {
     let node = Node::find(&stage.cluster, CLIENT)?.place()?;
     let to = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), PUBLISHED);
@@ -111,7 +113,7 @@ fn mesh(stage: &Stage) -> Outcome<Vec<Figure>> {
     ])
 }
 
-/// By a service's virtual address, against the address of its only task.
+/// Compares the connection rate to a service's virtual IP with the rate to its only task's address.
 fn connections(stage: &Stage) -> Outcome<Vec<Figure>> {
     let to = virtual_ip(&stage.cluster, "server", NETWORK)?;
     let virtually = Way::new(&stage.server.place, &stage.client.place, to, PORT);
@@ -124,7 +126,7 @@ fn connections(stage: &Stage) -> Outcome<Vec<Figure>> {
     ])
 }
 
-/// Without a choice, everything.
+/// Returns whether a part was selected. If none were, all parts run.
 fn wants(wanted: &[String], part: &str) -> bool {
     wanted.is_empty() || wanted.iter().any(|wanted| wanted == part)
 }

@@ -1,5 +1,5 @@
-//! `cargo bench --features docker --bench own_docker`: five nodes in a swarm as containers of the learner's own Docker, in turn with five
-//! containers of it that do nothing. Needs a Docker that runs, and its client.
+//! `cargo bench --features docker --bench own_docker`: compares booting a five-node swarm as containers in the
+//! learner's own Docker with starting five idle containers. Requires a running Docker daemon and its CLI.
 
 mod common;
 
@@ -19,7 +19,8 @@ fn docker(words: &[&str]) -> Outcome<String> {
     Ok(String::from_utf8(done.stdout)?.trim().to_owned())
 }
 
-/// Seconds until five containers run that were asked for at once. The nodes' image has no programs, so they are shown this machine's.
+/// Returns the seconds taken to start five containers concurrently. The node image has no programs, so the host's
+/// `/usr` is mounted.
 fn bare(image: &str) -> Outcome<f64> {
     let run = || docker(&["run", "--detach", "--rm", "--volume", "/usr:/usr:ro", image, "sleep", "60"]);
     let began = Instant::now();

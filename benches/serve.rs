@@ -1,5 +1,6 @@
-//! `cargo bench --bench serve`: the book in a browser, with chapter 2's lab. How soon a command's output follows its click, and what
-//! `swarmlab serve` costs while its reader reads. The page is a WebSocket, so what a browser takes to draw is left out.
+//! `cargo bench --bench serve`: benchmarks the browser version of the book with chapter 2's lab. It measures the
+//! latency from a click to the command's output, and the idle CPU usage of `swarmlab serve`. The page is simulated by a
+//! WebSocket client, so rendering time is not included.
 
 mod common;
 
@@ -15,15 +16,15 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Message, WebSocket, client};
 
 const CLICKS: usize = 21;
-/// Between two clicks.
+/// The pause between clicks.
 const READING: Duration = Duration::from_millis(300);
-/// From the last click until idle work is measured, and for how long.
+/// The delay before idle CPU usage is measured, and the length of that measurement.
 const IDLE: Duration = Duration::from_secs(20);
 
 struct Page(WebSocket<TcpStream>);
 
 impl Page {
-    /// Of the book at `HOST/KEY/PAGE`.
+    /// Connects to the book at `HOST/KEY/PAGE`.
     fn open(address: &str) -> Outcome<Self> {
         let (book, _) = address.rsplit_once('/').ok_or("an address without a page")?;
         let (host, _) = book.split_once('/').ok_or("an address without a key")?;
@@ -39,7 +40,7 @@ impl Page {
         Ok(self.0.send(Message::text(word.to_string()))?)
     }
 
-    /// Runs a command to its end; the milliseconds until its output began.
+    /// Runs a command to completion and returns the milliseconds until its first output.
     fn click(&mut self, step: &str, command: usize) -> Outcome<f64> {
         let (began, mut first) = (Instant::now(), None);
         self.say(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
@@ -62,7 +63,7 @@ fn measure(serve: &mut Child) -> Outcome<[Figure; 2]> {
     let mut page = Page::open(&address.ok_or("the book tells no address")?)?;
     page.click("init", 0)?;
     (1..=3).try_for_each(|worker| page.click("join-workers", worker).map(drop))?;
-    // an exercise that is open: its checks are made again and again
+    // Open an exercise, so that its checks run repeatedly.
     page.say(&json!({ "do": "look", "chapter": "chapter-2", "step": "join-fourth" }))?;
     let mut clicks = Vec::new();
     for _ in 0..CLICKS {
@@ -84,7 +85,7 @@ fn main() -> Outcome<()> {
     if !is_asked_for() {
         return Ok(());
     }
-    // a learner of its own: whoever measures keeps their progress and their open lab
+    // Use a temporary home, so that the developer's own progress and running lab are untouched.
     let home = tempfile::tempdir()?;
     let swarmlab = |args: &[&str]| {
         let mut command = Command::new(SWARMLAB);

@@ -1,4 +1,4 @@
-//! The book's exercises, for the benchmarks that work through them.
+//! Loads the book's exercises for the benchmarks that run them.
 
 use std::fs;
 use std::path::Path;
@@ -7,13 +7,13 @@ use lab::{Example, Source, Step, StepKind};
 
 use super::Outcome;
 
-/// The chapter numbers on the command line, or all of them.
+/// Returns the chapter numbers given on the command line, or all chapters by default.
 pub fn chosen_chapters() -> Vec<String> {
     let chosen: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     if chosen.is_empty() { (1..=16).map(|number| number.to_string()).collect() } else { chosen }
 }
 
-/// A chapter's exercises, each with its solution, wrong answers and alternatives.
+/// Returns a chapter's exercises, each with its solution, wrong answers and alternatives.
 pub fn exercises(chapter: &str) -> Outcome<Vec<(Step, Vec<Example>)>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let id = format!("chapter-{chapter}");

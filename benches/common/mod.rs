@@ -1,5 +1,5 @@
-//! What the benchmarks of whole clusters share: a cluster of either engine, and its processes and memory as the machine
-//! sees them. Figures and their report are in `report`.
+//! Shared code for the cluster benchmarks: starting a cluster with either engine, and measuring its processes from the
+//! host. Reporting is in `report`.
 #![allow(dead_code)]
 
 pub mod book;
@@ -14,38 +14,39 @@ use std::time::{Duration, Instant};
 
 /// The program under test.
 pub const SWARMLAB: &str = env!("CARGO_BIN_EXE_swarmlab");
-/// Nothing of a cluster takes longer.
+/// The timeout for any cluster operation.
 pub const PATIENCE: Duration = Duration::from_secs(180);
-/// How often a cluster is tried to boot.
+/// The number of attempts to boot a cluster.
 const TRIES: usize = 3;
-/// One manager, four workers.
+/// The nodes of the default cluster: one manager and four workers.
 pub const NODES: [&str; 5] = ["manager1", "worker1", "worker2", "worker3", "worker4"];
 
-/// What a measurement gives.
+/// The result type of the benchmarks.
 pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
-/// A cluster of five nodes that is taken down when dropped.
+/// A running cluster that is taken down when dropped.
 pub struct Cluster {
-    /// `embedded` or `dockerd`.
+    /// The engine name, such as `embedded` or `dockerd`.
     pub engine: &'static str,
-    /// Its name.
+    /// The cluster's name.
     pub name: String,
-    /// The manager's Docker API.
+    /// The path of the first manager's Docker API socket.
     pub socket: String,
 }
 
 impl Cluster {
-    /// Boots one; without the images that genuine Docker has to load, if so.
+    /// Boots a five-node cluster and returns it with the boot time. If `images` is false, the lab images are not loaded
+    /// into Docker Engine.
     pub fn up(engine: &'static str, images: bool) -> Outcome<(Self, Duration)> {
         Self::of(engine, images, 1, 4)
     }
 
-    /// Three managers that elect a leader sooner than Docker's do.
+    /// Boots three managers with a shorter election timeout than Docker's.
     pub fn of_quick_managers(engine: &'static str) -> Outcome<(Self, Duration)> {
         Self::with(engine, false, 3, 0, &["--election-timeout", "700ms"])
     }
 
-    /// The same with so many managers and workers.
+    /// Like [`Cluster::up`], but with the given numbers of managers and workers.
     pub fn of(engine: &'static str, images: bool, managers: usize, workers: usize) -> Outcome<(Self, Duration)> {
         Self::with(engine, images, managers, workers, &[])
     }
@@ -68,7 +69,7 @@ impl Cluster {
         command.stdout(Stdio::null());
         let mut tries = TRIES;
         let took = loop {
-            // what a run that was killed left behind, or what takes its time to end on a busy machine
+            // Remove any cluster that a killed run left behind, or that is still shutting down on a busy machine.
             let _ = Command::new(SWARMLAB).args(["cluster", "down", &name]).output();
             let began = Instant::now();
             let up = command.output()?;
@@ -84,12 +85,12 @@ impl Cluster {
         Ok((Self { engine, name, socket }, took))
     }
 
-    /// Packs the images that genuine Docker has to load, by a boot that is not measured.
+    /// Packs the lab images for Docker Engine by booting an unmeasured cluster.
     pub fn pack_images(engine: &'static str) -> Outcome<()> {
         if engine == "embedded" { Ok(()) } else { Self::up(engine, true).map(drop) }
     }
 
-    /// What [`Cluster::up`] left out.
+    /// Loads the lab images that [`Cluster::up`] skipped.
     pub fn load_images(&self) -> Outcome<()> {
         if self.engine == "embedded" {
             return Ok(());
@@ -106,7 +107,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// An answer of the manager's API.
+    /// Sends a GET request to the manager's API and parses the response.
     pub fn get(&self, path: &str) -> Outcome<serde_json::Value> {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
@@ -114,23 +115,23 @@ impl Cluster {
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
         let body = answer.split_once("\r\n\r\n").ok_or("no body")?.1;
-        // HTTP/1.0 answers are not chunked by either engine; whatever surrounds the JSON is cut off.
+        // Neither engine uses chunked encoding for HTTP/1.0. Trim anything around the JSON.
         let start = body.find(['[', '{']).ok_or("no JSON")?;
         Ok(serde_json::from_str(body.get(start..).unwrap_or_default().trim_end())?)
     }
 
-    /// Has a manager make a config, which is a write of a few bytes; whether it did.
+    /// Creates a tiny config through the given manager. Returns whether the write succeeded.
     pub fn write(&self, manager: &str, name: &str) -> Outcome<bool> {
         let mut stream = UnixStream::connect(socket(&self.name, manager)?)?;
         write_to(&mut stream, name)
     }
 
-    /// `docker ...` at the manager.
+    /// Runs `docker ARGS` against the manager.
     pub fn docker(&self, args: &[&str]) -> Outcome<()> {
         docker(&self.socket, args)
     }
 
-    /// A service's tasks that run.
+    /// Returns a service's running tasks.
     pub fn running(&self, service: &str) -> Outcome<Vec<serde_json::Value>> {
         let path = format!("/tasks?filters=%7B%22service%22%3A%5B%22{service}%22%5D%7D");
         let tasks = self.get(&path)?;
@@ -138,12 +139,12 @@ impl Cluster {
         Ok(tasks.as_array().into_iter().flatten().filter(runs).cloned().collect())
     }
 
-    /// The same once there are so many.
+    /// Waits until a service has `replicas` running tasks, and returns them.
     pub fn until_running(&self, service: &str, replicas: usize) -> Outcome<Vec<serde_json::Value>> {
         self.until(service, replicas, |_| true)
     }
 
-    /// The same of tasks that are wanted.
+    /// Like [`Cluster::until_running`], but counts only the tasks that match `wanted`.
     pub fn until(
         &self,
         service: &str,
@@ -168,7 +169,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Makes a config over a connection to a manager's API; whether it was made.
+/// Creates a config over a connection to a manager's API. Returns whether it succeeded.
 pub fn write_to(stream: &mut UnixStream, name: &str) -> Outcome<bool> {
     stream.set_read_timeout(Some(PATIENCE))?;
     let body = format!("{{\"Name\":\"{name}\",\"Data\":\"eA==\"}}");
@@ -179,7 +180,7 @@ pub fn write_to(stream: &mut UnixStream, name: &str) -> Outcome<bool> {
     Ok(answer.split(' ').nth(1) == Some("201"))
 }
 
-/// A node's Docker API.
+/// Returns the path of a node's Docker API socket.
 pub fn socket(cluster: &str, node: &str) -> Outcome<String> {
     let env = Command::new(SWARMLAB).args(["cluster", "env", cluster, node]).output()?;
     let text = String::from_utf8(env.stdout)?;
@@ -194,16 +195,16 @@ fn docker(socket: &str, args: &[&str]) -> Outcome<()> {
     if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).into_owned().into()) }
 }
 
-/// A process and those that it started.
+/// A process on the host.
 pub struct Process {
-    /// Its number for us.
+    /// The PID in our PID namespace.
     pub id: u32,
     parent: u32,
-    /// With its arguments.
+    /// The full command line.
     pub command: String,
 }
 
-/// All that we see.
+/// Returns all processes in `/proc`.
 pub fn processes() -> Vec<Process> {
     let read = |entry: std::fs::DirEntry| -> Option<Process> {
         let id = entry.file_name().to_str()?.parse().ok()?;
@@ -219,7 +220,8 @@ pub fn processes() -> Vec<Process> {
     std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
 }
 
-/// The inits of a cluster's nodes: the children of the sandbox's first process, which is the only child of its guard.
+/// Returns the PIDs of the nodes' init processes. They are the children of the sandbox's first process, which is the
+/// only child of its guard.
 pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
     let end = format!("/{cluster}");
     let ours = |process: &&Process| process.command.contains("sandbox-init") && process.command.ends_with(&end);
@@ -232,13 +234,13 @@ pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
         .collect()
 }
 
-/// All that a process started, and what they did.
+/// Returns all descendants of a process.
 pub fn below(top: u32, all: &[Process]) -> Vec<&Process> {
     let children = all.iter().filter(|process| process.parent == top);
     children.flat_map(|child| std::iter::once(child).chain(below(child.id, all))).collect()
 }
 
-/// Private memory of each node in MiB: everything that runs in it, its init included.
+/// Returns the private memory of each node in MiB, summed over all of its processes including init.
 pub fn node_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
     let of_node = |init: u32| rollup(init) + below(init, &all).into_iter().map(|one| rollup(one.id)).sum::<f64>();
@@ -249,7 +251,7 @@ fn is_shim(process: &Process) -> bool {
     process.command.contains(" shim ") || process.command.contains("containerd-shim")
 }
 
-/// Private memory of each of its containers' shims in MiB.
+/// Returns the private memory of each container shim in the cluster, in MiB.
 pub fn shim_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
     let nodes = node_inits(cluster, &all);
@@ -257,12 +259,12 @@ pub fn shim_memory(cluster: &str) -> Vec<f64> {
     inside.filter(|one| is_shim(one)).map(|one| rollup(one.id)).collect()
 }
 
-/// Private memory of each node's daemons in MiB: without shims and containers.
+/// Returns the private memory of each node's daemons in MiB, excluding shims and containers.
 pub fn daemon_memory(cluster: &str) -> Vec<f64> {
     of_daemons(cluster, rollup)
 }
 
-/// Processor time of each node's daemons in seconds, since they were started.
+/// Returns the total CPU time of each node's daemons, in seconds.
 pub fn daemon_work(cluster: &str) -> Vec<f64> {
     of_daemons(cluster, |process| work_of(Path::new("/proc").join(process.to_string())).unwrap_or_default())
 }
@@ -275,9 +277,9 @@ fn of_daemons(cluster: &str, of: impl Fn(u32) -> f64) -> Vec<f64> {
     node_inits(cluster, &all).into_iter().map(of_node).collect()
 }
 
-/// Processor time of a process or thread in seconds, by its folder in /proc.
+/// Returns the CPU time of a process or thread in seconds, given its directory in `/proc`.
 pub fn work_of(process: PathBuf) -> Option<f64> {
-    /// Ticks per second in /proc, the same on all Linux machines of today.
+    /// Clock ticks per second in `/proc`, which is the same on all current Linux systems.
     const TICKS: f64 = 100.0;
     let stat = std::fs::read_to_string(process.join("stat")).ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);

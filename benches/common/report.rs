@@ -1,47 +1,47 @@
-//! Figures, and their report: a table, a line of JSON for each, and a file with all of them.
+//! Benchmark results, reported as a table, as one line of JSON each, and in a JSON file.
 
 use std::path::Path;
 
 use super::Outcome;
 
-/// How often each engine is measured side by side.
+/// The number of runs per engine.
 pub const RUNS: usize = 3;
 
-/// What a figure should be.
+/// The target for a figure.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
-    /// Nothing was asked for.
+    /// There is no target.
     None,
-    /// This or more.
+    /// The figure should be at least this value.
     Least(f64),
-    /// This or less.
+    /// The figure should be at most this value.
     Most(f64),
 }
 
-/// One figure of one engine.
+/// One measured quantity for one engine.
 pub struct Figure {
     /// What was measured.
     pub what: &'static str,
-    /// In which unit.
+    /// The unit of the values.
     pub unit: &'static str,
-    /// What it should be.
+    /// The target for the median.
     pub goal: Goal,
-    /// Each run's.
+    /// The value from each run.
     pub values: Vec<f64>,
 }
 
 impl Figure {
-    /// Without a goal.
+    /// Creates a figure without a goal.
     pub fn new(what: &'static str, unit: &'static str, values: Vec<f64>) -> Self {
         Self { what, unit, goal: Goal::None, values }
     }
 
-    /// With one.
+    /// Sets the goal.
     pub fn goal(self, goal: Goal) -> Self {
         Self { goal, ..self }
     }
 
-    /// The middle value.
+    /// Returns the median value.
     pub fn median(&self) -> f64 {
         let mut sorted = self.values.clone();
         sorted.sort_by(f64::total_cmp);
@@ -74,12 +74,12 @@ impl Goal {
     }
 }
 
-/// Whether there is anything to measure: `cargo test --benches` runs benchmarks too, in debug.
+/// Returns whether this is a real benchmark run. `cargo test --benches` also runs benchmarks, but in debug mode.
 pub fn is_asked_for() -> bool {
     std::env::args().any(|arg| arg == "--bench")
 }
 
-/// Measures our engine and genuine Docker's in one run, and reports them side by side: the middle ones of [`RUNS`].
+/// Measures our engine and Docker Engine, and reports the medians of [`RUNS`] runs side by side.
 pub fn side_by_side(file: &str, measure: impl Fn(&'static str) -> Outcome<Vec<Figure>>) -> Outcome<()> {
     if !is_asked_for() {
         return Ok(());
@@ -92,7 +92,7 @@ pub fn side_by_side(file: &str, measure: impl Fn(&'static str) -> Outcome<Vec<Fi
     report(&format!("median of {RUNS} runs"), file, &ours, &genuine.unwrap_or_default())
 }
 
-/// Prints all figures and writes them to `target/bench/FILE`. The other engine's are found by what they say.
+/// Prints the figures and writes them to `target/bench/FILE`. Docker Engine's figures are matched to ours by label.
 pub fn report(head: &str, file: &str, ours: &[Figure], genuine: &[Figure]) -> Outcome<()> {
     let width = ours.iter().map(|figure| figure.what.len()).max().unwrap_or(0).max(head.len()) + 2;
     let mut lines = Vec::new();

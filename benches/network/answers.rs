@@ -1,4 +1,4 @@
-//! How soon a new task answers behind its service's virtual address, counted from the moment that its node gives for
+//! Measures how soon a new task responds on its service's virtual IP, from the time that its node reports it as
 //! RUNNING.
 
 use std::collections::BTreeMap;
@@ -14,20 +14,20 @@ use super::containers::{Task, virtual_ip};
 use crate::common::report::{Figure, Goal};
 use crate::common::{Cluster, Outcome};
 
-/// How often a task is added to the only one, and taken away again.
+/// How many times the service is scaled from one task to two and back.
 const ADDED: usize = 8;
 const SERVICE: &str = "web";
 const PORT: u16 = 80;
-/// An answer that takes longer is none.
+/// The timeout for one request.
 const LIMIT: Duration = Duration::from_millis(500);
-/// Between two requests: asking without a pause would take the processor from those who are to answer.
+/// The pause between requests. Without it, the client would starve the servers of CPU time.
 const PAUSE: Duration = Duration::from_millis(1);
 const ENOUGH: Duration = Duration::from_secs(20);
 
-/// When each host first answered.
+/// The time of the first response from each hostname.
 type Answers = Mutex<BTreeMap<String, Timestamp>>;
 
-/// One figure, with a value for each new task.
+/// Returns a figure with one value per new task.
 pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> Outcome<Figure> {
     let image = "swarmlab/web:1.0";
     cluster.docker(&["service", "create", "-d", "--name", SERVICE, "--network", network, "--replicas", "1", image])?;
@@ -45,7 +45,7 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> Outcome<Figur
     Ok(Figure::new("a new task's first answer after RUNNING", "ms", values).goal(Goal::Most(100.0)))
 }
 
-/// Milliseconds for each.
+/// Adds tasks one at a time and returns each one's time to first response in milliseconds.
 fn add(cluster: &Cluster, answers: &Answers) -> Outcome<Vec<f64>> {
     let scale = |replicas: usize| cluster.docker(&["service", "scale", "-d", &format!("{SERVICE}={replicas}")]);
     let mut values = Vec::new();
@@ -70,7 +70,7 @@ fn add(cluster: &Cluster, answers: &Answers) -> Outcome<Vec<f64>> {
     Ok(values)
 }
 
-/// The host name of a task's container.
+/// Returns the hostname of a task's container.
 fn host(task: &serde_json::Value) -> Option<String> {
     let id = task["Status"]["ContainerStatus"]["ContainerID"].as_str()?;
     Some(id.chars().take(12).collect())
@@ -89,7 +89,7 @@ fn first(answers: &Answers, host: &str) -> Outcome<Timestamp> {
 
 fn ask(to: SocketAddr, answers: &Answers, ended: &AtomicBool) {
     while !ended.load(Ordering::Relaxed) {
-        // one that is refused or lost is followed by the next
+        // Ignore failed requests, because another follows immediately.
         if let Ok(page) = page(to)
             && let Some(host) = page.lines().find_map(|line| line.strip_prefix("hostname:"))
         {

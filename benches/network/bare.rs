@@ -1,5 +1,5 @@
-//! What an overlay is compared with: two namespaces cabled at a bridge as the nodes of a cluster are, with a VXLAN link
-//! between them and nothing else. No packet filter, no connection tracking, no second bridge.
+//! The baseline for overlay networks: two namespaces connected to a bridge like the nodes of a cluster, with only a
+//! VXLAN tunnel between them. There is no firewall, connection tracking or second bridge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
@@ -15,13 +15,13 @@ use swarm_types::Cidr;
 use super::traffic::Place;
 use crate::common::Outcome;
 
-/// The link, with its ends.
+/// A plain VXLAN tunnel between two namespaces.
 pub struct Bare {
-    /// One end.
+    /// The namespace at the client's end.
     pub one: Place,
-    /// The other.
+    /// The namespace at the server's end.
     pub other: Place,
-    /// Its address on the VXLAN.
+    /// The server's address inside the tunnel.
     pub address: IpAddr,
     _middle: Place,
 }
@@ -43,7 +43,7 @@ fn cidr(address: IpAddr) -> Cidr {
 }
 
 impl Bare {
-    /// Needs a tokio runtime around it.
+    /// Creates the namespaces and the tunnel. Must be called within a tokio runtime.
     pub async fn new() -> Outcome<Self> {
         let (middle, one, other) = (Place::new()?, Place::new()?, Place::new()?);
         let ends = [(1, 2, &one), (2, 1, &other)];

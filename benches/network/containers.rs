@@ -1,4 +1,4 @@
-//! Where the nodes and tasks of a cluster are, as this process sees them: their processes, namespaces and addresses.
+//! Finds the processes, namespaces and addresses of a cluster's nodes and tasks from the host.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -8,14 +8,14 @@ use serde_json::Value;
 use super::traffic::Place;
 use crate::common::{Cluster, Outcome, below, node_inits, processes};
 
-/// A node's first process.
+/// A node, identified by its init process.
 pub struct Node {
-    /// Its number for us.
+    /// The PID of the node's init in our PID namespace.
     pub init: u32,
 }
 
 impl Node {
-    /// By its name.
+    /// Finds a node by hostname.
     pub fn find(cluster: &Cluster, name: &str) -> Outcome<Self> {
         let is = |init: &u32| {
             let host = std::fs::read_to_string(format!("/proc/{init}/root/etc/hostname"));
@@ -25,24 +25,24 @@ impl Node {
         Ok(Self { init: found.ok_or_else(|| format!("no process of node {name} is seen"))? })
     }
 
-    /// A file of the node's.
+    /// Returns the host path of a file inside the node.
     pub fn path(&self, path: &str) -> PathBuf {
         PathBuf::from(format!("/proc/{}/root{path}", self.init))
     }
 
-    /// The file of its namespace of an overlay network.
+    /// Returns the path of the node's namespace for an overlay network.
     pub fn overlay(&self, network: &str) -> PathBuf {
         let short: String = network.chars().take(10).collect();
-        // /var/run is a link to /run, and would lead out of the node
+        // Avoid `/var/run`: it is a symlink to `/run`, which would resolve outside the node.
         self.path(&format!("/run/docker/netns/1-{short}"))
     }
 
-    /// Its own network namespace.
+    /// Opens the node's own network namespace.
     pub fn place(&self) -> Outcome<Place> {
         Place::of(self.init)
     }
 
-    /// Our number of a process that has this one in the node.
+    /// Translates a PID inside the node to a PID in our namespace.
     fn process(&self, inside: u64) -> Outcome<u32> {
         let depth = numbers(self.init).len();
         let all = processes();
@@ -52,23 +52,23 @@ impl Node {
     }
 }
 
-/// A process' numbers in all namespaces that it is in, ours first.
+/// Returns a process's PID in each of its PID namespaces, starting with ours.
 fn numbers(process: u32) -> Vec<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
     line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
 }
 
-/// A task that runs.
+/// A running task.
 pub struct Task {
     /// Its container's network namespace.
     pub place: Place,
-    /// Its address on the network that it was looked for on.
+    /// The task's address on the requested network.
     pub address: IpAddr,
 }
 
 impl Task {
-    /// The only task of a service, on a node and a network.
+    /// Finds the only task of a service, which must run on `node` and be attached to `network`.
     pub fn of(cluster: &Cluster, service: &str, node: &str, network: &str) -> Outcome<Self> {
         let tasks = cluster.until_running(service, 1)?;
         let task = tasks.first().ok_or("no task")?;
@@ -84,7 +84,7 @@ fn address(task: &Value, network: &str) -> Option<IpAddr> {
     found["Addresses"][0].as_str()?.split('/').next()?.parse().ok()
 }
 
-/// A service's virtual address on a network.
+/// Returns a service's virtual IP on a network.
 pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> Outcome<IpAddr> {
     let network = network_id(cluster, network)?;
     let service = cluster.get(&format!("/services/{service}"))?;
@@ -94,7 +94,7 @@ pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> Outcome<Ip
     Ok(address.ok_or("the service has no virtual address on the network")?)
 }
 
-/// A network's id.
+/// Returns a network's ID.
 pub fn network_id(cluster: &Cluster, network: &str) -> Outcome<String> {
     let network = cluster.get(&format!("/networks/{network}"))?;
     Ok(network["Id"].as_str().ok_or("a network without an id")?.to_owned())

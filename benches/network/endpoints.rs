@@ -1,15 +1,15 @@
-//! How soon 1,000 endpoints are known everywhere: not to the daemons only, but in the kernels' tables.
+//! Measures how long 1,000 endpoints take to reach the kernel tables of all nodes.
 //!
-//! The containers themselves are left out: starting 1,000 would measure something else. Beside each of the five nodes, in
-//! its namespace and at its address but on a port of its own, a further member of the gossip is started with the swarm's
-//! keys. At one moment each of the five publishes 200 tasks' records, of ten services with 100 tasks each. From there
-//! on everything is the real thing: sealed packets, the five daemons, their plans, and what they write into their
-//! kernels. A node's own 200 count as its own containers, which need no entries; so each of the five has to write 800
-//! neighbours, 800 forwarding entries of the bridge and 800 of the VXLAN, and the rules of ten services with 100
-//! backends each.
+//! No containers are started for them, because that would measure something else. Instead, each of the five nodes gets
+//! an extra gossip member that uses the swarm's keys and the node's namespace and address, but its own port. All five
+//! simultaneously publish 200 task records each, for ten services of 100 tasks.
 //!
-//! The moment of the last change in a node's kernel is taken from the kernel's own notices; that nothing is missing then
-//! is read from its tables.
+//! Everything after that is real: the encrypted packets, the five daemons, their plans and their kernel updates. A node
+//! treats its own 200 records as local containers, which need no entries. So each node writes 800 neighbour entries,
+//! 800 bridge and 800 VXLAN forwarding entries, and the rules for ten services with 100 backends each.
+//!
+//! The time of a node's last change comes from netlink notifications. Its tables are then read to verify that nothing
+//! is missing.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,19 +37,19 @@ use crate::common::{Cluster, NODES, Outcome, daemon_memory, daemon_work};
 
 const NETWORK: &str = "many";
 const SERVICES: u16 = 10;
-/// Tasks of each service.
+/// The number of tasks per service.
 const TASKS: u16 = 100;
-/// Records of each of the five.
+/// The number of records that each extra member publishes.
 const EACH: u16 = SERVICES * TASKS / 5;
-/// Where the further members gossip; the nodes have 7946.
+/// The gossip port of the extra members. The nodes use 7946.
 const PORT: u16 = 7950;
 const ENOUGH: Duration = Duration::from_secs(60);
-/// Notices of changes of neighbours and forwarding entries: `RTMGRP_NEIGH`.
+/// The netlink group for changes to neighbour and forwarding entries (`RTMGRP_NEIGH`).
 const NEIGHBOURS: u32 = 1 << 2;
-/// Of the packet filter: `NFNLGRP_NFTABLES`.
+/// The netlink group for nftables changes (`NFNLGRP_NFTABLES`).
 const RULES: u32 = 1 << 6;
 
-/// Seconds until the last node has it all, and what an endpoint costs a node.
+/// Measures the time until the last node has all endpoints, and each node's CPU and memory cost.
 pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     cluster.docker(&["network", "create", "-d", "overlay", "--subnet", "10.60.0.0/16", NETWORK])?;
     let service = ["service", "create", "-d", "--name", "everywhere", "--network", NETWORK, "--mode", "global"];
@@ -80,7 +80,7 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     go.send(true)?;
     let mut last = Duration::ZERO;
     for (namespace, watch) in namespaces.iter().zip(&watches) {
-        // a look may fail on a table that is replaced just then
+        // Reading may fail if a table is being replaced at that moment, so retry on errors.
         while let Some(missing) =
             namespace.look().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
         {
@@ -108,7 +108,7 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     ])
 }
 
-/// Kernel memory of the whole machine in KiB: what others do at the same time is in it.
+/// Returns the kernel memory of the whole machine in KiB, including that of unrelated processes.
 pub fn kernel_memory() -> f64 {
     let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let of = |field: &str| -> f64 {
@@ -118,7 +118,7 @@ pub fn kernel_memory() -> f64 {
     of("Slab:") + of("Percpu:")
 }
 
-/// What a node still lacks.
+/// Describes the entries that a node is still missing, if any.
 fn missing(view: &View) -> Option<String> {
     let remote = usize::from(EACH) * (NODES.len() - 1);
     let ours = |ip: IpAddr| matches!(ip, IpAddr::V4(ip) if (100..105).contains(&ip.octets()[2]));
@@ -131,7 +131,7 @@ fn missing(view: &View) -> Option<String> {
     lacks.then(|| format!("{neighbours} of {remote} neighbours, {ends} remote ends, {services} of {SERVICES} services"))
 }
 
-/// A member of the gossip beside a node.
+/// An extra gossip member that runs next to a node.
 struct Gossiper {
     number: u16,
     place: Place,
@@ -167,13 +167,13 @@ impl Gossiper {
         }
     }
 
-    /// Publishes when it is told to, and leaves when it is told so.
+    /// Publishes the records when `started` becomes true, and leaves when it becomes false.
     fn run(self, ready: &mpsc::UnboundedSender<Outcome<()>>, started: watch::Receiver<bool>) {
         let inside = setns(self.place.file(), CloneFlags::CLONE_NEWNET).map_err(Into::into);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Into::into);
         let run = |runtime: tokio::runtime::Runtime| runtime.block_on(self.gossip(ready, started));
         if let Err(error) = inside.and(runtime).and_then(run) {
-            // nobody waits any more: the measurement has failed for another reason
+            // If the receiver is gone, the measurement has already failed for another reason.
             let _ = ready.send(Err(error));
         }
     }
@@ -205,14 +205,14 @@ impl Gossiper {
         for at in 0..EACH {
             gossip.publish(self.record(at));
         }
-        // when the sender is gone, too
+        // Also leave if the sender was dropped.
         let _ = started.wait_for(|go| !go).await;
         gossip.leave().await;
         Ok(())
     }
 }
 
-/// Notes when a namespace's tables were last changed.
+/// Records when a namespace's tables last changed.
 struct Watch {
     last: Arc<Mutex<Instant>>,
     ended: Arc<AtomicBool>,
@@ -223,7 +223,7 @@ impl Watch {
         let (last, ended) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
         let open = |protocol, groups| -> nix::Result<_> {
             let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-            // a burst that is too large for it is a notice as well
+            // Failure is harmless, because a buffer overflow also counts as a notification.
             let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
             bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
             Ok(socket)

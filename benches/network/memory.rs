@@ -1,4 +1,4 @@
-//! What a network costs a node that takes part in it with one container.
+//! Measures the memory cost of a network on a node that has one container attached to it.
 
 use std::time::Duration;
 
@@ -6,12 +6,12 @@ use super::endpoints::kernel_memory;
 use crate::common::report::Figure;
 use crate::common::{Cluster, NODES, Outcome, daemon_memory};
 
-/// Networks that are made, all for one service.
+/// The number of networks to create, all for one service.
 const COUNT: usize = 10;
-/// Until what was needed for making them is given back.
+/// How long to wait for temporary allocations to be released.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
-/// Private memory of a node's daemons, and the kernel's of the whole machine by nodes.
+/// Measures the private memory of each node's daemons, and the machine's kernel memory divided by the number of nodes.
 pub fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let before = (daemon_memory(&cluster.name), kernel_memory());

@@ -1,5 +1,5 @@
-//! Traffic between two network namespaces, made by threads of this process: one stream as fast as it goes, and short
-//! connections as many as go. No other program takes part, so that both engines are measured with the same tool.
+//! Generates traffic between two network namespaces: a single stream at full speed, or short connections at the maximum
+//! rate. It runs on this process's threads, so both engines are measured with the same tool.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -18,34 +18,34 @@ use nix::unistd::Pid;
 
 use crate::common::{Outcome, work_of};
 
-/// Whatever does not answer within it is broken.
+/// The timeout for socket operations.
 const LIMIT: Duration = Duration::from_secs(5);
-/// What a stream is written and read in.
+/// The size of each read and write on a stream.
 const BLOCK: usize = 256 * 1024;
-/// How long a stream is sent.
+/// The duration of a stream measurement.
 const STREAM: Duration = Duration::from_millis(400);
-/// Clients that ask at the same time, and threads that answer them.
+/// The number of concurrent clients, and of server threads.
 const CLIENTS: usize = 4;
-/// Connections of each client in a run.
+/// The number of connections per client in one run.
 const CONNECTIONS: usize = 300;
 const REQUEST: &[u8] = b"GET / HTTP/1.0\r\nHost: task\r\nUser-Agent: bench\r\n\r\n";
-/// Bytes of an answer, head included.
+/// The size of a response in bytes, including headers.
 const ANSWER: usize = 1024;
 /// A network namespace.
 pub struct Place(File);
 
 impl Place {
-    /// Of a process, by its number for us.
+    /// Opens the network namespace of the process with this PID.
     pub fn of(process: u32) -> Outcome<Self> {
         Self::at(Path::new(&format!("/proc/{process}/ns/net")))
     }
 
-    /// That a file names.
+    /// Opens the network namespace at a path.
     pub fn at(file: &Path) -> Outcome<Self> {
         Ok(Self(File::open(file).map_err(|error| format!("{}: {error}", file.display()))?))
     }
 
-    /// A new one, which goes with this value.
+    /// Creates a namespace that exists until this value is dropped.
     pub fn new() -> Outcome<Self> {
         let made = std::thread::spawn(|| -> io::Result<File> {
             unshare(CloneFlags::CLONE_NEWNET)?;
@@ -54,12 +54,12 @@ impl Place {
         Ok(Self(made.join().map_err(|_| "a thread panicked")??))
     }
 
-    /// The file that is the namespace.
+    /// Returns the namespace's file.
     pub fn file(&self) -> &File {
         &self.0
     }
 
-    /// Runs `f` in it, in a thread of its own: sockets stay where they were made.
+    /// Runs `f` on a new thread inside the namespace. Sockets that it creates stay in that namespace.
     pub fn run<T: Send>(&self, f: impl FnOnce() -> T + Send) -> Outcome<T> {
         std::thread::scope(|scope| {
             let inside = scope.spawn(|| -> nix::Result<T> {
@@ -76,13 +76,13 @@ impl Place {
     }
 }
 
-/// How fast something went.
+/// A measured rate.
 #[derive(Debug, Clone, Copy)]
 pub struct Rate {
-    /// Per second.
+    /// The rate per second of wall-clock time.
     pub by_clock: f64,
-    /// Per second of processor time that it took, both ends and the whole way in between: says something also on a machine
-    /// that has other things to do.
+    /// The rate per second of CPU time, counting both ends and the kernel path between them. This stays meaningful on a
+    /// busy machine.
     pub by_work: f64,
 }
 
@@ -92,8 +92,8 @@ impl Rate {
     }
 }
 
-/// Processor time in seconds: of this process, in whose time the kernel carries its packets from end to end, and of the
-/// kernel's own threads for packets that could not be done there.
+/// Returns the CPU time in seconds of this process and of the `ksoftirqd` threads. The kernel charges packet processing
+/// to this process unless it defers the work to those threads.
 fn work() -> f64 {
     let seconds = |time: TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
     let own =
@@ -102,7 +102,7 @@ fn work() -> f64 {
 }
 
 fn kernel_threads() -> f64 {
-    // the kernel's own threads have low numbers
+    // Kernel threads have low PIDs.
     let low = |entry: &std::fs::DirEntry| entry.file_name().len() <= 3;
     let ours = |entry: &std::fs::DirEntry| {
         std::fs::read(entry.path().join("comm")).is_ok_and(|name| name.starts_with(b"ksoftirqd/"))
@@ -111,11 +111,11 @@ fn kernel_threads() -> f64 {
     all.filter(low).filter(ours).filter_map(|entry| work_of(entry.path())).sum()
 }
 
-/// Lets a thread run on one processor only, where there are several: both ways that are compared then have the same.
+/// Pins the calling thread to one CPU, so that both compared paths use the same CPUs.
 fn on_processor(number: usize) {
     let mut set = CpuSet::new();
     if set.set(number).is_ok() {
-        // not ours to have where the machine gave us one only
+        // This fails harmlessly if only one CPU is available.
         let _ = sched_setaffinity(Pid::from_raw(0), &set);
     }
 }
@@ -130,20 +130,20 @@ fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// A server in a namespace, and the address that leads to it for a client in another.
+/// A path from a client in one namespace to a server in another.
 pub struct Way<'a> {
-    /// Where the server is.
+    /// The server's namespace.
     pub server: &'a Place,
-    /// Where it listens.
+    /// The port that the server listens on.
     pub port: u16,
-    /// Where the client is.
+    /// The client's namespace.
     pub client: &'a Place,
-    /// What it connects to.
+    /// The address that the client connects to.
     pub to: SocketAddr,
 }
 
 impl<'a> Way<'a> {
-    /// Where the port is the same at both ends.
+    /// Creates a path on which the client connects to the same port that the server listens on.
     pub fn new(server: &'a Place, client: &'a Place, to: IpAddr, port: u16) -> Self {
         Self { server, port, client, to: SocketAddr::new(to, port) }
     }
@@ -155,7 +155,7 @@ impl<'a> Way<'a> {
         Ok(stream)
     }
 
-    /// Bits per second of one stream.
+    /// Measures the throughput of one stream in bits per second.
     pub fn stream(&self) -> Outcome<Rate> {
         let listener = self.server.listen(self.port)?;
         std::thread::scope(|scope| {
@@ -185,7 +185,8 @@ impl<'a> Way<'a> {
         })
     }
 
-    /// Short HTTP connections per second, each to its end: connect, ask, the whole answer, close.
+    /// Measures short HTTP connections per second. Each one connects, sends a request, reads the whole response and
+    /// closes.
     pub fn connections(&self) -> Outcome<Rate> {
         let listener = Arc::new(self.server.listen(self.port)?);
         listener.set_nonblocking(true)?;
@@ -212,7 +213,7 @@ impl<'a> Way<'a> {
 }
 
 impl Place {
-    /// Takes the calling thread there for good.
+    /// Moves the calling thread into the namespace permanently and runs `f`.
     fn run_here<T>(&self, f: impl FnOnce() -> io::Result<T>) -> Outcome<T> {
         setns(&self.0, CloneFlags::CLONE_NEWNET)?;
         Ok(f()?)
@@ -244,7 +245,7 @@ fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
         poll(&mut [PollFd::new(listener.as_fd(), PollFlags::POLLIN)], timeout)?;
         let mut stream = match listener.accept() {
             Ok((stream, _)) => stream,
-            // another of us has it
+            // Another server thread accepted the connection first.
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
             Err(error) => return Err(error),
         };
@@ -257,14 +258,14 @@ fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
     Ok(())
 }
 
-/// What was measured of two ways in turn, so that what else the machine does hits both.
+/// Measurements of two paths, taken alternately so that background load affects both equally.
 pub struct Compared {
     one: Vec<Rate>,
     other: Vec<Rate>,
 }
 
 impl Compared {
-    /// So many rounds, after one that warms up.
+    /// Measures `count` rounds after one warm-up round.
     pub fn rounds(count: usize, one: impl Fn() -> Outcome<Rate>, other: impl Fn() -> Outcome<Rate>) -> Outcome<Self> {
         one()?;
         other()?;
@@ -276,17 +277,17 @@ impl Compared {
         Ok(compared)
     }
 
-    /// Of each round: how fast the first was for the second.
+    /// Returns the ratio of the first path's rate to the second's for each round.
     pub fn ratios(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
         self.one.iter().zip(&self.other).map(|(one, other)| by(one) / by(other)).collect()
     }
 
-    /// The first one's.
+    /// Returns the first path's rate in each round.
     pub fn ones(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
         self.one.iter().map(by).collect()
     }
 
-    /// The second one's.
+    /// Returns the second path's rate in each round.
     pub fn others(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
         self.other.iter().map(by).collect()
     }
