@@ -1,10 +1,10 @@
-//! Which sheets are so alike that somebody should look at them. A program cannot tell who copied, or whether two worked together
-//! as they may; it can only say what is unlikely, and show it.
+//! Finds answer sheets that are similar enough to need a teacher's review. It can't tell copying from permitted
+//! collaboration; it only reports unlikely overlap.
 //!
-//! What is right is often short, and then everybody writes the same. So a line or word that two sheets share weighs as much as it
-//! is rare in the class: what one in eight has weighs three bits, what the assignment's own texts hold weighs nothing. Two sheets
-//! are told when their shared lines and words weigh so much that, with as many pairs as the class has, chance is no explanation.
-//! In whole numbers, so that every machine finds the same.
+//! Correct answers are often short and identical, so a shared line or word is weighted by its rarity in the class. One
+//! that appears in an eighth of the sheets weighs three bits, and one from the assignment's own text weighs nothing. A
+//! pair is reported when its shared weight is too high to be chance, given the number of pairs in the class. Integer
+//! arithmetic keeps the result the same on every machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,37 +15,38 @@ use crate::limits;
 use crate::submission::Submission;
 use crate::text::cut;
 
-/// Two sheets that are alike.
+/// A pair of suspiciously similar sheets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alike {
     /// The ids of their students.
     pub students: [String; 2],
-    /// How much of the shorter sheet's own ways the other has too, in percent.
+    /// The percentage of the shorter sheet's distinctive content that also appears in the other.
     pub percent: u32,
-    /// The rarest lines that both have, at most five.
+    /// Up to five of the rarest shared lines.
     pub lines: Vec<String>,
 }
 
-/// Fewer sheets cannot tell what is rare.
+/// The minimum number of sheets needed to estimate rarity.
 const SHEETS: usize = 5;
-/// How many bits the shared lines and words must weigh beyond those that choose one pair out of all.
+/// The shared weight, in bits, that a pair needs on top of log2 of the number of pairs.
 const BITS: u32 = 18;
-/// How much of the shorter sheet must be shared, in percent.
+/// The minimum percentage of the shorter sheet that must be shared.
 const PERCENT: u32 = 33;
 
-/// A line or word, and in which exercise it stands; `""` for files beside the sheet.
+/// A line or word of a submission: whether it's a whole line, its exercise id (`""` for attached files), and its text.
 type Trait<'a> = (bool, &'a str, String);
 
-/// One student's traits.
+/// One student's features.
 struct Own<'a> {
     student: &'a str,
-    /// Those that others have too and that weigh something, by their indexes in the list of all, in order.
+    /// The sorted indexes of the features that have a nonzero weight and also appear in other sheets.
     shared: Vec<usize>,
-    /// What all lines weigh.
+    /// The total weight of the student's lines.
     weight: u32,
 }
 
-/// Compares the last submission of each student with all others'. The most alike come first. `edition` may be anybody's.
+/// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` may be any
+/// student's.
 pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submission]) -> Vec<Alike> {
     let mut last: BTreeMap<&str, &Submission> = BTreeMap::new();
     for submission in submissions.iter().filter(|submission| submission.sheet.is_some()) {
@@ -84,7 +85,7 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
                 continue;
             }
             let (mut lines, words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|(one, _, _)| one.0);
-            // a word says no more than the line that it stands in, if that is shared too
+            // Don't count a word again if it's part of a shared line.
             let told: BTreeSet<&str> = lines.iter().flat_map(|(line, _, _)| line.2.split(' ')).collect();
             let words = words.into_iter().filter(|(word, _, _)| !told.contains(word.2.as_str()));
             let sum = lines.iter().copied().chain(words).map(|(_, weight, _)| weight).sum::<u32>();
@@ -101,7 +102,7 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
     found.into_iter().take(limits::ALIKE).map(|(_, alike)| alike).collect()
 }
 
-/// All traits in order, with what each weighs in quarters of a bit, and how many sheets have it.
+/// Returns all features in order, each with its weight in quarter bits and the number of sheets that contain it.
 fn weigh<'t, 'a>(sheets: &'t [(&str, BTreeSet<Trait<'a>>)]) -> Vec<(&'t Trait<'a>, u32, u64)> {
     let mut having: BTreeMap<&Trait<'_>, u64> = BTreeMap::new();
     let mut answering: BTreeMap<&str, u64> = BTreeMap::new();
@@ -112,13 +113,13 @@ fn weigh<'t, 'a>(sheets: &'t [(&str, BTreeSet<Trait<'a>>)]) -> Vec<(&'t Trait<'a
     }
     let weighed = having.into_iter().map(|(one, having)| {
         let of = answering.get(one.1).copied().unwrap_or(1);
-        // what a quarter has is a way to do it
+        // Anything that more than a quarter of the class wrote is just a common approach.
         (one, if having > 2.max(of / 4) { 0 } else { quarter_bits(of, having) }, having)
     });
     weighed.collect()
 }
 
-/// What is in both of two ordered lists.
+/// Returns the intersection of two sorted lists.
 fn common<'a>(first: &'a [usize], second: &'a [usize]) -> impl Iterator<Item = usize> + 'a {
     let mut rest = second;
     first.iter().copied().filter(move |one| {
@@ -129,16 +130,16 @@ fn common<'a>(first: &'a [usize], second: &'a [usize]) -> impl Iterator<Item = u
     })
 }
 
-/// How unlikely one of `of / having` is, in quarters of a bit, rounded down.
+/// Returns `log2(of / having)` in quarter bits, rounded down.
 fn quarter_bits(of: u64, having: u64) -> u32 {
     let (of, having) = (u128::from(of.min(1 << 31)), u128::from(having.max(1)));
     (of.pow(4) / having.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
-/// The lines and words of a submission, with its variant's values made equal to everybody's.
+/// Returns the lines and words of a submission, with its variant's values replaced by their placeholders.
 fn traits<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Trait<'a>> {
     let values = assignment.values(&submission.student.id);
-    // a 3 may be anything
+    // Short values such as `3` also occur by coincidence.
     let names: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
     let plain =
@@ -158,7 +159,7 @@ fn traits<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Trait<
     traits
 }
 
-/// Lines and words that the assignment itself holds: tasks, solutions, hints, and what the chapters show.
+/// Returns the lines and words of the assignment's own tasks, solutions, hints and demos.
 fn known(edition: &Edition) -> BTreeSet<String> {
     let mut known = BTreeSet::from([String::new()]);
     for exercise in &edition.exercises {

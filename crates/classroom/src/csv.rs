@@ -1,22 +1,22 @@
-//! Tables as spreadsheets write and read them (RFC 4180 and what programs make of it): any of three separators, quoted cells
-//! with line breaks. What is written is safe to open: no cell of a student's making becomes a formula.
+//! Reads and writes CSV as spreadsheets do: RFC 4180 with comma, semicolon or tab separators, and multi-line quoted
+//! cells. Output is escaped so that student input can't become a formula.
 
 use lab::Diagnostic;
 
-/// One row, with the line, from 1, on which it begins.
+/// One row of a CSV file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// The line, from 1.
+    /// The 1-based line on which the row starts.
     pub line: usize,
-    /// The cells, without blanks around them.
+    /// The cells, with surrounding whitespace trimmed.
     pub cells: Vec<String>,
 }
 
-/// Reads all rows that hold anything. A quoted cell that is never closed is told, since it swallows the rows after it.
+/// Parses all non-empty rows. An unclosed quote is reported, because it swallows the remaining rows.
 pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     let mut rows: Vec<Row> = Vec::new();
     let mut found = Vec::new();
-    // Excel's own way to name the separator
+    // Excel can declare the separator in a `sep=` line.
     let named = text.strip_prefix("sep=").and_then(|rest| rest.chars().next());
     let separator = named.unwrap_or_else(|| separator(text));
     let mut row = Row { line: 1, cells: Vec::new() };
@@ -48,7 +48,7 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     row.cells.push(cell.trim().to_owned());
     rows.push(row);
     if let Some(line) = quoted_since {
-        found.push(Diagnostic::new(file, line, "a `\"` that is never closed", "a second `\"` at the end of the cell"));
+        found.push(Diagnostic::new(file, line, "this `\"` is never closed", "a closing `\"` at the end of the cell"));
     }
     if named.is_some() {
         rows.remove(0);
@@ -57,7 +57,7 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     (rows, found)
 }
 
-/// The separator that stands most often in the first line that holds anything.
+/// Returns the most frequent separator in the first non-empty line.
 fn separator(text: &str) -> char {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let mut quoted = false;
@@ -68,12 +68,12 @@ fn separator(text: &str) -> char {
             *count += usize::from(!quoted && c == *separator);
         }
     }
-    // the first of those that are equal
+    // Reversing makes the first separator win a tie.
     counts.iter().rev().max_by_key(|(_, count)| *count).map_or(',', |(separator, _)| *separator)
 }
 
-/// One row to write, with its line end. Texts that a spreadsheet would calculate get a `'` in front, as OWASP advises
-/// (<https://owasp.org/www-community/attacks/CSV_Injection>).
+/// Formats one row, including its line ending. Cells that a spreadsheet would treat as formulas are prefixed with `'`,
+/// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     let cells: Vec<String> = cells.into_iter().map(cell).collect();
     format!("{}\r\n", cells.join(","))

@@ -1,8 +1,8 @@
-//! SHA-256 of several texts, and the keyed digest made from it: HMAC (RFC 2104), by which variants are drawn.
+//! SHA-256 over several inputs, and the HMAC (RFC 2104) that variants are derived from.
 
 use sha2::{Digest, Sha256};
 
-/// The digest of the parts, each after its length, so that no two lists of parts are the same to it.
+/// Returns the hex digest of `parts`. Each part is length-prefixed, so different lists never encode to the same input.
 pub(crate) fn hex(parts: &[&[u8]]) -> String {
     let mut digest = Sha256::new();
     for part in parts {
@@ -12,7 +12,7 @@ pub(crate) fn hex(parts: &[&[u8]]) -> String {
     format!("{:x}", digest.finalize())
 }
 
-/// HMAC-SHA256 of `text` under `key`.
+/// Returns the HMAC-SHA256 of `text` under `key`.
 pub(crate) fn keyed(key: &[u8], text: &[u8]) -> [u8; 32] {
     let mut block = [0u8; 64];
     let short = Sha256::digest(key);

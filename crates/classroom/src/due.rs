@@ -1,4 +1,4 @@
-//! When an assignment is due, and what it costs to be late. The caller says when something was handed in.
+//! Deadlines and late penalties. The caller supplies submission times.
 
 use core::time::Duration;
 
@@ -8,45 +8,46 @@ use jiff::fmt::temporal::Pieces;
 use jiff::tz::{Offset, TimeZone};
 use serde::{Deserialize, Serialize};
 
-/// A moment by which answers are to be handed in.
+/// The deadline of an assignment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Due {
-    /// The moment.
+    /// The instant of the deadline.
     pub at: Timestamp,
     zone: TimeZone,
-    /// What the zone is called: `Europe/Berlin`; empty where the moment names its offset alone.
+    /// The IANA time zone name, such as `Europe/Berlin`. Empty if the deadline only has a UTC offset.
     pub zone_name: String,
 }
 
-/// What lateness costs, beyond the grace.
+/// The penalty for late submissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LateRule {
-    /// How late still counts as in time.
+    /// How long after the deadline a submission still counts as on time.
     pub grace: Duration,
-    /// Each time of this length that was begun since the due moment costs ...
+    /// The length of a penalty period. Every started period since the deadline counts.
     pub each: Duration,
-    /// ... so many percent of the points earned,
+    /// The penalty per period, as a percentage of the points earned.
     pub costs: u32,
-    /// but never more than so many.
+    /// The maximum total penalty, as a percentage.
     pub most: u32,
-    /// After this time nothing is accepted; `None` accepts for ever.
+    /// How long after the deadline submissions are still accepted, or `None` for no cutoff.
     pub closes: Option<Duration>,
 }
 
-/// How late a submission came.
+/// How late a submission was.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lateness {
-    /// Seconds after the due moment.
+    /// Seconds after the deadline.
     pub seconds: u64,
-    /// What it costs, in percent of the points earned.
+    /// The penalty, as a percentage of the points earned.
     pub percent: u32,
-    /// Whether it came after everything was closed.
+    /// Whether the submission arrived after the cutoff.
     pub closed: bool,
 }
 
 impl Due {
-    /// Reads `2026-10-05` (the whole day counts), `2026-10-05T23:59` or `2026-10-05T23:59:00+02:00`. Only the last needs no
-    /// zone, a name of the IANA database such as `Europe/Berlin`. Says what was expected otherwise.
+    /// Parses `2026-10-05` (the end of that day), `2026-10-05T23:59` or `2026-10-05T23:59:00+02:00`.
+    ///
+    /// The first two forms need `zone`, an IANA name such as `Europe/Berlin`. The error describes the expected input.
     pub fn read(text: &str, zone: Option<&str>) -> Result<Self, String> {
         let text = text.trim().replacen(' ', "T", 1);
         let named = zone.map(|name| {
@@ -61,19 +62,19 @@ impl Due {
         }
         let civil = match text.parse::<Date>() {
             Ok(day) if !text.contains('T') => day.to_datetime(Time::constant(23, 59, 59, 0)),
-            _ => text.parse::<DateTime>().map_err(|_| "a moment such as 2026-10-05T23:59, or a day")?,
+            _ => text.parse::<DateTime>().map_err(|_| "a date, or a date and time such as 2026-10-05T23:59")?,
         };
-        let zone = named.ok_or("`time_zone` as well, such as \"Europe/Berlin\": midnight is not everywhere at once")?;
+        let zone = named.ok_or("a `time_zone` too, such as \"Europe/Berlin\", because `due` has no UTC offset")?;
         let at = civil.to_zoned(zone.clone()).map_err(|error| error.to_string())?.timestamp();
         Ok(Self { at, zone, zone_name })
     }
 
-    /// The moment in its zone, as [`Due::read`] reads it.
+    /// Formats the deadline in its time zone, in a form that [`Due::read`] accepts.
     pub fn local(&self) -> String {
         self.at.to_zoned(self.zone.clone()).datetime().to_string()
     }
 
-    /// As people read it: `Monday, 5 October 2026, 23:59 (Europe/Berlin)`.
+    /// Formats the deadline for display, such as `Monday, 5 October 2026, 23:59 (Europe/Berlin)`.
     pub fn shown(&self) -> String {
         let zoned = self.at.to_zoned(self.zone.clone());
         let zone = if self.zone_name.is_empty() { format!("UTC{}", zoned.offset()) } else { self.zone_name.clone() };
@@ -82,10 +83,10 @@ impl Due {
 }
 
 impl LateRule {
-    /// How late something came that was handed in at `submitted`; `None` where it was in time.
+    /// Returns the lateness of a submission made at `submitted`, or `None` if it was on time.
     pub fn judge(&self, due: &Due, submitted: Timestamp) -> Option<Lateness> {
         let late = submitted.as_second().checked_sub(due.at.as_second()).and_then(|late| u64::try_from(late).ok())?;
-        // the due minute is in time to its end: nobody reads 23:59 as 23:59:00
+        // The whole minute of the deadline is on time, because nobody reads 23:59 as 23:59:00.
         if late <= self.grace.as_secs().max(59) {
             return None;
         }
@@ -97,7 +98,7 @@ impl LateRule {
 }
 
 impl Lateness {
-    /// `2 days 3 hours`
+    /// Formats the delay for display, such as `2 days 3 hours`.
     pub fn shown(&self) -> String {
         let (days, hours, minutes) = (self.seconds / 86_400, self.seconds / 3600 % 24, self.seconds / 60 % 60);
         let part = |count, unit| match count {
@@ -111,12 +112,12 @@ impl Lateness {
     }
 }
 
-/// Reads a moment as files and systems write it (RFC 3339).
+/// Parses an RFC 3339 timestamp.
 pub fn moment(text: &str) -> Option<Timestamp> {
     text.parse().ok()
 }
 
-/// The moments around which a rule changes, for tests of other parts.
+/// Returns the time `hours` after the deadline, for tests.
 #[cfg(test)]
 pub(crate) fn after(due: &Due, hours: i64) -> Timestamp {
     due.at.checked_add(jiff::SignedDuration::from_hours(hours)).unwrap_or(due.at)

@@ -1,5 +1,7 @@
-//! The files of a folder, by their paths within it. Whoever holds [`Files`] may write each path below any folder: none is
-//! absolute, none leads out, none has a character that a terminal or a file system would take for something else.
+//! An in-memory folder with validated paths.
+//!
+//! Every path in [`Files`] is safe to write under any directory: it's relative, can't escape, and has no control or
+//! invisible characters.
 
 use std::collections::BTreeMap;
 
@@ -7,30 +9,31 @@ use lab::Diagnostic;
 
 use crate::limits;
 
-/// Files by their paths: `/` between the parts, in order.
+/// Files sorted by their relative, `/`-separated paths.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Files {
     all: BTreeMap<String, Vec<u8>>,
     bytes: usize,
 }
 
-/// What operating systems, editors and version control leave in folders.
+/// Metadata files that operating systems, editors and version control leave in folders.
 const JUNK: &[&str] = &["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".git", ".gitignore", ".idea", ".vscode"];
 
 impl Files {
-    /// No files.
+    /// Creates an empty folder.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a file under a path as archives and folders give them. What operating systems leave beside files is passed over.
-    /// `within` names the archive or folder in messages.
+    /// Validates an untrusted path and adds the file. Operating system and editor metadata is skipped.
+    ///
+    /// `within` names the archive or folder in diagnostics.
     pub fn add(&mut self, within: &str, path: &str, content: Vec<u8>) -> Result<(), Diagnostic> {
         let say = |found: String, expected: &str| Err(Diagnostic::new(within, 1, found, expected));
         let shown = shown(path);
         let Some(parts) = parts(path) else {
             return say(
-                format!("the path `{shown}` leads out of the folder, or is none"),
+                format!("the path `{shown}` is empty or points outside the folder"),
                 "files inside the folder only",
             );
         };
@@ -39,7 +42,7 @@ impl Files {
         }
         if parts.iter().any(|part| part.chars().any(odd)) {
             return say(
-                format!("the name `{shown}` has characters that cannot be seen"),
+                format!("the name `{shown}` contains invisible characters"),
                 "letters, digits, `-`, `_` and `.`",
             );
         }
@@ -47,59 +50,59 @@ impl Files {
         if path.len() > limits::PATH_BYTES || parts.len() > limits::DEPTH {
             return say(
                 format!("the path `{shown}` is too long or too deep"),
-                "a short path, without folders in folders",
+                "a shorter path with fewer nested folders",
             );
         }
         if content.len() > limits::FILE_BYTES {
             return say(
-                format!("`{shown}` has more than {} MiB", limits::FILE_BYTES >> 20),
-                "only what was written for the exercises, no images or programs",
+                format!("`{shown}` is larger than {} MiB", limits::FILE_BYTES >> 20),
+                "only the files written for the exercises, without images or binaries",
             );
         }
         let before = self.all.get(&path).map_or(0, Vec::len);
         if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
-            let most = format!("at most {} files with {} MiB in all", limits::FILES, limits::FILES_BYTES >> 20);
-            return say(format!("too much, from `{shown}` on"), &most);
+            let most = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
+            return say(format!("`{shown}` exceeds the limit on file count or total size"), &most);
         }
         self.bytes = self.bytes - before + content.len();
         self.all.insert(path, content);
         Ok(())
     }
 
-    /// Adds a text of our own making, whose path is known to be sound.
+    /// Adds a generated text file, without validating its path.
     pub(crate) fn text(&mut self, path: &str, text: impl Into<String>) {
         let content = text.into().into_bytes();
         self.bytes += content.len();
         self.all.insert(path.to_owned(), content);
     }
 
-    /// Copies a file of other [`Files`].
+    /// Adds a file copied from another [`Files`], without validating its path again.
     pub(crate) fn raw(&mut self, path: &str, content: &[u8]) {
         self.bytes += content.len();
         self.all.insert(path.to_owned(), content.to_vec());
     }
 
-    /// The content of a file.
+    /// Returns the content of a file.
     pub fn get(&self, path: &str) -> Option<&[u8]> {
         self.all.get(path).map(Vec::as_slice)
     }
 
-    /// All files, ordered by their paths.
+    /// Iterates over all files, sorted by path.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
         self.all.iter().map(|(path, content)| (path.as_str(), content.as_slice()))
     }
 
-    /// How many there are.
+    /// Returns the number of files.
     pub fn len(&self) -> usize {
         self.all.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no files.
     pub fn is_empty(&self) -> bool {
         self.all.is_empty()
     }
 
-    /// The files below a folder, by their paths within it. `""` is the whole.
+    /// Returns the files under `folder`, with paths relative to it. `""` selects all files.
     pub fn below(&self, folder: &str) -> Files {
         let prefix = if folder.is_empty() { String::new() } else { format!("{folder}/") };
         let mut below = Files::new();
@@ -112,13 +115,13 @@ impl Files {
         below
     }
 
-    /// Keeps only files whose paths are wanted.
+    /// Keeps only the files whose paths satisfy `wanted`.
     pub(crate) fn keep(&mut self, wanted: impl Fn(&str) -> bool) {
         self.all.retain(|path, _| wanted(path));
         self.bytes = self.all.values().map(Vec::len).sum();
     }
 
-    /// Takes a file out.
+    /// Removes a file and returns its content.
     pub(crate) fn take(&mut self, path: &str) -> Option<Vec<u8>> {
         let content = self.all.remove(path)?;
         self.bytes -= content.len();
@@ -126,21 +129,21 @@ impl Files {
     }
 }
 
-/// The parts of a path within a folder; `None` where it leads out of it or names nothing.
+/// Splits a path into components. Returns `None` if it's empty, absolute or contains `..`.
 fn parts(path: &str) -> Option<Vec<&str>> {
-    // archives made on Windows may have `\`; no file that belongs to an exercise needs one in its name
+    // Archives created on Windows may use `\` as the separator, and no exercise needs one in a file name.
     let rooted = path.starts_with(['/', '\\']) || path.get(1..2) == Some(":");
     let parts: Vec<&str> = path.split(['/', '\\']).filter(|part| !part.is_empty() && *part != ".").collect();
     (!rooted && !parts.is_empty() && !parts.contains(&"..")).then_some(parts)
 }
 
-/// Control characters, and those that turn the order of others around or take no room: a name should be what it seems.
+/// Returns whether `c` is a control, bidirectional or zero-width character, which could disguise a name.
 fn odd(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fffd}')
 }
 
-/// A path from outside as messages may hold it.
+/// Sanitizes an untrusted path for use in messages.
 pub(crate) fn shown(path: &str) -> String {
     let seen: String = path.chars().map(|c| if odd(c) || c == '`' { '?' } else { c }).collect();
     crate::text::cut(&seen, 100)
@@ -171,7 +174,7 @@ mod tests {
         for n in 0..limits::FILES_BYTES / limits::FILE_BYTES {
             files.add("x", &format!("{n}"), vec![0; limits::FILE_BYTES]).unwrap();
         }
-        assert!(files.add("x", "more", vec![0]).unwrap_err().found.contains("too much"));
+        assert!(files.add("x", "more", vec![0]).unwrap_err().found.contains("exceeds the limit"));
         files.add("x", "0", vec![]).unwrap();
         files.add("x", "more", vec![0]).unwrap();
     }

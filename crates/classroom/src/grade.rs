@@ -1,13 +1,13 @@
-//! What a replay showed, to points. The same replay makes the same grade, to the letter.
+//! Converts replay results to points. The same replay always produces an identical grade.
 //!
-//! How points come about, for the book's part for teachers:
+//! The scoring rules, which the book's section for teachers describes:
 //!
-//! - An exercise's points are shared out by its checks' weights. What held before the exercise too (`always` in `lab.toml`) earns
-//!   nothing by itself: unless a check that says something holds, the exercise earns none.
-//! - Hints, then lateness, take their percentage of what was earned.
-//! - Checks that this machine cannot make (`requires`, `skip`) count in neither what was earned nor what could be.
-//! - Trouble of the machine is neither a fail nor a zero: an exercise that could not be judged has no points, not none of them,
-//!   and neither has the whole until it is graded again.
+//! - An exercise's points are divided by the weights of its checks. Checks that also pass before the exercise (`always`
+//!   in `lab.toml`) earn nothing unless at least one other check passes.
+//! - Hint penalties, and then late penalties, deduct a percentage of the points earned.
+//! - Checks that this machine can't run (`requires`, `skip`) count towards neither the earned nor the possible points.
+//! - An infrastructure error isn't a failure. The exercise and the whole submission stay unscored, rather than scoring
+//!   zero, until they are graded again.
 
 use lab::recording::steady;
 use lab::report::CheckReport;
@@ -20,31 +20,31 @@ use crate::submission::Submission;
 use crate::text::cut;
 use crate::{Points, Student, limits};
 
-/// What the runner saw when it replayed the answer to one exercise.
+/// The result of replaying the answer to one exercise.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Replay {
     /// The exercise's id.
     pub exercise: String,
     /// The commands that ran.
     pub commands: Vec<Ran>,
-    /// What each of [`Exercise::checks`] found, told apart by their ids.
+    /// The results of [`Exercise::checks`], matched by id.
     pub checks: Vec<CheckReport>,
-    /// What kept the machine from replaying it, if anything did.
+    /// The infrastructure error that prevented the replay, if any.
     pub trouble: Option<String>,
 }
 
-/// One command of a student's.
+/// A student's command that was replayed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ran {
-    /// Its line in the sheet, from 1.
+    /// Its 1-based line in the sheet.
     pub line: usize,
-    /// On this node.
+    /// The node that it ran on.
     pub node: String,
-    /// As it was written.
+    /// The command as written.
     pub command: String,
     /// How it ended.
     pub end: End,
-    /// What it printed, both streams as they came.
+    /// Its standard output and standard error, interleaved.
     pub output: String,
 }
 
@@ -52,56 +52,56 @@ pub struct Ran {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum End {
-    /// By itself, with this exit code.
+    /// It exited with this code.
     Exit(i32),
-    /// It was ended after so many seconds.
+    /// It was stopped after this many seconds.
     TimedOut(u64),
-    /// It was ended since it printed more than so many bytes.
+    /// It was stopped because it printed more than this many bytes.
     Flooded(u64),
-    /// It was ended for another reason, such as the budget of memory.
+    /// It was stopped for another reason, such as the memory limit.
     Stopped(String),
 }
 
-/// How a submission stands.
+/// The grading status of a submission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Standing {
-    /// It has its points.
+    /// The submission has a score.
     Graded,
-    /// The machine failed it. It is to be graded again, and has no points until then.
+    /// An infrastructure error occurred. The submission has no score until it's graded again.
     Trouble,
-    /// No answers could be read. A person should look at it; it has no points until then.
+    /// No answers could be parsed. The submission has no score until a person has reviewed it.
     Unreadable,
-    /// Nothing was handed in, or nothing before everything was closed.
+    /// Nothing was submitted before the cutoff.
     Missing,
 }
 
 /// The grade of one submission.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Grade {
-    /// Whose it is.
+    /// The student.
     pub student: Student,
-    /// How it stands.
+    /// The grading status.
     pub standing: Standing,
-    /// The points after all costs; `None` where there can be none yet.
+    /// The points after all penalties, or `None` if there is no score yet.
     pub points: Option<Points>,
-    /// What the exercises earned, before lateness.
+    /// The points before the late penalty.
     pub earned: Points,
-    /// What could be earned.
+    /// The maximum points.
     pub most: Points,
-    /// The name under which it was handed in; empty where nothing was.
+    /// The submission's file or folder name. Empty if nothing was submitted.
     pub submission: String,
-    /// When it was handed in, where that is known (RFC 3339).
+    /// The submission time in RFC 3339 format, if known.
     pub submitted: Option<String>,
-    /// Which of the student's submissions this is, from 1; 0 where there is none.
+    /// The 1-based attempt number, or 0 if there is no submission.
     pub attempt: u32,
-    /// How late it came, if it did.
+    /// How late it was, if it missed the deadline.
     pub late: Option<Lateness>,
     /// The exercises in the assignment's order.
     pub exercises: Vec<ExerciseGrade>,
-    /// What is wrong with what was handed in, with line and remedy.
+    /// Problems with the submission, each with a line number and a fix.
     pub notes: Vec<Diagnostic>,
-    /// The students whose variant it fits instead of its own student's.
+    /// The other students whose variant the submission matches better than the submitter's.
     pub fits: Vec<String>,
 }
 
@@ -112,17 +112,18 @@ pub struct ExerciseGrade {
     pub id: String,
     /// Its title.
     pub title: String,
-    /// `pass` for all points' worth of checks, `fail`, `error` for trouble of the machine, `skip` for what this machine cannot judge.
+    /// `pass` if all weighted checks passed, `error` after an infrastructure error, `skip` if this machine can't run
+    /// the checks, and `fail` otherwise.
     pub status: Status,
     /// Whether there was an answer at all.
     pub answered: bool,
-    /// What it earned; `None` where it could not be judged.
+    /// The points earned, or `None` if the exercise couldn't be graded.
     pub points: Option<Points>,
-    /// What it could earn.
+    /// The maximum points.
     pub most: Points,
-    /// How many hints its student says were taken.
+    /// The number of hints used, according to the sheet.
     pub hints: u32,
-    /// Why it is in trouble.
+    /// Why the exercise couldn't be graded.
     pub trouble: Option<String>,
     /// The checks, hidden ones last.
     pub checks: Vec<CheckGrade>,
@@ -130,22 +131,22 @@ pub struct ExerciseGrade {
     pub commands: Vec<Ran>,
 }
 
-/// What one check found.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CheckGrade {
-    /// Its share, against the others'.
+    /// Its weight, relative to the other checks.
     pub weight: u32,
-    /// Whether students do not learn what it asks.
+    /// Whether the check is hidden from students.
     pub hidden: bool,
-    /// Whether students learn neither what was expected nor what was seen.
+    /// Whether the expected and observed values are hidden from students.
     pub riddle: bool,
-    /// What it found.
+    /// The check's report.
     #[serde(flatten)]
     pub report: CheckReport,
 }
 
 impl Assignment {
-    /// Grades a submission from its replays; exercises without an answer need none. `variants` are the whole class's.
+    /// Grades a submission from its replays. Unanswered exercises need no replay. `variants` covers the whole class.
     pub fn grade(&self, edition: &Edition, variants: &Variants, submission: &Submission, replays: &[Replay]) -> Grade {
         let mut notes = submission.notes.clone();
         let Some(sheet) = &submission.sheet else {
@@ -166,7 +167,7 @@ impl Assignment {
         notes.extend(commands.filter_map(|ran| remedy(&submission.sheet_path, ran)));
         let late = self.lateness(submission.submitted);
         let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
-        // a machine that cannot judge an exercise is not the student's either
+        // A skipped exercise isn't the student's fault either, so it's treated like an infrastructure error.
         let trouble = exercises.iter().any(|exercise| exercise.points.is_none());
         let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent));
         let fits = self.fits(edition, &sheet.written(), variants);
@@ -182,12 +183,12 @@ impl Assignment {
         }
     }
 
-    /// The grade of a student who handed nothing in.
+    /// Returns the grade of a student who submitted nothing.
     pub fn missing(&self, edition: &Edition, student: &Student) -> Grade {
         self.without(edition, student.clone(), Standing::Missing, None)
     }
 
-    /// The grade of a student whose only submissions do not count: none could be read, or they came too late.
+    /// Returns the grade of a student whose submissions were all unreadable or too late.
     pub fn refused(&self, edition: &Edition, submission: &Submission) -> Grade {
         let standing = if submission.sheet.is_some() { Standing::Missing } else { Standing::Unreadable };
         let late = self.lateness(submission.submitted);
@@ -230,14 +231,14 @@ fn unanswered(exercise: &Exercise, hints: u32) -> ExerciseGrade {
 fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
     let mut grade = ExerciseGrade { answered: true, ..unanswered(exercise, hints) };
     let mut trouble = match replay {
-        None => Some("it was not replayed".to_owned()),
+        None => Some("the answer was not replayed".to_owned()),
         Some(replay) => replay.trouble.clone(),
     };
     let (mut held, mut all, mut said, mut skipped) = (0u64, 0u64, false, None);
     for weighed in &exercise.checks {
         let report = replay.and_then(|replay| replay.checks.iter().find(|report| report.id == weighed.check.id));
         let Some(report) = report else {
-            trouble.get_or_insert_with(|| format!("the check `{}` was not made", weighed.check.id));
+            trouble.get_or_insert_with(|| format!("the check `{}` was not run", weighed.check.id));
             continue;
         };
         let weight = u64::from(weighed.weight);
@@ -278,31 +279,31 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
     grade
 }
 
-/// What to do about a command that did not end as it should.
+/// Returns advice for a command that had to be stopped.
 fn remedy(name: &str, ran: &Ran) -> Option<Diagnostic> {
     let command = cut(ran.command.lines().next().unwrap_or_default(), 80);
     let has = |words: &[&str]| ran.command.split_whitespace().any(|word| words.contains(&word));
     let (found, expected) = match &ran.end {
         End::Exit(_) => return None,
         End::TimedOut(seconds) => (
-            format!("`{command}` did not end within {seconds} s"),
+            format!("`{command}` did not finish within {seconds} s"),
             match () {
                 () if has(&["-it", "-ti", "-i", "--interactive", "vi", "vim", "nano", "read"]) => {
-                    "a command that asks nothing: nobody is there to answer it"
+                    "a non-interactive command, because grading provides no input"
                 }
                 () if has(&["-f", "--follow", "watch", "top", "events"]) => {
-                    "one that looks once: without `--follow`, `watch` or `top`"
+                    "a command that prints once and exits, without `--follow`, `watch` or `top`"
                 }
                 () if has(&["service"]) && !has(&["--detach", "-d"]) => {
                     "`--detach`, which does not wait for the service's tasks"
                 }
-                () => "a command that ends by itself",
+                () => "a command that exits on its own",
             },
         ),
         End::Flooded(bytes) => {
-            (format!("`{command}` printed more than {} KiB", bytes >> 10), "a command that prints what is needed")
+            (format!("`{command}` printed more than {} KiB", bytes >> 10), "a command with less output")
         }
-        End::Stopped(why) => (format!("`{command}` was ended: {why}"), "a command that needs less"),
+        End::Stopped(why) => (format!("`{command}` was stopped: {why}"), "a command that uses fewer resources"),
     };
     Some(Diagnostic::new(name, ran.line, found, expected))
 }

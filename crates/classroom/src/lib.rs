@@ -1,33 +1,33 @@
-//! Exercises that grade themselves, as far as no cluster is needed: assignments, answer sheets, variants, points and reports.
+//! The parts of automatic grading that need no cluster: assignments, answer sheets, variants, points and reports.
 //!
-//! Everything here is pure: texts and bytes go in, texts and bytes come out. Time, chance and files are the caller's, and so is
-//! running what students wrote. Whatever is wrong with a file is a [`lab::Diagnostic`] with file, line and remedy, and what
-//! students hand in never keeps others from being graded.
+//! The crate is pure. The caller supplies time, randomness and file contents, and runs the students' commands. Problems
+//! in a file are reported as a [`lab::Diagnostic`] with file, line and fix. A bad submission never prevents others from
+//! being graded.
 //!
-//! The way of a class through this crate:
+//! Data flows through the crate as follows:
 //!
 //! ```text
 //! folder --Assignment::read--> Assignment --edition_of(student)--> Edition --handout--> files for the student
-//! parcels --submission::collect--> Submission --(the caller replays its answers)--> Replay
+//! RawSubmission --submission::collect--> Submission --(the caller replays its answers)--> Replay
 //!     --Assignment::grade--> Grade --ClassGrades::new--> ClassGrades --report--> pages, tables, JSON
 //! ```
 //!
-//! Grading, step by step:
+//! # Example
 //!
 //! ```
 //! # use lab::Source;
 //! # use classroom::{Files, Roster, alike::alike, assignment::{Assignment, Exercise}, grade::Replay};
-//! # use classroom::{report::{ClassGrades, student, table, teacher}, submission::{Parcel, collect}};
+//! # use classroom::{report::{ClassGrades, student, table, teacher}, submission::{RawSubmission, collect}};
 //! # fn write(_name: &str, _text: String) {}
 //! # fn grade(
-//! #     folder: Files, book: Vec<Source>, parcels: Vec<Parcel>,
+//! #     folder: Files, book: Vec<Source>, uploads: Vec<RawSubmission>,
 //! #     replay: impl Fn(&Exercise, &[lab::Command], &Files) -> Replay,
 //! # ) -> Result<(), Vec<lab::Diagnostic>> {
 //! let assignment = Assignment::read(&folder, &book)?;
 //! let (roster, roster_notes) = Roster::read("roster.csv", folder.get("roster.csv").unwrap_or_default());
-//! let any = assignment.edition_of("")?; // anybody's: for what is the same for all
+//! let any = assignment.edition_of("")?; // Any edition works for the parts that don't vary.
 //! let variants = assignment.variants(&roster);
-//! let submissions = collect(&assignment, &any, &roster, parcels);
+//! let submissions = collect(&assignment, &any, &roster, uploads);
 //! let mut grades = Vec::new();
 //! for submission in submissions.iter().filter(|submission| submission.counts) {
 //!     let edition = assignment.edition_of(&submission.student.id)?;
@@ -35,11 +35,11 @@
 //!     for exercise in &edition.exercises {
 //!         let answers = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
 //!         let Some(commands) = answers.filter(|commands| !commands.is_empty()) else { continue };
-//!         // a fresh cluster as `exercise.lab.cluster` says; the ways of `exercise.before()`; `exercise.step().given` must
-//!         // hold; the commands, with the submission's files beside them; then every check of `exercise.checks`
+//!         // Start a fresh `exercise.lab.cluster`, run the steps in `exercise.before()` and verify
+//!         // `exercise.step().given`. Then run the commands with the submitted files, and `exercise.checks`.
 //!         replays.push(replay(exercise, commands, &submission.files));
 //!     }
-//!     // `submission.fingerprint` names this grade for a run that was interrupted
+//!     // `submission.fingerprint` can serve as a cache key for resuming an interrupted run.
 //!     grades.push(assignment.grade(&edition, &variants, submission, &replays));
 //! }
 //! let mut class = ClassGrades::new(&assignment, &any, &roster, &submissions, grades);

@@ -1,43 +1,42 @@
-//! What a class may hold at most. Whatever students hand in comes from strangers: every size and count is bounded here, and
-//! what is larger is refused with a line that says so.
+//! Limits on sizes and counts. Submissions are untrusted, so anything larger is rejected with a diagnostic.
 
-/// Bytes of one file of a submission or of an assignment's folder.
+/// The maximum size of one file in a submission or an assignment folder, in bytes.
 pub const FILE_BYTES: usize = 1 << 20;
-/// Bytes of all files of one submission, unpacked.
+/// The maximum unpacked size of a submission, in bytes.
 pub const FILES_BYTES: usize = 4 << 20;
-/// Files of one submission.
+/// The maximum number of files in a submission.
 pub const FILES: usize = 200;
-/// Entries of one archive, folders and ignored ones included.
+/// The maximum number of entries in an archive, including folders and ignored files.
 pub const ENTRIES: usize = 5000;
-/// Bytes of a path within a submission.
+/// The maximum length of a path in a submission, in bytes.
 pub const PATH_BYTES: usize = 300;
-/// Folders above a file.
+/// The maximum number of components in a path.
 pub const DEPTH: usize = 12;
-/// Archives within archives: a course system may pack what a student has packed.
+/// The maximum nesting depth of archives. A course management system may wrap a student's archive in its own.
 pub const NESTED: usize = 2;
-/// Bytes of one text that is read: a sheet, a roster, an assignment.
+/// The maximum size of a sheet, roster or assignment file, in bytes.
 pub const TEXT_BYTES: usize = 1 << 20;
-/// Students of one class.
+/// The maximum number of students in a class.
 pub const STUDENTS: usize = 10_000;
-/// Characters of a student's id, name or address.
+/// The maximum length of a student's id, name or email address, in characters.
 pub const NAME_CHARS: usize = 200;
-/// Exercises of one assignment.
+/// The maximum number of exercises in an assignment.
 pub const EXERCISES: usize = 50;
-/// Placeholders of one assignment, and values that one can have.
+/// The maximum number of placeholders in an assignment, and of values per placeholder.
 pub const CHOICES: usize = 200;
-/// Characters of a placeholder's value.
+/// The maximum length of a placeholder's value, in characters.
 pub const VALUE_CHARS: usize = 100;
-/// Weight of one check.
+/// The maximum weight of a check.
 pub const WEIGHT: i64 = 1000;
-/// Attempts that can be allowed.
+/// The maximum value of `attempts`.
 pub const ATTEMPTS: i64 = 1000;
-/// Characters that a report shows of what a command printed.
+/// The maximum number of characters of a command's output in a report.
 pub const SHOWN_CHARS: usize = 1500;
-/// Commands of one exercise that a report shows.
+/// The maximum number of commands that a report shows per exercise.
 pub const SHOWN_COMMANDS: usize = 30;
-/// Examples that the teacher's page gives for a mistake.
+/// The maximum number of examples per mistake on the teacher's page.
 pub const EXAMPLES: usize = 3;
-/// Pairs of sheets that are told to be alike: a teacher who gets more looks at none.
+/// The maximum number of similar pairs to report. A teacher wouldn't review more.
 pub const ALIKE: usize = 100;
-/// Mistakes that are told of one submission: whoever gets more reads none.
+/// The maximum number of problems reported per submission. A longer list wouldn't be read.
 pub const NOTES: usize = 30;

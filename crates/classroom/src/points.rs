@@ -1,46 +1,46 @@
-//! Points, counted in whole hundredths: sums and shares are the same on every machine and in every order.
+//! Fixed-point scores in hundredths, so that results don't depend on the machine or the order of addition.
 
 use core::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Points to the hundredth.
+/// A score with two decimal places.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Points(u32);
 
 impl Points {
-    /// No points.
+    /// Zero points.
     pub const NONE: Self = Self(0);
 
-    /// So many hundredths of a point.
+    /// Creates a score from hundredths of a point.
     pub fn hundredths(count: u32) -> Self {
         Self(count)
     }
 
-    /// How many hundredths these are.
+    /// Returns the score in hundredths of a point.
     pub fn in_hundredths(self) -> u32 {
         self.0
     }
 
-    /// Reads `2.5`; `None` for what is negative, too much or finer than a hundredth.
+    /// Converts a number such as `2.5`. Returns `None` if it's negative, too large or has more than two decimal places.
     pub fn from_number(number: f64) -> Option<Self> {
         let hundredths = (number * 100.0).round();
         let exact = (number * 100.0 - hundredths).abs() < 1e-6;
         (exact && (0.0..=10_000_000.0).contains(&hundredths)).then_some(Self(hundredths as u32))
     }
 
-    /// `part` of `whole` parts of these points, rounded to the nearest hundredth, halves up.
+    /// Multiplies by `part / whole`, rounding half up to the nearest hundredth.
     pub fn share(self, part: u64, whole: u64) -> Self {
         let (points, part, whole) = (u128::from(self.0), u128::from(part.min(whole)), u128::from(whole.max(1)));
         Self(u32::try_from((points * part * 2 + whole) / (whole * 2)).unwrap_or(u32::MAX))
     }
 
-    /// What is left after a cost of so many percent.
+    /// Deducts a penalty of `percent` percent.
     pub fn less_percent(self, percent: u32) -> Self {
         self.share(u64::from(100 - percent.min(100)), 100)
     }
 
-    /// The difference; none where `other` is more.
+    /// Subtracts `other`, saturating at zero.
     pub fn less(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
@@ -70,7 +70,7 @@ impl Serialize for Points {
 
 impl<'de> Deserialize<'de> for Points {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Self::from_number(f64::deserialize(from)?).ok_or_else(|| serde::de::Error::custom("no points"))
+        Self::from_number(f64::deserialize(from)?).ok_or_else(|| serde::de::Error::custom("invalid number of points"))
     }
 }
 

@@ -1,5 +1,5 @@
-//! Who is in the class: a table as course systems and spreadsheets export it, whatever its columns are called and ordered.
-//! And whose submission it is when a folder is called `Lovelace, Ada_4711_assignsubmission_file`.
+//! Parses the class roster from a CSV export, recognising common column names in any order. Also matches submission
+//! names such as `Lovelace, Ada_4711_assignsubmission_file` to students.
 
 use lab::Diagnostic;
 use serde::{Deserialize, Serialize};
@@ -9,33 +9,33 @@ use crate::{csv, limits, text};
 /// One student.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Student {
-    /// What tells the student from all others; variants are drawn from it.
+    /// The student's unique id, from which their variant is derived.
     pub id: String,
-    /// First and last name as people say them; empty where it is not known.
+    /// The full name. Empty if unknown.
     pub name: String,
-    /// The last name, where the roster has it apart.
+    /// The last name, if the roster has a separate column for it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_name: String,
-    /// The first name, where the roster has it apart.
+    /// The first name, if the roster has a separate column for it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub first_name: String,
-    /// An e-mail address; empty where it is not known.
+    /// The email address. Empty if unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub email: String,
 }
 
 impl Student {
-    /// Somebody of whom only the id is known.
+    /// Creates a student of whom only the id is known.
     pub fn unknown(id: &str) -> Self {
         Self { id: id.to_owned(), ..Self::default() }
     }
 
-    /// The name, or the id of somebody without one.
+    /// Returns the student's name, or their id if the name is unknown.
     pub fn shown(&self) -> &str {
         if self.name.is_empty() { &self.id } else { &self.name }
     }
 
-    /// A name for the student's files that is sound on every file system, and no two students' the same.
+    /// Returns a file name that is unique to the student and valid on every file system.
     pub fn file_name(&self) -> String {
         let plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || matches!(c, '-' | '_');
         let mut name: String = self.id.chars().take(60).map(|c| if plain(c) { c } else { '_' }).collect();
@@ -51,7 +51,7 @@ impl Student {
 /// The students of a class, in the roster's order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Roster {
-    /// Their ids differ.
+    /// The students, whose ids are unique.
     pub students: Vec<Student>,
 }
 
@@ -64,7 +64,7 @@ enum Column {
     Email,
 }
 
-/// What columns are called, without blanks and capitals. Of two that tell an id the earlier one here is taken.
+/// The recognised column names, in lowercase and without spaces. If several match, the earliest in this list wins.
 const COLUMNS: &[(Column, &[&str])] = &[
     (
         Column::Id,
@@ -96,7 +96,7 @@ const COLUMNS: &[(Column, &[&str])] = &[
 ];
 
 impl Roster {
-    /// Reads a roster. Rows that cannot be used are told and left out, the others stay.
+    /// Parses a roster. Invalid rows are reported and skipped.
     pub fn read(file: &str, bytes: &[u8]) -> (Self, Vec<Diagnostic>) {
         match text::decode(file, bytes) {
             Ok(text) => Self::read_text(file, &text),
@@ -117,8 +117,8 @@ impl Roster {
         let email = field(Column::Email);
         let Some(id) = field(Column::Id).or(email) else {
             let heads = text::cut(&head.cells.join("`, `"), 200);
-            let expected = "a first row with `id`, and with `name` and `email` if you have them";
-            found.push(Diagnostic::new(file, head.line, format!("no column of ids among `{heads}`"), expected));
+            let expected = "a header row with `id`, and optionally `name` and `email`";
+            found.push(Diagnostic::new(file, head.line, format!("no id column among `{heads}`"), expected));
             return (roster, found);
         };
         let (name, first, last) = (field(Column::Name), field(Column::First), field(Column::Last));
@@ -138,24 +138,34 @@ impl Roster {
             let cells = [&student.id, &student.name, &student.email];
             if student.id.is_empty() {
                 let found_here = format!("no id for `{}`", text::cut(student.shown(), 60));
-                found.push(Diagnostic::new(file, row.line, found_here, "an id, by which the submission is found"));
+                found.push(Diagnostic::new(
+                    file,
+                    row.line,
+                    found_here,
+                    "an id, which is needed to match submissions to the student",
+                ));
             } else if cells
                 .iter()
                 .any(|cell| cell.chars().count() > limits::NAME_CHARS || cell.chars().any(char::is_control))
             {
                 let expected = format!("at most {} characters, on one line", limits::NAME_CHARS);
-                found.push(Diagnostic::new(file, row.line, "an id, name or address that is too long", expected));
+                found.push(Diagnostic::new(
+                    file,
+                    row.line,
+                    "an id, name or email address is too long or contains control characters",
+                    expected,
+                ));
             } else if let Some(first) = lines.get(&student.id.to_lowercase()) {
-                let found_here = format!("the id `{}` a second time, after line {first}", student.id);
+                let found_here = format!("duplicate id `{}` (first used on line {first})", student.id);
                 found.push(Diagnostic::new(
                     file,
                     row.line,
                     found_here,
-                    "an id of its own for each student; the first one has it",
+                    "a unique id for each student; this row is ignored",
                 ));
             } else if roster.students.len() == limits::STUDENTS {
                 let text = format!("more than {} students", limits::STUDENTS);
-                found.push(Diagnostic::new(file, row.line, text, "several classes"));
+                found.push(Diagnostic::new(file, row.line, text, "a smaller roster; split the class"));
                 break;
             } else {
                 lines.insert(student.id.to_lowercase(), row.line);
@@ -165,14 +175,15 @@ impl Roster {
         (roster, found)
     }
 
-    /// The student with this id or address, capitals aside.
+    /// Returns the student with this id or email address, ignoring case.
     pub fn find(&self, id: &str) -> Option<&Student> {
         let same = |own: &str| !own.is_empty() && own.to_lowercase() == id.to_lowercase();
         let all = || self.students.iter();
         all().find(|student| same(&student.id)).or_else(|| all().find(|student| same(&student.email)))
     }
 
-    /// The student whose id, address or name stands in the name of a file or folder; `None` unless it can only be one.
+    /// Returns the student whose id, email address or name appears in a file or folder name, or `None` if there is no
+    /// unique match.
     pub fn named_in(&self, name: &str) -> Option<&Student> {
         if let Some(student) = self.find(name.split('.').next().unwrap_or(name)) {
             return Some(student);
@@ -182,7 +193,7 @@ impl Roster {
         let mut twice = false;
         for student in &self.students {
             let (first, last) = (&student.first_name, &student.last_name);
-            // Canvas writes `lovelaceada`, Moodle `Ada Lovelace`, others `Lovelace, Ada`
+            // Canvas writes `lovelaceada`, Moodle `Ada Lovelace`, and others `Lovelace, Ada`.
             let keys = [
                 student.id.clone(),
                 student.email.clone(),
@@ -193,7 +204,8 @@ impl Roster {
                 student.name.split_whitespace().rev().collect::<Vec<_>>().join(" "),
                 student.name.split_whitespace().rev().collect(),
             ];
-            // other numbers stand in such names too: a participant's, a submission's, a day
+            // Ignore short numeric keys, because file names also contain participant numbers, submission numbers and
+            // dates.
             let sound = |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
             let keys = keys.iter().filter(sound).map(|key| self::words(key));
             let length = keys.filter(|key| key.len() > 2 && words.contains(key.as_str())).map(|key| key.len()).max();
@@ -209,7 +221,7 @@ impl Roster {
     }
 }
 
-/// A text's words between single blanks, so that one text's words are found only as whole words of another.
+/// Joins and surrounds the lowercased words with single spaces, so that substring search only matches whole words.
 fn words(text: &str) -> String {
     let plain: String = text.chars().map(|c| if c.is_alphanumeric() { c } else { ' ' }).collect();
     let words: Vec<&str> = plain.split_whitespace().collect();
@@ -240,9 +252,9 @@ mod tests {
         let (roster, found) = Roster::read("roster.csv", b"id,name\na,Ada\n,Bob\nA,Eve\nc,Cy\n");
         assert_eq!(ids(&roster), ["a", "c"]);
         let lines: Vec<_> = found.iter().map(|d| (d.line, d.found.as_str())).collect();
-        assert_eq!(lines, [(3, "no id for `Bob`"), (4, "the id `A` a second time, after line 2")]);
+        assert_eq!(lines, [(3, "no id for `Bob`"), (4, "duplicate id `A` (first used on line 2)")]);
         let (_, found) = Roster::read("roster.csv", b"colour,size\nred,1\n");
-        assert_eq!(found.first().map(|d| d.found.as_str()), Some("no column of ids among `colour`, `size`"));
+        assert_eq!(found.first().map(|d| d.found.as_str()), Some("no id column among `colour`, `size`"));
     }
 
     #[test]

@@ -13,7 +13,7 @@ pub struct Call {
     pub words: Vec<String>,
     /// The files that its standard output is redirected to.
     pub outputs: Vec<String>,
-    /// Its bytes in the text.
+    /// Its byte range in the text.
     pub range: Range<usize>,
     /// Whether it is inside a loop, a condition, a group or a subshell.
     pub nested: bool,
@@ -24,18 +24,18 @@ pub struct Call {
 }
 
 impl Call {
-    /// The words from the program's name on, without leading assignments and `sudo`.
+    /// Returns the program name and arguments, without leading assignments and `sudo`.
     pub fn argv(&self) -> Vec<&str> {
         self.words.iter().map(String::as_str).skip_while(|word| is_assignment(word) || *word == "sudo").collect()
     }
 
-    /// The program's name without its directory; empty if the call only assigns variables.
+    /// Returns the program name without its directory, or `""` if the call only assigns variables.
     pub fn program(&self) -> &str {
         self.argv().first().and_then(|path| path.rsplit('/').next()).unwrap_or_default()
     }
 }
 
-/// Whether a word has the form `NAME=value`.
+/// Returns whether a word has the form `NAME=value`.
 pub fn is_assignment(word: &str) -> bool {
     word.split_once('=').is_some_and(|(name, _)| {
         name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_')
@@ -52,7 +52,7 @@ pub fn quote(word: &str) -> String {
     }
 }
 
-/// The program calls of a text, in order.
+/// Returns the program calls in `text`, in order.
 pub fn calls(text: &str) -> Vec<Call> {
     let mut script = Script::of(text);
     script.end_call();
@@ -71,7 +71,7 @@ enum Context {
     Parameter,
 }
 
-/// What the next word is, if it follows a redirection.
+/// The role of the word that follows a redirection operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Target {
     Output,
@@ -107,12 +107,13 @@ impl Script {
         script
     }
 
-    /// Whether a shell would ask for another line.
+    /// Returns whether a shell would ask for another line.
     pub(crate) fn is_open(&self) -> bool {
         self.takes_next_line() || self.dangling || self.compounds + self.subshells + self.contexts.len() > 0
     }
 
-    /// Whether the next line belongs to the command whatever it holds: after a backslash, or in a here-document.
+    /// Returns whether the next line belongs to the command regardless of its content: after a backslash, or in a
+    /// here-document.
     pub(crate) fn takes_next_line(&self) -> bool {
         self.escaped || self.in_here_document
     }
@@ -121,7 +122,7 @@ impl Script {
         self.in_here_document
     }
 
-    /// Whether the byte at this offset is syntax, as opposed to text that the shell passes on unchanged.
+    /// Returns whether the byte at this offset is syntax, as opposed to text that the shell passes on unchanged.
     pub(crate) fn is_syntax(&self, offset: usize) -> bool {
         self.syntax.get(offset).copied().unwrap_or(false)
     }
@@ -219,7 +220,7 @@ impl Script {
         length
     }
 
-    /// Reads a blank, a separator or a redirection outside all quotes; `None` if `rest` starts with part of a word.
+    /// Reads unquoted whitespace, a separator or a redirection. Returns `None` if `rest` starts with part of a word.
     fn operator(&mut self, rest: &str, first: char, at: usize) -> Option<usize> {
         let is = |operators: &[&str]| operators.iter().find(|one| rest.starts_with(**one)).map(|one| one.len());
         if first.is_whitespace() {
@@ -248,7 +249,7 @@ impl Script {
         self.dangling = first == '|' || length == 2;
         match first {
             '(' => self.subshells += 1,
-            // the patterns of `case` close a parenthesis that was never opened
+            // Saturate, because `case` patterns close a parenthesis that was never opened.
             ')' => self.subshells = self.subshells.saturating_sub(1),
             _ => {}
         }

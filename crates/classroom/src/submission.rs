@@ -1,5 +1,5 @@
-//! What was handed in, as it lies in a folder: each parcel's sheet is found, whose it is, and which attempt. What cannot be used
-//! is told with file, line and remedy, and keeps nobody else from being graded.
+//! Processes a folder of submissions: finds each one's answer sheet, student and attempt number. Unusable input is
+//! reported with file, line and fix, and doesn't affect other submissions.
 
 use std::collections::BTreeMap;
 
@@ -11,65 +11,66 @@ use crate::assignment::sheet::{self, Sheet};
 use crate::assignment::{Assignment, Edition, Keep};
 use crate::{Files, Roster, Student, digest, limits, text};
 
-/// One entry of the folder of submissions: a folder, an archive or a sheet alone.
+/// One unprocessed entry in the submissions folder: a folder, an archive or a single sheet.
 #[derive(Debug, Clone)]
 pub struct Parcel {
-    /// Its name there; course systems put the student's into it.
+    /// The entry's name, which course management systems derive from the student's.
     pub name: String,
-    /// When it was handed in, where that is known. A copied file's own time says nothing.
+    /// The submission time, if known. A copied file's modification time isn't reliable.
     pub submitted: Option<Timestamp>,
-    /// What it is.
+    /// The entry's content.
     pub content: Content,
 }
 
-/// What a parcel is. Whoever reads it from a disk need not read more than [`limits::FILES_BYTES`] of any file.
+/// The content of a [`RawSubmission`]. Callers don't need to read more than [`limits::FILES_BYTES`] of any file.
 #[derive(Debug, Clone)]
 pub enum Content {
     /// A single file.
     File(Vec<u8>),
-    /// Everything below a folder, by the paths within it.
+    /// Everything under a folder, by relative path.
     Folder(Vec<(String, Entry)>),
 }
 
-/// What is at a path of a folder.
+/// An entry in a submitted folder.
 #[derive(Debug, Clone)]
 pub enum Entry {
     /// A file's content.
     File(Vec<u8>),
-    /// A link, which is not followed: it could lead to the teacher's own files.
+    /// A link. It isn't followed, because it could point to the teacher's own files.
     Link,
-    /// A device, a pipe, a socket, or what cannot be read.
+    /// A device, pipe, socket or unreadable file.
     NoFile,
 }
 
-/// A parcel that was looked into.
+/// An unpacked and parsed submission.
 #[derive(Debug, Clone)]
 pub struct Submission {
-    /// The parcel's name.
+    /// The name of the submitted file or folder.
     pub name: String,
-    /// Whose it is.
+    /// The student that it belongs to.
     pub student: Student,
-    /// When it was handed in.
+    /// The submission time, if known.
     pub submitted: Option<Timestamp>,
-    /// Which of the student's submissions this is, from 1.
+    /// The 1-based attempt number.
     pub attempt: u32,
-    /// Whether it is to be graded. Not, where another one counts, attempts are used up, it came after everything was closed,
-    /// or nothing could be read.
+    /// Whether to grade it. False if it's superseded, exceeds the attempt limit, arrived after the cutoff or is
+    /// unreadable.
     pub counts: bool,
-    /// How the sheet is called in messages: the parcel's name and the path in it.
+    /// The sheet's path for messages, including the submission's name.
     pub sheet_path: String,
-    /// The answers; `None` where no sheet of this assignment is there.
+    /// The answers, or `None` if there is no sheet for this assignment.
     pub sheet: Option<Sheet>,
-    /// The files beside the sheet, for the folder in which the commands run.
+    /// The files next to the sheet, which go into the commands' working directory.
     pub files: Files,
-    /// What is wrong with it.
+    /// Problems with the submission.
     pub notes: Vec<Diagnostic>,
-    /// Changes with anything that the grade depends on: equal ones have equal grades, so that an interrupted run can go on.
+    /// A digest of everything that the grade depends on, used to resume an interrupted run.
     pub fingerprint: String,
 }
 
-/// Looks into all parcels and finds out whose they are. `edition` may be anybody's. Ordered by the roster, then by attempt.
-/// Each parcel is asked for when its turn comes, so that they need not all be in memory.
+/// Unpacks all submissions and matches them to students. The result is in roster order, and then by attempt.
+///
+/// `edition` may be any student's. The input is consumed lazily, so it doesn't need to be in memory all at once.
 pub fn collect(
     assignment: &Assignment,
     edition: &Edition,
@@ -90,9 +91,11 @@ pub fn collect(
         let others = own.len() - 1;
         for (submission, claimed) in own.iter_mut().filter(|_| others > 0) {
             if *claimed {
-                // students read this too, so the others stay without names
-                let what = format!("only the sheet says that this is `{id}`'s, and {others} more are");
-                submission.notes.push(Diagnostic::new(&submission.name, 1, what, "an id of its own for each student"));
+                // Students see this note too, so it doesn't name the other submissions.
+                let what = format!(
+                    "only the sheet identifies this as `{id}`'s work, and other submissions ({others}) use the same id"
+                );
+                submission.notes.push(Diagnostic::new(&submission.name, 1, what, "a unique id for each student"));
             }
         }
         number(assignment, own.iter_mut().map(|(one, _)| one));
@@ -101,7 +104,7 @@ pub fn collect(
     all.into_iter().map(|(submission, _)| submission).collect()
 }
 
-/// Numbers one student's submissions, and says which are to be graded.
+/// Numbers one student's submissions and marks the ones to grade.
 fn number<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submission>) {
     let mut readable: Vec<&mut Submission> = own.filter(|one| one.sheet.is_some()).collect();
     for (at, submission) in readable.iter_mut().enumerate() {
@@ -111,10 +114,15 @@ fn number<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submiss
         submission.counts = submission.attempt <= most && !late.as_ref().is_some_and(|late| late.closed);
         let what = match late {
             _ if submission.counts => continue,
-            Some(late) if late.closed => format!("handed in {} late, when it was closed", late.shown()),
-            _ => format!("submission number {}, of {most} that are looked at", submission.attempt),
+            Some(late) if late.closed => format!("submitted {} late, after submissions had closed", late.shown()),
+            _ => format!("this is submission {}, but the limit is {most}", submission.attempt),
         };
-        submission.notes.push(Diagnostic::new(&submission.name, 1, what, "one that was handed in earlier"));
+        submission.notes.push(Diagnostic::new(
+            &submission.name,
+            1,
+            what,
+            "an earlier submission; this one is not graded",
+        ));
     }
     if assignment.keep == Keep::Last {
         let last = readable.iter().rposition(|submission| submission.counts);
@@ -124,7 +132,7 @@ fn number<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submiss
     }
 }
 
-/// Also tells whether nothing but the sheet says whose it is.
+/// Unpacks and parses one submission. The flag is true if only the sheet identifies the student.
 fn look_into(
     assignment: &Assignment,
     edition: &Edition,
@@ -139,8 +147,8 @@ fn look_into(
     let mut beside = Files::new();
     match find_sheet(&files) {
         None => {
-            let expected = format!("`{}` with the answers, alone, in a folder or in a .zip", sheet::FILE);
-            notes.push(Diagnostic::new(&name, 1, "no sheet in it", expected));
+            let expected = format!("`{}` with the answers, either on its own or in a folder or .zip", sheet::FILE);
+            notes.push(Diagnostic::new(&name, 1, "no answer sheet found", expected));
         }
         Some(path) => {
             if files.len() > 1 || !name.ends_with(&path) {
@@ -153,7 +161,7 @@ fn look_into(
                     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
                     beside = files.below(folder);
                     let own = path.rsplit('/').next().unwrap_or_default();
-                    // what came with the handout is no part of the answers
+                    // Files from the handout aren't part of the answers.
                     beside.keep(|path| path != own && path != "assignment.toml" && !path.starts_with("exercises/"));
                     sheet = Some(read);
                 }
@@ -165,8 +173,8 @@ fn look_into(
     let named = roster.named_in(&name);
     let by_claim = claimed.as_ref().and_then(|id| roster.find(id).or_else(|| roster.named_in(id)));
     if let (Some(named), Some(claimed)) = (named, by_claim.filter(|student| Some(*student) != named)) {
-        let what = format!("handed in as `{}`, and the sheet says `{}`", named.id, claimed.id);
-        notes.push(Diagnostic::new(&name, 1, what, "one student; the name under which it was handed in counts"));
+        let what = format!("submitted as `{}`, but the sheet says `{}`", named.id, claimed.id);
+        notes.push(Diagnostic::new(&name, 1, what, "the same student in both; the submission's name takes precedence"));
     }
     let student = named.or(by_claim).cloned().unwrap_or_else(|| {
         let stem = name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(&name);
@@ -178,11 +186,11 @@ fn look_into(
         Student::unknown(&id)
     });
     if notes.len() > limits::NOTES {
-        let what = format!("{} more mistakes", notes.len() - limits::NOTES);
+        let what = format!("{} more problems", notes.len() - limits::NOTES);
         notes.truncate(limits::NOTES);
-        notes.push(Diagnostic::new(&name, 1, what, "those above mended first"));
+        notes.push(Diagnostic::new(&name, 1, what, "fix the problems above first"));
     }
-    // a sheet of another assignment has answers to other questions
+    // A sheet for another assignment answers different questions.
     let other = |sheet: &Sheet| sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);
     let sheet = sheet.filter(|sheet| !other(sheet));
     let mut parts: Vec<&[u8]> = vec![print.as_bytes(), student.id.as_bytes()];
@@ -196,7 +204,7 @@ fn look_into(
     )
 }
 
-/// All files of a parcel, out of whatever they are packed in.
+/// Returns all files of a submission, unpacking any archives.
 fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
     let (mut files, mut notes) = match content {
         Content::File(bytes) => unpack(name, &bytes),
@@ -205,7 +213,7 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
             let has_sheet = entries.iter().any(|(path, _)| is_markdown(path));
             for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
                 match entry {
-                    // archives may be larger than other files, as long as what is in them is not
+                    // An archive may exceed the per-file limit as long as its contents don't.
                     Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
                         let (inner, more) = unpack(&format!("{name}/{path}"), &bytes);
                         notes.extend(more);
@@ -215,13 +223,13 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
                     }
                     Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
                     Entry::Link => notes.push(no_file(name, &path, "a link")),
-                    Entry::NoFile => notes.push(no_file(name, &path, "no file that can be read")),
+                    Entry::NoFile => notes.push(no_file(name, &path, "not a readable file")),
                 }
             }
             (files, notes)
         }
     };
-    // a course system may have packed what a student has packed
+    // A course management system may have wrapped the student's archive in its own.
     for _ in 0..limits::NESTED {
         let packed = files.iter().filter(|(_, content)| is_archive(content)).map(|(path, _)| path.to_owned());
         let packed: Vec<String> = packed.collect();
@@ -244,10 +252,11 @@ fn is_markdown(path: &str) -> bool {
     (path.ends_with(".md") || path.ends_with(".markdown")) && !path.contains("__macosx")
 }
 
-/// The file that is most likely the sheet: called so, with answers in it, and the least deep.
+/// Returns the path of the most likely sheet, preferring the standard name, then files with answers, then the
+/// shallowest path.
 fn find_sheet(files: &Files) -> Option<String> {
     let texts = files.iter().filter(|(path, content)| {
-        // some write their answers with a program that calls every text .txt
+        // Some editors save every text file as `.txt`.
         is_markdown(path) || (path.ends_with(".txt") && content.windows(6).any(|part| part == b"{step="))
     });
     let rank = |path: &str, content: &[u8]| {

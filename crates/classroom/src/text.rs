@@ -1,28 +1,28 @@
-//! Bytes of a file to its text, whatever program wrote it: spreadsheets and PowerShell write UTF-16, older Windows programs
-//! Windows-1252, and many put a mark of the byte order in front.
+//! Decodes text files in common encodings. Spreadsheets and PowerShell write UTF-16, older Windows programs write
+//! Windows-1252, and many add a byte order mark.
 
 use lab::Diagnostic;
 
 use crate::limits;
 
-/// The characters of the bytes 0x80 to 0x9f in Windows-1252; the undefined ones stand for themselves, as in browsers
+/// The characters for bytes 0x80 to 0x9f in Windows-1252. Undefined bytes map to the same code point, as in browsers
 /// (<https://encoding.spec.whatwg.org/#windows-1252>).
 const WINDOWS_1252: [char; 32] = [
     '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}', '\u{90}', '‘', '’',
     '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
 ];
 
-/// The text of a file, with `\n` alone at the ends of its lines. Refuses what is too long or no text at all.
+/// Decodes a file and normalizes its line endings to `\n`. Rejects binary or oversized files.
 pub fn decode(file: &str, bytes: &[u8]) -> Result<String, Diagnostic> {
     if bytes.len() > limits::TEXT_BYTES {
-        let found = format!("a text of {} bytes", bytes.len());
+        let found = format!("the file is too large ({} bytes)", bytes.len());
         return Err(Diagnostic::new(file, 1, found, format!("at most {} bytes", limits::TEXT_BYTES)));
     }
     let text = match bytes {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest).into_owned(),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        // without a mark, every other byte of a mostly English text is zero
+        // Without a byte order mark, UTF-16 is recognised by every other byte being zero in mostly ASCII text.
         [a, 0, b, 0, ..] if *a != 0 && *b != 0 => utf_16(bytes, u16::from_le_bytes),
         [0, a, 0, b, ..] if *a != 0 && *b != 0 => utf_16(bytes, u16::from_be_bytes),
         _ => match core::str::from_utf8(bytes) {
@@ -34,7 +34,12 @@ pub fn decode(file: &str, bytes: &[u8]) -> Result<String, Diagnostic> {
         text.find(|c: char| c.is_control() && !matches!(c, '\t' | '\n' | '\r' | '\u{c}' | '\u{1b}' | '\u{80}'..))
     {
         let line = text.get(..at).map_or(1, |before| before.matches('\n').count() + 1);
-        return Err(Diagnostic::new(file, line, "no text: it holds control characters", "a plain text, in UTF-8"));
+        return Err(Diagnostic::new(
+            file,
+            line,
+            "not a text file: it contains control characters",
+            "plain text in UTF-8",
+        ));
     }
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
@@ -48,7 +53,7 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
     char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 
-/// Cuts a text to `most` characters, and says that it did.
+/// Truncates `text` to `most` characters, adding an ellipsis if it was longer.
 pub(crate) fn cut(text: &str, most: usize) -> String {
     match text.char_indices().nth(most) {
         Some((at, _)) => format!("{}…", text.get(..at).unwrap_or_default()),
@@ -88,7 +93,7 @@ mod tests {
     #[test]
     fn what_is_no_text_is_refused_with_its_line() {
         let error = decode("sheet.md", b"a\nb\x00\x01\x02").unwrap_err();
-        assert_eq!((error.line, error.found.as_str()), (2, "no text: it holds control characters"));
+        assert_eq!((error.line, error.found.as_str()), (2, "not a text file: it contains control characters"));
         assert!(decode("sheet.md", &vec![b'a'; limits::TEXT_BYTES + 1]).is_err());
     }
 

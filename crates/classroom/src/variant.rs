@@ -1,20 +1,22 @@
-//! Variants: where a text says `@port@`, every student reads another port. Drawn from the class's secret and the student's id,
-//! so they need not be stored, and nobody without the secret can tell a neighbour's.
+//! Per-student variants: a placeholder such as `@port@` has a different value for each student.
+//!
+//! Values are derived from the class secret and the student's id, so they don't need to be stored and can't be
+//! predicted without the secret.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::digest;
 
-/// What a placeholder can stand for.
+/// The possible values of a placeholder.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Choice {
-    /// One of these texts.
+    /// One of these strings.
     OneOf(Vec<String>),
-    /// A whole number, both ends included.
+    /// An integer from an inclusive range.
     Number {
-        /// The least.
+        /// The minimum.
         from: i64,
-        /// The greatest.
+        /// The maximum.
         to: i64,
     },
 }
@@ -35,13 +37,13 @@ impl Choice {
     }
 }
 
-/// The placeholders of an assignment, by their names.
+/// The placeholders of an assignment, by name.
 pub type Choices = BTreeMap<String, Choice>;
 
-/// What each placeholder stands for in one student's variant.
+/// The value of each placeholder in one student's variant.
 pub type Values = BTreeMap<String, String>;
 
-/// Draws a student's variant. No two placeholders of a student are the same as long as there is another choice.
+/// Derives a student's variant. Different placeholders get different values where possible.
 pub fn draw(choices: &Choices, secret: &[u8], assignment: &str, student: &str) -> Values {
     let mut values = Values::new();
     for (name, choice) in choices {
@@ -57,7 +59,7 @@ pub fn draw(choices: &Choices, secret: &[u8], assignment: &str, student: &str) -
     values
 }
 
-/// The names between `@` and `@` in a text, each with its line from 1.
+/// Returns the name and 1-based line of each `@name@` placeholder in `text`.
 pub fn placeholders(text: &str) -> Vec<(&str, usize)> {
     let mut found = Vec::new();
     for (line, text) in text.lines().enumerate() {
@@ -75,20 +77,20 @@ pub fn placeholders(text: &str) -> Vec<(&str, usize)> {
     found
 }
 
-/// Whether a placeholder can be called so.
+/// Returns whether `name` is a valid placeholder name.
 pub(crate) fn is_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.len() <= 40
         && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_')
 }
 
-/// A text with the values in place of the placeholders.
+/// Replaces the placeholders in `text` with their values.
 pub fn fill(text: &str, values: &Values) -> String {
     values.iter().fold(text.to_owned(), |text, (name, value)| text.replace(&format!("@{name}@"), value))
 }
 
-/// As [`fill`], in TOML: a quoted text that is nothing but the placeholder of a number becomes that number, so that the file
-/// is valid before and `expect = "@replicas@"` means what it should after.
+/// Like [`fill`], but for TOML. A string that consists only of a numeric placeholder becomes a number, so `expect =
+/// "@replicas@"` is valid TOML before substitution and has the right type after it.
 pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
     let numbers = choices.iter().filter(|(_, choice)| matches!(choice, Choice::Number { .. }));
     let numbers = numbers.filter_map(|(name, _)| Some((name, values.get(name)?)));
@@ -98,11 +100,13 @@ pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
     fill(&bare, values)
 }
 
-/// Whose variant commands fit better than their own student's: a sheet that was copied. `right` are the commands of the
-/// student's own solutions, which tell which placeholders matter; `others` are the variants of the class.
+/// Returns the students whose variant matches `written` better than the submitter's, which suggests copying.
 ///
-/// Few choices say nothing, since whoever mistypes a 3 has a neighbour's 4. So the placeholders that fit must leave less than
-/// one chance in 256.
+/// `right` is the submitter's model solution, which determines the relevant placeholders. `others` holds the other
+/// students' variants.
+///
+/// A match among few choices means little, because a mistyped 3 can be another student's 4. The odds of a chance match
+/// must therefore be at most one in 256.
 pub fn fits<'a>(
     choices: &Choices,
     own: &Values,
@@ -112,7 +116,7 @@ pub fn fits<'a>(
 ) -> Vec<&'a str> {
     let asked: BTreeSet<&String> =
         own.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
-    // most values are a single word, and a class has many
+    // Most values are a single word and a class has many, so a set lookup is faster than searching the text.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))
@@ -124,7 +128,7 @@ pub fn fits<'a>(
     let mut best = weight(own).max(7);
     let all: u32 = asked.iter().filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum();
     if best >= all {
-        // nobody's can fit better
+        // No other variant can match better.
         return Vec::new();
     }
     let mut whose = Vec::new();
@@ -139,7 +143,7 @@ pub fn fits<'a>(
     whose
 }
 
-/// Whether `word` stands in `text` with no letter or digit beside it.
+/// Returns whether `text` contains `word` with no adjacent letter or digit.
 fn has_word(text: &str, word: &str) -> bool {
     text.match_indices(word).any(|(at, _)| {
         let before = text.get(..at).and_then(|before| before.chars().next_back());

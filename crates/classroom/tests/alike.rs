@@ -1,4 +1,4 @@
-//! Copies are found, and a class that only does the exercises is left in peace.
+//! Tests that copies are detected and that honest work isn't flagged.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -8,7 +8,7 @@ use classroom::alike::alike;
 use classroom::submission::{Submission, collect};
 use classroom::{Roster, assignment::Assignment};
 
-/// Right and nearly right ways to solve the exercises, as people write them.
+/// Typical correct and nearly correct answers.
 const ONCE: &[&str] = &[
     "docker service create --detach --name once --restart-condition none swarmlab/tools:1.0 echo done",
     "docker service create -d --name once --restart-condition=none swarmlab/tools:1.0 echo done",
@@ -21,7 +21,7 @@ const MAILER: &[&str] = &[
     "docker service create --replicas 8 --name mailer --constraint 'node.role == worker' swarmlab/tools:1.0 sleep infinity",
     "docker service create -d --name mailer --replicas=8 --constraint node.hostname!=manager1 swarmlab/tools:1.0 sleep infinity",
 ];
-/// What people type on the way.
+/// Typical commands that students run while working.
 const LOOKS: &[&str] = &[
     "docker service ls",
     "docker service ps mailer",
@@ -45,7 +45,7 @@ const LOOKS: &[&str] = &[
     "docker service ls -q",
 ];
 
-/// A small generator (Lehmer's), so that every run is the same.
+/// A small Lehmer generator, which makes every run deterministic.
 struct Chance(u64);
 
 impl Chance {
@@ -85,7 +85,7 @@ fn a_class_that_does_the_exercises_is_left_in_peace() {
         let mut chance = Chance(seed);
         let sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut chance, looks))).collect();
         let found = alike(&assignment, &any, &collected(&assignment, &sheets));
-        assert!(found.is_empty(), "{size} sheets with {looks} looks: {found:#?}");
+        assert!(found.is_empty(), "{size} sheets with {looks} extra commands: {found:#?}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! From an assignment's folder to what students get and back: read, drawn, handed out.
+//! Tests parsing assignments, generating variants and handouts, and reading sheets back.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -39,15 +39,19 @@ fn every_mistake_is_told_with_file_and_line() {
         ),
         ("chapter-3/restart-never", "chapter-3/scale", "assignment.toml:23: `chapter-3/scale` is a demo"),
         ("chapter-3/restart-never", "chapter-33/x", "assignment.toml:23: no chapter `chapter-33`"),
-        ("id = \"mailer\"", "id = \"open\"", "assignment.toml:40: a second exercise `open`, after line 27"),
+        (
+            "id = \"mailer\"",
+            "id = \"open\"",
+            "assignment.toml:40: duplicate exercise `open` (first defined on line 27)",
+        ),
         ("weights = [1, 1, 2]", "weights = [1, 1]", "assignment.toml:27: 2 weights for the 3 checks of `mailer`"),
         ("points = 5", "points = 0.001", "assignment.toml:43: `points`"),
-        ("http://localhost:@port@/", "http://localhost:@prot@/", "`@prot@` stands for nothing"),
-        ("to = 8999", "to = 1", "assignment.toml:20: `port` from 8100 to 1"),
-        ("\"teapot\"", "\"te'apot\"", "assignment.toml:19: what `shop` can stand for"),
-        ("correct horse battery staple", "x", "assignment.toml:18: variants without a secret"),
+        ("http://localhost:@port@/", "http://localhost:@prot@/", "undefined placeholder `@prot@`"),
+        ("to = 8999", "to = 1", "assignment.toml:20: `port` has an empty range, from 8100 to 1"),
+        ("\"teapot\"", "\"te'apot\"", "assignment.toml:19: invalid values for `shop`"),
+        ("correct horse battery staple", "x", "assignment.toml:18: [variant] needs a secret"),
         ("{step=network}", "{step=netwrk}", "exercises/teahouse/chapter.md:9: the step `netwrk` has no [[step]]"),
-        ("format_version = 1", "format_version = ", "assignment.toml:1: no valid TOML"),
+        ("format_version = 1", "format_version = ", "assignment.toml:1: invalid TOML"),
     ];
     for (from, to, expected) in cases {
         let said = match Assignment::read(&class::folder(from, to), &class::book()) {
@@ -164,7 +168,7 @@ fn an_exercise_of_the_book_becomes_an_own_one_with_placeholders() {
         mailer.step().task
     );
     assert_eq!(mailer.before().len(), 0);
-    // one that builds on others brings them
+    // A copied exercise includes its prerequisites.
     let again = copy(&book[0], "use-again", "again").unwrap();
     let chapter = std::str::from_utf8(again.get("exercises/again/chapter.md").unwrap()).unwrap();
     assert!(chapter.contains("{step=create}") && !chapter.contains("{step=short-lived}"), "{chapter}");
@@ -198,15 +202,15 @@ fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
         let said: Vec<String> = found.iter().map(|d| format!("{}: {}", d.line, d.found)).collect();
         (sheet, said)
     };
-    assert_eq!(read("# Hello\n").1, ["1: no answer in the sheet"]);
-    assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: a block without the id of its exercise"]);
+    assert_eq!(read("# Hello\n").1, ["1: the sheet contains no answers"]);
+    assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this block has no exercise id"]);
     assert_eq!(
         read("- assignment: week-2\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: a sheet of the assignment `week-2`"]
+        ["1: this sheet is for the assignment `week-2`"]
     );
     assert_eq!(
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: a sheet of another edition, `old`: its texts may differ"]
+        ["1: this sheet is from another edition, `old`, so its tasks may differ"]
     );
     let (sheet, said) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
@@ -215,14 +219,14 @@ fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
         said,
         [
             "1: no exercise `opne` in this assignment",
-            "5: `“` in a command: a word processor put it there, and no shell knows it",
-            "7: a second answer to `open`"
+            "5: the command contains `“`, probably from a word processor, which the shell doesn't understand",
+            "7: duplicate answer to `open`"
         ]
     );
     assert_eq!(sheet.answers["open"].iter().map(|c| c.line.as_str()).collect::<Vec<_>>(), ["b “x”", "c"]);
     for lost in ["```console\nmanager1$ b\n```\n", "\n$ b\n"] {
         let (_, said) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
-        assert_eq!(said, ["5: a command outside the blocks of the exercises, which is not run"]);
+        assert_eq!(said, ["5: this command is outside the exercise blocks, so it is not run"]);
     }
 }
 
@@ -233,7 +237,7 @@ fn a_forgotten_fence_costs_nobody_the_next_answer() {
         "```console {step=mailer}\nmanager1$ a\n\n## 3. Open the shop\n\ntext\n\n```console {step=open}\nmanager1$ b\n";
     let (sheet, found) = Sheet::read("sheet.md", text, &assignment, &edition);
     let lines: Vec<_> = found.iter().map(|one| (one.line, one.found.as_str())).collect();
-    assert_eq!(lines, [(1, "a block that is not closed"), (8, "a block that is not closed")]);
+    assert_eq!(lines, [(1, "this block is not closed"), (8, "this block is not closed")]);
     let answers: Vec<_> =
         sheet.answers.iter().map(|(id, all)| (id.as_str(), all[0].line.as_str(), all[0].source_line)).collect();
     assert_eq!(answers, [("mailer", "a", 2), ("open", "b", 9)]);

@@ -1,4 +1,4 @@
-//! From what was handed in to points: whose it is, which attempt counts, what each outcome of a check is worth.
+//! Tests grading: matching submissions to students, choosing the attempt that counts, and scoring check results.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -28,7 +28,7 @@ fn points_follow_the_weights_of_the_checks_that_hold() {
     assert_eq!(points(&["p", "ppp", "ppp"]), graded("10"));
     assert_eq!(points(&["p", "ppf", "pff"]), graded("5.17"));
     assert_eq!(points(&["f", "fff", "fff"]), graded("0"));
-    // what a machine cannot judge counts in neither
+    // A skipped check counts towards neither the earned nor the possible points.
     assert_eq!(points(&["f", "psf", "fff"]), graded("1"));
     assert_eq!(points(&["s", "ppp", "ppp"]), (None, Standing::Trouble));
     assert_eq!(points(&["p", "ppp", "pep"]), (None, Standing::Trouble));
@@ -120,7 +120,7 @@ fn a_sheet_is_found_in_whatever_it_was_packed() {
     }
 }
 
-/// The issue's list of bad input: each gets a line with file, line and remedy, and the others are graded all the same.
+/// Each kind of bad input is reported with file, line and fix, and other submissions are still graded.
 #[test]
 fn bad_input_is_told_and_keeps_nobody_from_being_graded() {
     let assignment = class::assignment();
@@ -131,24 +131,24 @@ fn bad_input_is_told_and_keeps_nobody_from_being_graded() {
     };
     let link = Content::Folder(vec![("sheet.md".into(), Entry::Link), ("fifo".into(), Entry::NoFile)]);
     let cases: Vec<(Parcel, &str)> = vec![
-        (file("bob.md", b"# Week 3\n"), "bob.md:1: no answer in the sheet"),
+        (file("bob.md", b"# Week 3\n"), "bob.md:1: the sheet contains no answers"),
         (
             file("bob.md", b"```console {step=zzz}\nmanager1$ a\n```\n"),
             "bob.md:1: no exercise `zzz` in this assignment",
         ),
-        (file("bob.zip", b"PK\x03\x04 nothing"), "bob.zip:1: a broken archive"),
-        (file("bob.tar.gz", &[0x1f, 0x8b, 8, 0, 1]), "bob.tar.gz:1: a broken archive"),
-        (file("bob.rar", b"Rar!\x1a\x07"), "bob.rar:1: a RAR archive"),
-        (file("bob.pdf", b"%PDF-1.7"), "bob.pdf:1: no sheet in it"),
-        (file("bob", b""), "bob:1: an empty file"),
+        (file("bob.zip", b"PK\x03\x04 nothing"), "bob.zip:1: the archive is corrupt"),
+        (file("bob.tar.gz", &[0x1f, 0x8b, 8, 0, 1]), "bob.tar.gz:1: the archive is corrupt"),
+        (file("bob.rar", b"Rar!\x1a\x07"), "bob.rar:1: RAR archives aren't supported"),
+        (file("bob.pdf", b"%PDF-1.7"), "bob.pdf:1: no answer sheet found"),
+        (file("bob", b""), "bob:1: the file is empty"),
         (
             file("bob.md", b"- Assignment: `week-2`\n```console {step=open}\nmanager1$ a\n```"),
-            "bob.md:1: a sheet of the assignment `week-2`",
+            "bob.md:1: this sheet is for the assignment `week-2`",
         ),
         (file("zed.md", b"```console {step=open}\nmanager1$ a\n```"), "zed.md:1: `zed` is not in the roster"),
         (
             file("bob.md", b"- Student: ada\n```console {step=open}\nmanager1$ a\n```"),
-            "bob.md:1: handed in as `bob`, and the sheet says `ada`",
+            "bob.md:1: submitted as `bob`, but the sheet says `ada`",
         ),
         (Parcel { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
     ];
@@ -169,7 +169,7 @@ fn a_command_that_never_ends_is_told_with_its_line_and_a_remedy() {
     let said: Vec<String> =
         grade(&assignment, &one, &["", "fff", "fff"]).notes.iter().map(ToString::to_string).collect();
     assert!(
-        said[0].contains("`docker run -it never` did not end within 60 s\n  expected: a command that asks nothing"),
+        said[0].contains("`docker run -it never` did not finish within 60 s\n  expected: a non-interactive command"),
         "{said:?}"
     );
     assert!(said[1].contains("`--detach`"), "{said:?}");
@@ -217,5 +217,5 @@ fn a_folder_full_of_mistakes_is_told_in_a_few_lines() {
     let parcel = Parcel { name: "ada".into(), submitted: None, content: Content::Folder(links) };
     let notes = submissions(&assignment, vec![parcel]).remove(0).notes;
     assert_eq!(notes.len(), classroom::limits::NOTES + 1);
-    assert!(notes.last().unwrap().found.ends_with("more mistakes"));
+    assert!(notes.last().unwrap().found.ends_with("more problems"));
 }

@@ -13,7 +13,7 @@ use proptest::test_runner::RngSeed;
 
 static CLASS: LazyLock<(Assignment, Edition)> = LazyLock::new(|| (class::assignment(), class::edition("ada")));
 
-/// The commands of a block that starts on line 2, and the lines that got a note.
+/// Parses a block that starts on line 2, and returns its commands and the lines that got a note.
 fn read(block: &str) -> (Vec<String>, Vec<usize>) {
     let text = format!("```console {{step=mailer}}\n{block}\n```\n");
     let (sheet, notes) = Sheet::read("sheet.md", &text, &CLASS.0, &CLASS.1);

@@ -1,4 +1,4 @@
-//! The class of forty without clusters: what each of them should get follows from what their checks should find.
+//! Grades the synthetic class of forty without clusters, from the expected check results in its fixture.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -39,7 +39,7 @@ fn everybody_gets_what_stands_beside_their_answers() {
         assert_eq!(points, student.points, "{student:?}: {grade:#?}");
         assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
         let said: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
-        // what commands do is only known where they run
+        // Notes about a command's behaviour only appear when it's really run.
         let told =
             student.says.as_ref().filter(|_| !student.form.is_empty() || student.standing.as_deref() != Some("graded"));
         assert!(told.is_none_or(|says| said.contains(says)), "{student:?}: {said}");

@@ -1,4 +1,4 @@
-//! Whatever bytes come from outside: nothing panics, no limit is passed, and what we write is read back.
+//! Property tests: arbitrary input never causes a panic or exceeds a limit, and generated output round-trips.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -96,7 +96,7 @@ proptest! {
 
     #[test]
     fn typed_commands_are_read_back(lines in prop::collection::vec("[!-~]{1,6}([ -~\n`>$#\"]{0,30}[!-\\[\\]-~])?", 1..5)) {
-        // an unfinished here-document takes what comes after it, as in a shell
+        // As in a shell, an unterminated here-document consumes the following lines.
         prop_assume!(lines.iter().all(|line| !line.contains("<<") && !line.ends_with('\\')));
         let (assignment, edition) = (class::assignment(), class::edition("ada"));
         let typed: Vec<Typed> = lines.iter().map(|line| Typed { node: "worker1".into(), line: line.clone() }).collect();

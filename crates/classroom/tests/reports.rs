@@ -1,4 +1,4 @@
-//! What a made-up class is told, in each format: right by its documentation, and safe whatever a student wrote.
+//! Tests that each report format follows its specification and escapes student input.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -39,32 +39,33 @@ fn a_student_is_told_what_was_asked_what_was_seen_and_where_to_read_on() {
     let (assignment, class) = (class::assignment(), made_up());
     let text = student::markdown(&assignment, &class::edition("bob"), &of(&class, "bob"));
     for part in [
-        "**Bob Ng: 2.48 of 10 points.** It came 22 hours 1 minute late, which takes 10 % of the 2.75 points earned.",
+        "**Bob Ng: 2.48 of 10 points.** Submitted 22 hours 1 minute late, so 10% of the 2.75 points earned was deducted.",
         "> On Saturdays the manager should have its hands free.",
         "- ✗ Eight replicas of `mailer` are running.\n  - expected `the count: 3`\n  - seen ``only `none`, <b>sadly</b>``\n  - look at it yourself: `manager1$ docker service ls`",
-        "- 0 of 1 further checks hold, which only your teacher knows.",
-        "**Read on:** [Services, “One on every machine”](https://example.org/book/chapter-3.html#one-on-every-machine)",
-        "**Read on:** [Publishing ports](https://example.org/ports)",
-        "did not end within 60 s",
+        "- 0 of 1 hidden checks passed. Only your teacher can see them.",
+        "**Further reading:** [Services, “One on every machine”](https://example.org/book/chapter-3.html#one-on-every-machine)",
+        "**Further reading:** [Publishing ports](https://example.org/ports)",
+        "did not finish within 60 s",
         "[exit code 1]",
     ] {
         assert!(text.contains(part), "{part:?} is missing:\n{text}");
     }
     for hidden in ["not in luck", "Customers", "/Placement", "Ada"] {
-        assert!(!text.contains(hidden), "{hidden:?} is told:\n{text}");
+        assert!(!text.contains(hidden), "{hidden:?} is revealed:\n{text}");
     }
     let riddle = text.split("Who answers at port").nth(1).unwrap();
     assert!(riddle.lines().nth(1).unwrap().starts_with("- 0 of 1"), "{riddle}");
     let trouble = student::markdown(&assignment, &class::edition("cy"), &of(&class, "cy"));
-    assert!(trouble.contains("not your fault") && trouble.contains("It will be done again"), "{trouble}");
+    assert!(trouble.contains("not your fault") && trouble.contains("It will be graded again"), "{trouble}");
     let unreadable = student::markdown(&assignment, &class::edition("di"), &of(&class, "di"));
     assert!(
-        unreadable.contains("`di.rar:1`: a RAR archive. Expected: a \\.zip") || unreadable.contains("a RAR archive"),
+        unreadable.contains("`di.rar:1`: RAR archives aren't supported. Expected: a \\.zip")
+            || unreadable.contains("RAR archives"),
         "{unreadable}"
     );
 }
 
-/// Whether a page's tags are those that we write, properly closed; and no attribute holds what a student wrote unescaped.
+/// Asserts that a page has only expected, properly closed tags, and no unescaped student input in attributes.
 fn sound(html: &str) {
     let mut open: Vec<&str> = Vec::new();
     let known = [
@@ -268,9 +269,7 @@ fn what_came_too_late_is_told_without_points() {
     let class = ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &class::roster(), &all, vec![]);
     let text = student::markdown(&assignment, &class::edition("ada"), &of(&class, "ada"));
     assert!(
-        text.contains(
-            "Ada Lovelace: not accepted.** It came 30 days 22 hours late, when nothing was accepted any more."
-        ),
+        text.contains("Ada Lovelace: not accepted.** Submitted 30 days 22 hours late, after submissions had closed."),
         "{text}"
     );
 }

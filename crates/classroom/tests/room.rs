@@ -1,4 +1,4 @@
-//! A class at work: what its teacher is told, whatever students' machines say and whenever they fall silent.
+//! Tests what the teacher sees in a live class, including with invalid messages and disconnected students.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ fn plan() -> Plan {
     Plan { title: "Services".into(), chapter: Some("chapter-3".into()), steps: (1..=6).map(stop).collect() }
 }
 
-/// Somebody who has solved all steps before this one.
+/// Returns the state of a student who has solved all steps before this one.
 fn at(student: &str, step: usize) -> State {
     let solved = |at| (format!("step-{at}"), Mark { is: Is::Solved, ..Mark::default() });
     State {
@@ -75,7 +75,7 @@ fn a_hand_is_down_once_the_teacher_was_there_and_can_go_up_again() {
     here(&mut room, up(2), 3);
     assert_eq!(calls(&room, 3).len(), 1);
     here(&mut room, up(0), 4);
-    assert_eq!(calls(&room, 4).len(), 0, "taken back");
+    assert_eq!(calls(&room, 4).len(), 0, "the student lowered their hand");
 }
 
 #[test]
@@ -91,8 +91,8 @@ fn who_comes_back_is_the_same_and_two_of_one_name_are_two() {
     room.look(9 + 5 * BEAT);
     assert!(room.students().iter().all(|one| one.presence == Presence::Silent));
     room.hear(&Word::Leave { student: "another".into() }, 10).unwrap();
-    assert_eq!(room.students().len(), 1, "forgotten");
-    // what was on its way when they left comes too late
+    assert_eq!(room.students().len(), 1, "the student who left is deleted");
+    // A message that was in flight when the student left is rejected.
     room.hear(&Word::Here(State { student: "another".into(), ..at("ada", 2) }), 11).unwrap_err();
     assert_eq!(room.students().len(), 1);
 }
@@ -102,7 +102,7 @@ fn whoever_is_through_or_elsewhere_is_told_so() {
     let mut room = Room::new(plan());
     here(&mut room, at("Ada", 7), 0);
     here(&mut room, State { chapter: "chapter-4".into(), ..at("Bob", 2) }, 0);
-    // in an assignment's lab the next step may be none of its exercises
+    // In an assignment's lab, the next step may not be one of its exercises.
     here(&mut room, State { at: Some("between".into()), ..at("Cy", 3) }, 0);
     let positions: Vec<&Position> = room.students().into_iter().map(|one| &one.position).collect();
     assert_eq!(positions, [&Position::Through, &Position::Elsewhere("chapter-4".into()), &Position::At(2)]);
@@ -173,7 +173,7 @@ fn the_page_is_sent_only_what_has_changed() {
     let since = all["version"].as_u64().unwrap();
     assert_eq!((rows(&all), rows(&room.changes(since, 0))), (vec![1, 2], vec![]));
     here(&mut room, at("Ada", 1), 9);
-    assert_eq!(room.version(), since, "a sign of life is no change");
+    assert_eq!(room.version(), since, "a heartbeat isn't a change");
     here(&mut room, at("Bob", 2), 9);
     assert_eq!((rows(&room.changes(since, 9)), rows(&room.changes(u64::MAX, 9))), (vec![2], vec![1, 2]));
     assert_eq!(room.changes(since, 9)["order"], serde_json::json!([1, 2]));
@@ -184,13 +184,13 @@ fn a_student_is_told_all_that_is_sent() {
     let state = State { hand: 1, ..tried(at("Ada", 2), 2, 1) };
     let told = notice("Services", "10.0.0.1:7788");
     let Value::Object(sent) = serde_json::to_value(&state).unwrap() else { panic!("no object") };
-    // a new field needs its words in the notice, and then its place here
+    // A new field must be disclosed in the notice and then listed here.
     let words = [
-        ("student", "A random word"),
+        ("student", "A random id"),
         ("name", "your name"),
         ("chapter", "the chapter"),
-        ("at", "step where you are"),
-        ("steps", "of each step"),
+        ("at", "step that you are on"),
+        ("steps", "for each step"),
         ("hand", "your hand is up"),
     ];
     assert_eq!(sent.len(), words.len());

@@ -1,4 +1,4 @@
-//! The published JSON schemas say what the parser takes and the reports write.
+//! Tests that the published JSON schemas match the parser's input and the reports' output.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -32,7 +32,8 @@ fn the_schema_of_assignments_has_the_keys_and_limits_of_the_parser() {
     assert_eq!(weights["items"]["maximum"], limits::WEIGHT);
 }
 
-/// What is wrong with a value by a schema that uses a handful of words. Stricter than a validator: it wants every key published.
+/// Validates a value against a small subset of JSON Schema. Unlike a real validator, it rejects keys that the schema
+/// omits.
 fn check(schema: &Value, root: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
     if let Some(name) = schema["$ref"].as_str() {
         return check(&root["$defs"][name.rsplit('/').next().unwrap()], root, value, at, wrong);

@@ -1,14 +1,14 @@
-//! What a learner answers, in the chapters' own format: for each exercise a `console` block with its commands.
+//! Parses a learner's answers. They use the chapter format: one `console` block of commands per exercise.
 //!
 //! ````text
 //! ```console {step=scale}
-//! manager1$ docker service scale web=5     as it stood in the terminal, with or without what it printed
+//! manager1$ docker service scale web=5     copied from the terminal, with or without its output
 //! ```
 //! ````
 //!
-//! Chapters are read strictly, since their authors see every mistake at once. A learner may have written by hand, hours
-//! before anybody reads it. So whatever can mean only one thing is taken for that: a block without prompts holds commands
-//! alone, and a here-document goes on to its end without `> `.
+//! Chapters are parsed strictly, because their authors see errors immediately. Answers may be typed by hand hours
+//! before they are graded, so any unambiguous input is accepted: a block without prompts contains only commands, and a
+//! here-document continues to its delimiter without `> `.
 
 use crate::chapter::{self, Body, ConsoleCommand, prompt};
 use crate::diagnostic::Diagnostic;
@@ -16,19 +16,21 @@ use crate::limits;
 use crate::model::{Command, Recording};
 use crate::table::Sink;
 
-/// One block of answers.
+/// The answer to one exercise.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
     /// The exercise's id.
     pub step: String,
-    /// Where the block begins, from 1.
+    /// The 1-based line on which the block starts.
     pub line: usize,
-    /// The commands in order; none where nothing was filled in.
+    /// The commands in order. Empty if the block wasn't filled in.
     pub commands: Vec<Command>,
 }
 
-/// Reads the answers of a text in order, and what is wrong with it. `node` says for an exercise where commands run that name
-/// no node. Whether there is such an exercise, and whether it has two answers, is for the caller to judge.
+/// Returns the answers in `text`, in order, along with any diagnostics.
+///
+/// `node` maps an exercise id to the default node for commands without a prompt. The caller must check for unknown
+/// exercises and duplicate answers.
 pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<Answer>, Vec<Diagnostic>) {
     let mut found = Vec::new();
     let commands =
@@ -49,9 +51,9 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
     (answers.collect(), found)
 }
 
-/// The commands of a learner's block whose fence is on `fence_line`; what they printed is left out.
+/// Parses the commands of an answer block whose opening fence is on `fence_line`. Their output is ignored.
 fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
-    // `$ docker ps` is how many a text on the web writes a prompt
+    // Many web pages write a prompt as `$ docker ps`.
     let own = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
     let bare = !lines.iter().any(|(_, line)| own(line).is_some());
     let mut commands: Vec<ConsoleCommand> = Vec::new();
@@ -64,7 +66,7 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
         while let Some((_, next)) = lines.get(at) {
             let quoted = next.strip_prefix("> ").or((*next == ">").then_some(""));
             let open = command.ends_with('\\') || in_here_document(&command);
-            // a prompt ends what was left open: one forgotten word shall not swallow all commands after it
+            // A prompt ends an unterminated command, so that one missing delimiter doesn't swallow all later commands.
             let Some(more) = quoted.or((open && own(next).is_none()).then_some(*next)) else { break };
             command.push('\n');
             command.push_str(more);
@@ -75,11 +77,11 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
         }
         if command.len() > limits::ANSWER_COMMAND_BYTES || commands.len() == limits::ANSWER_COMMANDS {
             let found = format!(
-                "more than {} commands, or one of more than {} bytes",
+                "the answer has more than {} commands, or a command longer than {} bytes",
                 limits::ANSWER_COMMANDS,
                 limits::ANSWER_COMMAND_BYTES
             );
-            sink.say(source_line, found, "fewer and shorter ones; long texts go into files beside the sheet");
+            sink.say(source_line, found, "fewer or shorter commands; put long text in a file next to the answer sheet");
             break;
         }
         let recording = Recording { text: String::new(), range: *offset..*offset };
@@ -88,7 +90,7 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
     commands
 }
 
-/// Whether a command ends inside a here-document: `cat > stack.yml <<EOF` without a line `EOF` yet.
+/// Returns whether `command` ends inside a here-document, such as `cat > stack.yml <<EOF` with no `EOF` line yet.
 fn in_here_document(command: &str) -> bool {
     let mut lines = command.lines();
     let Some((_, after)) = lines.next().and_then(|first| first.split_once("<<")) else { return false };

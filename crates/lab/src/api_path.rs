@@ -1,11 +1,11 @@
-//! Two small notations: JSON pointers with `*`, and API paths whose query may be written in plain JSON.
+//! JSON pointers with `*` wildcards, and percent-encoding for API queries that are written as plain JSON.
 
 use serde_json::Value;
 
-/// A path into a JSON value: `/Spec/Name`, `/*/Status/State`, or nothing for the whole value.
+/// A path into a JSON value, such as `/Spec/Name` or `/*/Status/State`. The empty pointer selects the whole value.
 ///
-/// `*` stands for every element of a list or every value of an object, and makes the result a list with one entry for
-/// each, `null` where an element has nothing there. `~1` and `~0` stand for `/` and `~` as in RFC 6901.
+/// `*` matches every element of a list or every value of an object. The result is then a list with one entry per match,
+/// which is `null` if the rest of the path doesn't exist. `~1` and `~0` escape `/` and `~`, as in RFC 6901.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Pointer {
     segments: Vec<Segment>,
@@ -18,13 +18,13 @@ enum Segment {
 }
 
 impl Pointer {
-    /// Reads a pointer; the error says what was expected.
+    /// Parses a pointer. The error describes the expected syntax.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text.is_empty() {
             return Ok(Self::default());
         }
         let Some(rest) = text.strip_prefix('/') else {
-            return Err("a pointer that begins with `/`, such as `/Spec/Name` or `/*/Status/State`".to_owned());
+            return Err("a JSON pointer that starts with `/`, such as `/Spec/Name` or `/*/Status/State`".to_owned());
         };
         let segments: Vec<Segment> =
             rest.split('/')
@@ -38,17 +38,17 @@ impl Pointer {
         Ok(Self { segments })
     }
 
-    /// The value there; `None` where there is none.
+    /// Returns the selected value, or `None` if the path doesn't exist.
     pub fn select(&self, value: &Value) -> Option<Value> {
         select(&self.segments, value)
     }
 
-    /// Whether it selects the whole value.
+    /// Returns whether the pointer selects the whole value.
     pub fn is_whole(&self) -> bool {
         self.segments.is_empty()
     }
 
-    /// The last key, if it ends with one.
+    /// Returns the last segment if it's a key rather than `*`.
     pub(crate) fn last(&self) -> Option<&str> {
         match self.segments.last() {
             Some(Segment::Key(key)) => Some(key),
@@ -56,7 +56,7 @@ impl Pointer {
         }
     }
 
-    /// The pointer as a reader would say it: `Spec.Name`, `Status.State of each`.
+    /// Formats the pointer for messages, such as `Spec.Name`. A leading `*` is omitted.
     pub fn words(&self) -> String {
         let keys: Vec<&str> =
             self.segments.iter().map(|s| if let Segment::Key(k) = s { k.as_str() } else { "*" }).collect();
@@ -81,7 +81,8 @@ fn each<'a>(rest: &[Segment], values: impl Iterator<Item = &'a Value>) -> Value 
     Value::Array(values.map(|v| select(rest, v).unwrap_or(Value::Null)).collect())
 }
 
-/// Percent-encodes what may not stand in a request target, so that `filters={"name":["web"]}` can be written plainly.
+/// Percent-encodes the characters that are invalid in a request target, so that authors can write
+/// `filters={"name":["web"]}` unescaped.
 pub fn encode_query(path: &str) -> String {
     let mut out = String::with_capacity(path.len());
     for byte in path.bytes() {

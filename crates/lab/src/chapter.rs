@@ -1,14 +1,14 @@
-//! The chapter's side of a lab: which fenced blocks are steps, and what commands and recorded output they hold.
+//! Parses a chapter's step blocks, with their commands and recorded output.
 //!
 //! ````text
 //! ```console {step=create-service}
-//! manager1$ docker service ls        a command: node, `$`, a blank, the line
-//! ID    NAME   MODE   [..]           recorded output; `[..]` is any text, a line `...` any lines
-//! manager1$ docker service create \  a command that goes on
-//! > --name web nginx                 on lines that begin with `> `
+//! manager1$ docker service ls        a command: node, `$`, a space, the command line
+//! ID    NAME   MODE   [..]           recorded output; `[..]` matches any text, a `...` line any lines
+//! manager1$ docker service create \  a command that continues
+//! > --name web nginx                 on lines that start with `> `
 //! ```
 //! ```exercise {step=scale}
-//! Markdown: the task that the reader is set.
+//! The task for the reader, in Markdown.
 //! ```
 //! ````
 
@@ -43,8 +43,8 @@ pub(crate) struct ConsoleCommand {
     pub(crate) recording: Recording,
 }
 
-/// Reads the lines of a step's console block that no author wrote. Told are the step, the line of the fence, and the lines with
-/// their offsets.
+/// A lenient parser for a `console` block that a learner wrote. It receives the step id, the line of the opening fence,
+/// and the block's lines with their byte offsets.
 pub(crate) type Learner<'a> = &'a dyn Fn(&str, usize, &[(usize, &str)], &mut Sink<'_>) -> Vec<ConsoleCommand>;
 
 pub(crate) fn has_steps(text: &str) -> bool {
@@ -53,7 +53,7 @@ pub(crate) fn has_steps(text: &str) -> bool {
     })
 }
 
-/// Reads the step blocks of a chapter in order, or those of a learner's answers; `None` where the text is too large to be one.
+/// Parses the step blocks of a chapter or an answer sheet, in order. Returns `None` if the text is too large.
 pub(crate) fn read(
     file: &str,
     text: &str,
@@ -62,7 +62,11 @@ pub(crate) fn read(
 ) -> Option<Vec<Block>> {
     let mut sink = Sink { file, lines: Lines::new(text), found };
     if text.len() > limits::CHAPTER_BYTES {
-        sink.say(1, format!("a chapter of {} bytes", text.len()), format!("at most {} bytes", limits::CHAPTER_BYTES));
+        sink.say(
+            1,
+            format!("the chapter is too large ({} bytes)", text.len()),
+            format!("at most {} bytes", limits::CHAPTER_BYTES),
+        );
         return None;
     }
     let mut blocks = Vec::new();
@@ -94,7 +98,7 @@ pub(crate) fn read(
     Some(blocks)
 }
 
-/// What stands in the braces of an info string such as `console {step=a}`.
+/// Returns the text between the braces of an info string such as `console {step=a}`, if it has a `step` attribute.
 fn attributes(info: &str) -> Option<&str> {
     let open = info.find('{')?;
     let inner = info.get(open + 1..)?;
@@ -131,22 +135,22 @@ fn block(
                 let key = attribute.split('=').next().unwrap_or_default();
                 let found = format!("unknown attribute `{}` of a step block", cut(attribute));
                 let diagnostic =
-                    Diagnostic::new(sink.file, line, found, "only `step=ID`; all else is said in lab.toml");
+                    Diagnostic::new(sink.file, line, found, "only `step=ID`; other settings belong in lab.toml");
                 sink.found.push(diagnostic.did_you_mean(key, ["step"]));
             }
         }
     }
     let id = id.unwrap_or_default();
     if !is_id(&id) {
-        sink.say(line, format!("the step id `{}`", cut(&id)), ID_EXPECTED);
+        sink.say(line, format!("invalid step id `{}`", cut(&id)), ID_EXPECTED);
         return None;
     }
     let starts_line = range.start == 0 || text.as_bytes().get(range.start - 1) == Some(&b'\n');
     if depth > 0 || !starts_line {
         sink.say(
             line,
-            format!("the step `{id}` is indented, or inside a list or a quotation"),
-            "a step block at the left edge",
+            format!("the step `{id}` is indented, or inside a list or block quote"),
+            "an unindented, top-level step block",
         );
         return None;
     }
@@ -183,18 +187,18 @@ fn block(
     Some(Block { id, line, range, section: String::new(), body })
 }
 
-/// What messages say about a text that is no id.
+/// The description of a valid id, for use in diagnostics.
 pub const ID_EXPECTED: &str =
-    "an id of at most 40 small letters, digits and `-` that begins with a letter, such as `create-service`";
+    "an id of at most 40 lowercase letters, digits and `-` that starts with a letter, such as `create-service`";
 
-/// Whether this can be the id of a step.
+/// Returns whether `id` is a valid step id.
 pub fn is_id(id: &str) -> bool {
     id.len() <= 40
         && id.starts_with(|c: char| c.is_ascii_lowercase())
         && id.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
 }
 
-/// Lines without their ends, each with the offset where it begins.
+/// Splits `source` into lines without terminators, each with its starting byte offset.
 fn with_offsets(source: &str, base: usize) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
     let mut at = base;
@@ -205,7 +209,7 @@ fn with_offsets(source: &str, base: usize) -> Vec<(usize, &str)> {
     out
 }
 
-/// `manager1$ docker ps` to its node and command. A lone `manager1$` has an empty command.
+/// Splits a line such as `manager1$ docker ps` into node and command. A bare `manager1$` has an empty command.
 pub(crate) fn prompt(line: &str) -> Option<(&str, &str)> {
     let (node, rest) = line.split_once('$')?;
     let command = if rest.is_empty() { rest } else { rest.strip_prefix(' ')? };
@@ -240,7 +244,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             sink.say(
                 fence_line + at,
                 format!("a command in step `{id}` ends in `\\`"),
-                "next, a line that begins with `> `",
+                "a continuation line that starts with `> `",
             );
         }
         if command.trim().is_empty() {
@@ -249,8 +253,8 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
         if command.len() > limits::COMMAND_BYTES {
             sink.say(
                 number,
-                format!("a command of {} bytes", command.len()),
-                format!("at most {}", limits::COMMAND_BYTES),
+                format!("the command is too long ({} bytes)", command.len()),
+                format!("at most {} bytes", limits::COMMAND_BYTES),
             );
         }
         let begin = lines.get(at).map_or_else(|| end_of(lines, *offset), |(o, _)| *o);
@@ -267,8 +271,8 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
         if text.len() > limits::RECORDING_BYTES {
             sink.say(
                 number,
-                format!("{} bytes of recorded output", text.len()),
-                format!("at most {}", limits::RECORDING_BYTES),
+                format!("the recorded output is too long ({} bytes)", text.len()),
+                format!("at most {} bytes", limits::RECORDING_BYTES),
             );
         }
         commands.push(ConsoleCommand {
@@ -278,15 +282,19 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             recording: Recording { text, range: begin..end.max(begin) },
         });
         if commands.len() > limits::COMMANDS {
-            sink.say(fence_line, format!("more than {} commands in step `{id}`", limits::COMMANDS), "smaller steps");
+            sink.say(
+                fence_line,
+                format!("more than {} commands in step `{id}`", limits::COMMANDS),
+                "fewer commands; split the step",
+            );
             return commands;
         }
     }
     commands
 }
 
-/// The offset after the last line, where the closing fence begins.
+/// Returns the offset after the last line, where the closing fence starts.
 fn end_of(lines: &[(usize, &str)], otherwise: usize) -> usize {
-    // A line's end may be "\n" or "\r\n"; the rewriter works on texts with "\n", as git keeps them.
+    // This assumes "\n" line endings rather than "\r\n", because the rewriter works on files as git stores them.
     lines.last().map_or(otherwise, |(o, l)| o + l.len() + 1)
 }

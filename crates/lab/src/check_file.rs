@@ -1,4 +1,4 @@
-//! `[[step.check]]` tables to [`Check`]s.
+//! Parses `[[step.check]]` tables into [`Check`]s.
 
 use core::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::object::{Object, ObjectKind};
 use crate::table::{Sink, Table};
 use crate::{Predicate, limits, readonly};
 
-/// The keys that a check of any kind knows.
+/// The keys common to all kinds of check.
 pub const CHECK_KEYS: &[&str] = &[
     "kind",
     "words",
@@ -24,17 +24,17 @@ pub const CHECK_KEYS: &[&str] = &[
     "requires",
     "skip",
 ];
-/// The further keys of `kind = "api"`.
+/// The additional keys of `kind = "api"`.
 pub const API_KEYS: &[&str] = &["path", "status", "select", "where"];
-/// The further keys of `kind = "command"`.
+/// The additional keys of `kind = "command"`.
 pub const COMMAND_KEYS: &[&str] = &["run", "exit", "stream", "parse", "select", "timeout", "times"];
-/// The further keys of `kind = "http"`.
+/// The additional keys of `kind = "http"`.
 pub const HTTP_KEYS: &[&str] = &["url", "requests", "part", "select", "container"];
-/// The further keys of `kind = "file"`.
+/// The additional keys of `kind = "file"`.
 pub const FILE_KEYS: &[&str] = &["path", "container"];
-/// The further keys of `kind = "dns"`.
+/// The additional keys of `kind = "dns"`.
 pub const DNS_KEYS: &[&str] = &["container", "name", "record"];
-/// The further keys of a check of a swarm object, such as `kind = "service"`.
+/// The additional keys of a swarm object check, such as `kind = "service"`.
 pub const OBJECT_KEYS: &[&str] = &["name"];
 /// The keys of `eventually` and `settle`.
 pub const EVENTUALLY_KEYS: &[&str] = &["timeout", "interval", "stable_for"];
@@ -49,15 +49,16 @@ enum Kind {
     Object(ObjectKind),
 }
 
-/// The checks of one of a step's lists, `[[step.check]]` or `[[step.given]]`, or of another file's that has them too. A check
-/// that names no node has an empty one.
+/// Parses the list of checks under `key`, such as `[[step.check]]` or `[[step.given]]`.
+///
+/// Files other than `lab.toml` may use the same syntax. [`Check::node`] is empty for a check that names no node.
 pub fn list(table: &Table<'_, '_>, key: &str, step: &str, sink: &mut Sink<'_>) -> Vec<Check> {
     let of = if key == "check" { step.to_owned() } else { format!("{step}/{key}") };
     let tables = table.tables(key, limits::CHECKS, sink);
     tables.into_iter().enumerate().filter_map(|(at, check)| read(check, key, &of, step, at + 1, sink)).collect()
 }
 
-/// Reads one check. `node` is where it looks unless it says otherwise.
+/// Parses one check. Its id is `{of}/{number}`.
 fn read(
     mut table: Table<'_, '_>,
     key: &str,
@@ -96,7 +97,7 @@ fn read(
     let known: Vec<&str> = CHECK_KEYS.iter().chain(own).copied().collect();
     table.only(&known, sink);
     if !table.has("words") {
-        table.missing("words", "one sentence that tells a reader what must hold", sink);
+        table.missing("words", "one sentence that tells the reader what must be true", sink);
     }
     let words = table.text("words", sink);
     let mut expect = match kind {
@@ -201,7 +202,7 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let versioned = path.strip_prefix("/v1.").is_some_and(|r| r.starts_with(|c: char| c.is_ascii_digit()));
     if !path.starts_with('/') || versioned || path.contains(['#', '\n']) {
         let line = table.line_of("path", sink);
-        let expected = "a path that begins with `/` and names no version, such as `/services/web`";
+        let expected = "a path that starts with `/` and has no API version, such as `/services/web`";
         sink.say(line, format!("`path = \"{path}\"` in {}", table.name), expected);
         return None;
     }
@@ -223,17 +224,13 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
 
 fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     if !table.has("run") {
-        table.missing("run", "a command that reads, such as `run = \"docker node ls -q\"`", sink);
+        table.missing("run", "a read-only command, such as `run = \"docker node ls -q\"`", sink);
         return None;
     }
     let run = table.text("run", sink)?;
     if let Some(what) = readonly::objection(&run) {
         let line = table.line_of("run", sink);
-        sink.say(
-            line,
-            format!("{what} in {}", table.name),
-            "a command that only reads: a check never changes anything",
-        );
+        sink.say(line, format!("{what} in {}", table.name), "a read-only command: a check never changes anything");
     }
     let streams = [("stdout", Stream::Stdout), ("stderr", Stream::Stderr)];
     let parses = [("text", Parse::Text), ("lines", Parse::Lines), ("number", Parse::Number), ("json", Parse::Json)];
@@ -264,7 +261,7 @@ fn http(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let rest = url.strip_prefix("http://").unwrap_or_default();
     if rest.is_empty() || rest.starts_with('/') || url.contains([' ', '@', '\n']) {
         let line = table.line_of("url", sink);
-        sink.say(line, format!("`url = \"{url}\"` in {}", table.name), "an address such as `http://manager1:8080/`");
+        sink.say(line, format!("`url = \"{url}\"` in {}", table.name), "a URL such as `http://manager1:8080/`");
         return None;
     }
     let parts = [("status", HttpPart::Status), ("body", HttpPart::Body), ("json", HttpPart::Json)];
@@ -282,13 +279,13 @@ fn plain(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
 }
 
-/// How the container's name begins, if one is named; the outer `None` where what is named cannot be a container.
+/// Reads the optional `container` name prefix. The outer `None` means that the value is invalid.
 fn container(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Option<String>> {
     let Some(name) = table.text("container", sink) else { return Some(None) };
     if !plain(&name) {
         let line = table.line_of("container", sink);
         let found = format!("`container = \"{name}\"` in {}", table.name);
-        sink.say(line, found, "how the container's name begins, such as `web.1`");
+        sink.say(line, found, "a container name prefix, such as `web.1`");
         return None;
     }
     Some(Some(name))
@@ -296,8 +293,8 @@ fn container(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Option<String
 
 fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     for (key, expected) in [
-        ("container", "the container whose name server is asked: how its name begins, such as `web.1`"),
-        ("name", "the name to ask for, such as `name = \"web\"` or `\"tasks.web\"`"),
+        ("container", "the name prefix of the container whose DNS server is queried, such as `web.1`"),
+        ("name", "the name to resolve, such as `name = \"web\"` or `\"tasks.web\"`"),
     ] {
         if !table.has(key) {
             table.missing(key, expected, sink);

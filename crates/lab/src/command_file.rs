@@ -8,10 +8,11 @@ use crate::limits;
 use crate::model::Command;
 use crate::table::{Sink, Table, cut, describe};
 
-/// The keys of one command of `solution` or `reset` that is written as a table.
+/// The keys of a `solution` or `reset` command that is written as a table.
 pub const LINE_KEYS: &[&str] = &["run", "node", "exit", "save"];
 
-/// `solution = "cmd"`, `["manager1$ cmd", { run = "cmd", node = "worker1", save = "TOKEN", exit = 1 }]`
+/// Parses one command or a list of them: `solution = "cmd"`, or `["manager1$ cmd", { run = "cmd", node = "worker1",
+/// save = "TOKEN", exit = 1 }]`.
 pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sink: &mut Sink<'_>) -> Vec<Command> {
     let Some(value) = table.raw(key) else { return Vec::new() };
     let entries: Vec<&Spanned<DeValue<'_>>> = match value.get_ref() {
@@ -60,7 +61,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                     sink.say(
                         at,
                         format!("`save = \"{}\"`", cut(name)),
-                        "a variable's name in capitals, such as `WORKER_TOKEN`",
+                        "an uppercase variable name, such as `WORKER_TOKEN`",
                     );
                 }
                 command
@@ -70,7 +71,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 sink.say(
                     source_line,
                     found,
-                    "a text such as \"manager1$ docker node ls\", or { run, node, exit, save }",
+                    "a string such as \"manager1$ docker node ls\", or { run, node, exit, save }",
                 );
                 continue;
             }

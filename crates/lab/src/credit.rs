@@ -19,24 +19,25 @@ pub enum Typed {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The learner asked for the step to be checked. A client outside the nodes leaves no shell history, so this stands in for it.
+    /// The learner asked for the step to be checked. This substitutes for shell history, which a client outside the
+    /// nodes doesn't leave.
     pub claimed: bool,
-    /// The step's checks were seen to fail while the learner was at it.
+    /// The step's checks failed while the learner was working on it.
     pub saw_failing: bool,
-    /// The commands of a demo.
+    /// Whether the learner typed the demo's commands.
     pub typed: Typed,
-    /// The starting state of an exercise was there.
+    /// The exercise's starting state was observed.
     pub started: bool,
 }
 
 impl Evidence {
-    /// Whether a step that passes counts as done.
+    /// Returns whether a passing step counts as done.
     pub fn credits(&self, step: &Step) -> bool {
         match (step.kind, self.typed) {
             (StepKind::Exercise, _) => self.started,
             (StepKind::Demo, Typed::Exact) => true,
             (StepKind::Demo, Typed::No) if !self.claimed => false,
-            // A demo that only shows something has no check that could have failed.
+            // A read-only demo has no check that could have failed.
             (StepKind::Demo, _) => self.saw_failing || !step.tells(),
         }
     }

@@ -1,29 +1,29 @@
-//! What is wrong with a chapter or a `lab.toml`, said so that its author can mend it at once.
+//! Diagnostics for errors in a chapter or a `lab.toml`.
 
 use core::fmt;
 
-/// One mistake: where it is, what was found there, what was expected.
+/// An error in a source file, with its location and what was expected instead.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Diagnostic {
-    /// The file as it was named to [`crate::parse`].
+    /// The file path, as passed to [`crate::parse`].
     pub file: String,
-    /// The line, from 1.
+    /// The 1-based line number.
     pub line: usize,
-    /// What was found.
+    /// A description of the error.
     pub found: String,
-    /// What was expected instead.
+    /// A description of valid input.
     pub expected: String,
-    /// A proposal, usually the nearest known names.
+    /// A suggestion, usually the most similar known names.
     pub help: Option<String>,
 }
 
 impl Diagnostic {
-    /// A diagnostic without a proposal.
+    /// Creates a diagnostic without a suggestion.
     pub fn new(file: &str, line: usize, found: impl Into<String>, expected: impl Into<String>) -> Self {
         Self { file: file.to_owned(), line, found: found.into(), expected: expected.into(), help: None }
     }
 
-    /// Adds the nearest of `known` to `name`, where any is near enough.
+    /// Suggests the names in `known` that are similar to `name`, if there are any.
     pub fn did_you_mean<'a>(mut self, name: &str, known: impl IntoIterator<Item = &'a str>) -> Self {
         let near = nearest(name, known);
         if !near.is_empty() {
@@ -46,9 +46,9 @@ impl fmt::Display for Diagnostic {
 
 impl std::error::Error for Diagnostic {}
 
-/// The names of `known` that resemble `name`, best first, at most three.
+/// Returns up to three names from `known` that are similar to `name`, best match first.
 pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    // Long names from outside would make the comparison slow, and nothing known is that long.
+    // Long untrusted input would make the comparison slow, and no known name is that long.
     if name.len() > 80 {
         return Vec::new();
     }
@@ -66,7 +66,7 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<
     scored.into_iter().take(3).map(|(_, n)| n).collect()
 }
 
-/// `; did you mean ...?` or `; there are ...`, to be put after "no chapter `x`".
+/// Returns a suffix such as `; did you mean ...?` or `; there are ...` for a message about an unknown name.
 pub fn suggestion(name: &str, known: &[&str]) -> String {
     let near = nearest(name, known.iter().copied());
     let list = |names: &[&str]| names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ");
@@ -77,7 +77,7 @@ pub fn suggestion(name: &str, known: &[&str]) -> String {
     }
 }
 
-/// Byte offsets to line numbers.
+/// Maps byte offsets to line numbers.
 #[derive(Debug)]
 pub(crate) struct Lines {
     starts: Vec<usize>,
@@ -90,7 +90,7 @@ impl Lines {
         Self { starts }
     }
 
-    /// The line, from 1, that holds the byte at `offset`.
+    /// Returns the 1-based line that contains the byte at `offset`.
     pub(crate) fn at(&self, offset: usize) -> usize {
         self.starts.partition_point(|start| *start <= offset)
     }

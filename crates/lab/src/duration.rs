@@ -1,8 +1,9 @@
-//! Durations as authors write them: `500ms`, `30s`, `2m`, `1m30s`.
+//! Parses and formats durations such as `500ms`, `30s`, `2m` and `1m30s`.
 
 use core::time::Duration;
 
-/// Reads `1m30s`, `30s`, `500ms`; `None` for anything else. A bare number is refused: its unit would be a guess.
+/// Parses a duration such as `1m30s`, `30s` or `500ms`. Returns `None` for invalid input, including a number without a
+/// unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let mut rest = text;
     let mut total = Duration::ZERO;
@@ -30,7 +31,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     Some(total)
 }
 
-/// Writes a duration as [`parse_duration`] reads it, to the millisecond.
+/// Formats a duration in the syntax of [`parse_duration`], with millisecond precision.
 pub fn show_duration(duration: Duration) -> String {
     let millis = duration.as_millis();
     if millis == 0 {

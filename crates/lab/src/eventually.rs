@@ -1,11 +1,13 @@
-//! "Within 20 s, and then for 2 s without a break": decided from times and results alone.
+//! Evaluates `eventually` rules, such as "pass within 20 s and keep passing for 2 s", from timestamped results.
 
 use core::time::Duration;
 
 use crate::{CheckResult, Eventually, Status};
 
-/// How long something was seen to be so without a break. Two looks far apart tell little of the time between them: a task that ends
-/// again and again may have been running at both.
+/// Measures how long a condition has been continuously true.
+///
+/// Long gaps between observations count only in part, because a crash-looping task may be running at both ends of a
+/// gap.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     last: Option<Duration>,
@@ -13,8 +15,9 @@ pub struct Held {
 }
 
 impl Held {
-    /// Takes in that it is so at `now`, which must not run backwards. Whoever looks does so every `interval`; of a longer pause no
-    /// more than twice that counts.
+    /// Records that the condition is true at `now`, and returns the total time so far.
+    ///
+    /// `now` must not decrease. `interval` is the caller's polling interval; a gap counts for at most twice that.
     pub fn see(&mut self, now: Duration, interval: Duration) -> Duration {
         if let Some(last) = self.last.replace(now) {
             self.total += now.saturating_sub(last).min(interval * 2);
@@ -23,7 +26,7 @@ impl Held {
     }
 }
 
-/// Follows one check from its first observation to its verdict.
+/// Tracks one check from its first observation to its verdict.
 #[derive(Debug)]
 pub struct Watch {
     rule: Option<Eventually>,
@@ -37,22 +40,22 @@ pub struct Watch {
 pub enum Verdict {
     /// Observe again at this time.
     Again(Duration),
-    /// This is the result.
+    /// The final result.
     Done(CheckResult),
 }
 
 impl Watch {
-    /// A watch by this rule; without one the first observation decides.
+    /// Creates a watch for `rule`. Without a rule, the first observation is final.
     pub fn new(rule: Option<Eventually>) -> Self {
         Self { rule, started: None, passing: None, longer: Duration::ZERO }
     }
 
-    /// Has a pass hold for this much longer than the rule says: where news come late, a pass is old news.
+    /// Extends a nonzero `stable_for` by `longer`, because a pass may be stale when state is reported late.
     pub fn hold_longer(&mut self, longer: Duration) {
         self.longer = longer;
     }
 
-    /// Takes a result observed at `now`, which must not run backwards.
+    /// Records a result observed at `now`, which must not decrease.
     pub fn observe(&mut self, now: Duration, mut result: CheckResult) -> Verdict {
         let Some(rule) = self.rule else { return Verdict::Done(result) };
         let started = *self.started.get_or_insert(now);
@@ -61,21 +64,21 @@ impl Watch {
             Status::Skip => Verdict::Done(result),
             Status::Pass => {
                 let held = self.passing.get_or_insert_default().see(now, rule.interval);
-                // what need not hold for any time is so at once, however slow the news
+                // A check without `stable_for` passes immediately, however late state is reported.
                 let long = if rule.stable_for.is_zero() { rule.stable_for } else { rule.stable_for + self.longer };
                 if held >= long {
                     return Verdict::Done(result);
                 }
-                // A check that began to hold in time may finish its stable period after the timeout.
+                // A check that started passing in time may finish its stable period after the timeout.
                 Verdict::Again(now + rule.interval.min(long - held))
             }
             Status::Fail | Status::Error => {
                 if let Some(mut held) = self.passing.take() {
                     let held = crate::show_duration(held.see(now, rule.interval));
-                    result.seen.push_str(&format!(" (it held for {held}, then no longer)"));
+                    result.seen.push_str(&format!(" (it passed for {held}, then failed again)"));
                 }
                 if late {
-                    // whole seconds: a learner is not helped by the odd milliseconds
+                    // Milliseconds would only distract the learner.
                     let waited = now.saturating_sub(started).as_secs();
                     result.seen.push_str(&format!(" (after {waited} s)"));
                     return Verdict::Done(result);

@@ -14,29 +14,29 @@ pub const ALTERNATIVE_KEYS: &[&str] = &["name", "run"];
 /// The keys of `[[step.survivor]]`.
 pub const SURVIVOR_KEYS: &[&str] = &["mutant", "reason"];
 
-/// What `lab.toml` lists for one exercise.
+/// The examples that `lab.toml` lists for one exercise.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Examples {
     /// The wrong answers, then the alternatives.
     pub answers: Vec<Example>,
-    /// Patterns of mutant names, each with the reason why such a mutant is correct.
+    /// Name patterns of mutants that are correct answers, each with the reason.
     survivors: Vec<(String, String)>,
 }
 
-/// An answer whose verdict is known, or is to be found out.
+/// An answer that is graded to test the exercise's checks.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Example {
-    /// A few words that identify it within its exercise.
+    /// A short name that is unique within the exercise.
     pub name: String,
-    /// What is typed. A command may fail, and the next one still runs.
+    /// The commands to run. A failing command doesn't stop the later ones.
     pub commands: Vec<Command>,
-    /// The verdict that it must get.
+    /// The expected verdict.
     pub kind: ExampleKind,
 }
 
-/// The verdict that an example must get.
+/// The kind of an example, which determines its expected verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ExampleKind {
@@ -59,7 +59,7 @@ pub enum ExampleKind {
 }
 
 impl ExampleKind {
-    /// `solution`, `alternative`, `wrong` or `mutant`.
+    /// Returns `solution`, `alternative`, `wrong` or `mutant`.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Solution => "solution",
@@ -71,7 +71,7 @@ impl ExampleKind {
 }
 
 impl Examples {
-    /// The exercise's solution and the listed answers.
+    /// Returns the exercise's solution followed by the listed answers.
     pub fn with_solution(&self, step: &crate::Step) -> Vec<Example> {
         let solution = Example {
             name: "the model answer".to_owned(),
@@ -81,7 +81,7 @@ impl Examples {
         std::iter::once(solution).chain(self.answers.iter().cloned()).collect()
     }
 
-    /// The mutants of the exercise's solution, on a cluster of these nodes.
+    /// Returns the mutants of the exercise's solution for a cluster with these nodes.
     pub fn mutants(&self, step: &crate::Step, nodes: &[String]) -> Vec<Example> {
         let mutant = |(name, commands): (String, Vec<Command>)| {
             let known = self.survivors.iter().find(|(pattern, _)| matches(pattern, &name));
@@ -92,7 +92,7 @@ impl Examples {
 }
 
 impl Example {
-    /// Why these results of the exercise's checks are not the verdict that the example must get; `None` if they are.
+    /// Explains how the check results differ from the expected verdict, or returns `None` if they match it.
     pub fn objection(&self, checks: &[CheckReport]) -> Option<String> {
         let failed = checks.iter().any(|check| !matches!(check.status, Status::Pass | Status::Skip));
         match &self.kind {
@@ -111,14 +111,14 @@ impl Example {
                 let first = fails.first().filter(|number| has(number, Status::Fail)).and_then(check)?;
                 let shown = |say: &str| first.hint.as_deref().is_some_and(|hint| hint.contains(say));
                 say.as_deref().filter(|say| !shown(say)).map(|_| {
-                    "`say` isn't shown: `when` must be in the \"now\" line, and no earlier `when` may be".to_owned()
+                    "`say` isn't shown: the \"now\" line must contain this `when` and no earlier one".to_owned()
                 })
             }
         }
     }
 }
 
-/// Whether a name fits a pattern in which `*` stands for any text.
+/// Returns whether `name` matches `pattern`, in which `*` matches any text.
 fn matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let Some(mut rest) = name.strip_prefix(parts.next().unwrap_or_default()) else { return false };
@@ -130,9 +130,9 @@ fn matches(pattern: &str, name: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// Where an exercise's commands run.
+/// The nodes on which an exercise's commands can run.
 pub(crate) struct Nodes<'n> {
-    /// For a command without a prompt.
+    /// The node for commands without a prompt.
     pub(crate) default: Option<&'n str>,
     pub(crate) all: &'n [String],
 }
@@ -159,7 +159,7 @@ pub(crate) fn read(
                 continue;
             };
             if examples.answers.iter().any(|other| other.name == name) {
-                sink.say(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a name of its own");
+                sink.say(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a unique name");
             }
             if !table.has("run") {
                 table.missing("run", "`run = [\"manager1$ ...\"]`: the commands of the answer", sink);
@@ -168,7 +168,7 @@ pub(crate) fn read(
             for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
                 sink.say(
                     command.source_line,
-                    format!("the node `{}`", command.node),
+                    format!("unknown node `{}`", command.node),
                     format!("one of {}", nodes.all.join(", ")),
                 );
             }

@@ -1,15 +1,16 @@
-//! A hint made from what is wrong right now: it comes before any that an author wrote.
+//! Generates a hint from a check's current result. It's shown before the author's hints.
 
 use crate::model::{Check, CheckKind, LAB_NODE, Location};
 use crate::{CheckResult, Object, Status};
 
-/// Says what differs and which command shows it; `None` where the check holds.
+/// Describes the expected and actual state, with a command to inspect it. Returns `None` if the check passed or was
+/// skipped.
 pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     if !matches!(result.status, Status::Fail | Status::Error) {
         return None;
     }
     if check.riddle {
-        // what differs would be the answer
+        // The details would give away the answer.
         return Some(check.words.clone());
     }
     let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
@@ -25,7 +26,7 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     Some(hint)
 }
 
-/// The command that shows the first property that is wrong, or the list of objects if this one is missing.
+/// Returns a command that shows the first wrong property, or lists the objects if this one is missing.
 fn look_at_object(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);
@@ -33,7 +34,7 @@ fn look_at_object(check: &Check, result: &CheckResult) -> Option<String> {
     Some(format!("{}$ {}", check.node, wrong.map_or_else(|| object.list(), |property| object.look(property))))
 }
 
-/// The command by which a learner sees what the check reads.
+/// Returns a command that shows the learner the state that the check reads.
 fn look_at(check: &Check) -> Option<String> {
     let node = &check.node;
     let command = match &check.kind {
@@ -75,7 +76,7 @@ fn within(container: &str, command: &str) -> String {
     format!("docker exec $(docker ps -q -f name={container}) {command}")
 }
 
-/// The service that a query filters by: `filters={"service":["web"]}`, encoded.
+/// Extracts the service name from a percent-encoded `filters={"service":["web"]}` query.
 fn service_in(path: &str) -> Option<&str> {
     let (_, after) = path.split_once("%22service%22%3A%5B%22")?;
     let end = after.find('%')?;

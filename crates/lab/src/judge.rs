@@ -1,4 +1,4 @@
-//! Observations to results. An observation is what the runner saw; whether that is good is decided here and nowhere else.
+//! Evaluates checks. The runner only collects observations; this module alone decides whether they pass.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -7,22 +7,22 @@ use crate::model::{Check, CheckKind, HttpPart, LAB_NODE, Location, Parse, Record
 use crate::predicate::{feedback, show};
 use crate::{Command, Object, Pointer, Predicate, limits, people, recording};
 
-/// How a check, a step or a report ended.
+/// The outcome of a check, step or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// It holds.
+    /// The check passed.
     Pass,
-    /// It does not hold, and the learner or the chapter can mend that.
+    /// The check failed because of something that the learner or the chapter's author can fix.
     Fail,
-    /// The machinery failed; nobody's points are touched.
+    /// The infrastructure failed. Points aren't affected.
     Error,
-    /// It was not tried, for a reason that is told.
+    /// The check wasn't run. The result gives the reason.
     Skip,
 }
 
 impl Status {
-    /// `pass`, `fail`, `error` or `skip`.
+    /// Returns `pass`, `fail`, `error` or `skip`.
     pub fn name(self) -> &'static str {
         match self {
             Status::Pass => "pass",
@@ -32,7 +32,7 @@ impl Status {
         }
     }
 
-    /// The status of a whole whose parts have these: trouble before failure before success; skipped only if all are.
+    /// Combines statuses. `Error` takes precedence over `Fail`, `Fail` over `Pass`, and `Pass` over `Skip`.
     pub fn of_all(parts: impl IntoIterator<Item = Status>) -> Status {
         let mut all = Status::Skip;
         for part in parts {
@@ -47,32 +47,32 @@ impl Status {
     }
 }
 
-/// What the runner saw when it made a check.
+/// The raw data that the runner collected for a check.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Observation {
-    /// An answer of the Docker API.
+    /// A Docker API response.
     Response {
         /// The HTTP status.
         status: u16,
         /// The body.
         body: String,
     },
-    /// What a command did, each time that it was run. Fewer than were asked for, where one did not end as it should.
+    /// The result of each run of a command. The list is cut short if a run didn't exit as expected.
     Output(Vec<Ran>),
-    /// What HTTP requests brought; one entry for each.
+    /// One entry for each HTTP request.
     Replies(Vec<Reply>),
-    /// A file's content; `None` where there is no such file.
+    /// A file's content, or `None` if the file doesn't exist.
     File(Option<String>),
-    /// What a name server answered, in its order: addresses or names, none where it knows no such name; or why there
-    /// was no answer.
+    /// The addresses or names in a DNS response, in the server's order, or the reason why the query failed. The list is
+    /// empty for an unknown name.
     Records(Result<Vec<String>, String>),
-    /// There is nothing that could be asked or from where, and a learner can mend that.
+    /// The target of the check, or the place to query it from, doesn't exist. The learner can fix this.
     Missing(String),
-    /// The machinery failed before anything could be seen.
+    /// The infrastructure failed before anything could be observed.
     Trouble(String),
 }
 
-/// What a command did.
+/// The exit code and output of a command.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ran {
     /// Its exit code.
@@ -81,62 +81,62 @@ pub struct Ran {
     pub stdout: String,
     /// Its standard error.
     pub stderr: String,
-    /// Whether it was stopped for taking too long.
+    /// Whether it was stopped because it timed out.
     pub timed_out: bool,
 }
 
-/// One HTTP reply, or why there was none.
+/// An HTTP response, or the reason why the request failed.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Reply {
-    /// A reply.
+    /// The server responded.
     Ok {
         /// Its status.
         status: u16,
         /// Its body.
         body: String,
     },
-    /// None: refused, no route, timed out.
+    /// The request failed, for example because it was refused, had no route or timed out.
     Err(String),
 }
 
 /// A check's result.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CheckResult {
-    /// How it ended.
+    /// The outcome.
     pub status: Status,
-    /// What was expected, in words.
+    /// A description of the expected value.
     pub expected: String,
-    /// What was seen, in words.
+    /// A description of the observed value.
     pub seen: String,
-    /// What was asked: the request, command, URL or file.
+    /// The request, command, URL or file that was checked.
     pub asked: String,
 }
 
 impl CheckResult {
-    /// A check that was not made.
+    /// Creates the result of a skipped check.
     pub fn skipped(check: &Check, reason: &str) -> Self {
         Self { status: Status::Skip, expected: expected(check), seen: reason.to_owned(), asked: asked(check) }
     }
 
-    /// As a learner may see it: a riddle's result tells neither the answer nor what was taken for it.
+    /// Hides the expected and observed values of a riddle, so that the result can be shown to the learner.
     pub fn concealed(mut self, check: &Check) -> Self {
         if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
             "the right answer".clone_into(&mut self.expected);
-            let seen = if self.status == Status::Pass { "the right answer" } else { "no answer yet, or another" };
+            let seen = if self.status == Status::Pass { "the right answer" } else { "no answer yet, or a wrong one" };
             seen.clone_into(&mut self.seen);
             self.asked.clear();
         }
         self
     }
 
-    /// A check that could not be made.
+    /// Creates the result of a check that couldn't run because of an infrastructure error.
     pub fn trouble(check: &Check, why: &str) -> Self {
         Self { status: Status::Error, expected: expected(check), seen: why.to_owned(), asked: asked(check) }
     }
 }
 
-/// Judges one observation of a check.
+/// Evaluates a check against one observation.
 pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     let mut observed = None;
     let (status, seen) = match seen_value(check, observation) {
@@ -154,7 +154,7 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     CheckResult { status, expected: expected_of(check, observed.as_ref()), seen: cut(&seen), asked: asked(check) }
 }
 
-/// The check's predicate, unless that only carries feedback.
+/// Returns the check's predicate, unless it has only feedback and no conditions.
 fn conditions(check: &Check) -> Option<&Predicate> {
     check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
 }
@@ -172,9 +172,9 @@ fn seen_in_words(check: &Check, value: Option<&Value>) -> String {
 }
 
 enum Seen {
-    /// What the predicate judges.
+    /// The value to test with the predicate.
     Value(Option<Value>),
-    /// Something that cannot be what was expected.
+    /// A description of a result that fails regardless of the predicate.
     Other(String),
     Trouble(String),
 }
@@ -193,7 +193,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         (CheckKind::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
             let one = |ran: &Ran| {
                 if ran.timed_out {
-                    return Seen::Other("the command did not end in time".to_owned());
+                    return Seen::Other("the command timed out".to_owned());
                 }
                 if let Some(want) = want.filter(|w| *w != ran.exit) {
                     let said = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
@@ -217,7 +217,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         (CheckKind::File { .. }, Observation::File(content)) => {
             Seen::Value(content.as_ref().map(|c| Value::String(c.trim_end().to_owned())))
         }
-        (_, other) => Seen::Trouble(format!("an observation of another kind: {other:?}")),
+        (_, other) => Seen::Trouble(format!("the observation doesn't match the kind of check: {other:?}")),
     }
 }
 
@@ -240,16 +240,16 @@ fn read(text: &str, parse: Parse, select: &Pointer) -> Seen {
         }
         Parse::Number => match text.parse::<f64>().ok().and_then(serde_json::Number::from_f64) {
             Some(number) => Seen::Value(Some(whole(number))),
-            None => Seen::Other(format!("no number: {text}")),
+            None => Seen::Other(format!("not a number: {text}")),
         },
         Parse::Json => match serde_json::from_str::<Value>(text) {
             Ok(value) => Seen::Value(select.select(&value)),
-            Err(error) => Seen::Other(format!("no JSON ({error}): {text}")),
+            Err(error) => Seen::Other(format!("invalid JSON ({error}): {text}")),
         },
     }
 }
 
-/// `3` rather than `3.0` in what a reader is told.
+/// Converts a whole number to an integer, so that messages show `3` rather than `3.0`.
 fn whole(number: serde_json::Number) -> Value {
     match number.as_f64() {
         Some(n) if n.fract() == 0.0 && n.abs() < 9e15 => Value::from(n as i64),
@@ -257,7 +257,7 @@ fn whole(number: serde_json::Number) -> Value {
     }
 }
 
-/// The values of all runs as a list, or the first run that has none; of a single run its value as it is.
+/// Collects the values of all runs into a list, or returns the first failure. A single run's value isn't wrapped.
 fn every(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Seen {
     let mut values = Vec::new();
     let mut count = 0;
@@ -289,22 +289,25 @@ fn http(requests: u32, part: HttpPart, select: &Pointer, replies: &[Reply]) -> S
             (Reply::Ok { body, .. }, HttpPart::Body) => Value::String(body.trim().to_owned()),
             (Reply::Ok { body, .. }, HttpPart::Json) => match serde_json::from_str::<Value>(body) {
                 Ok(value) => select.select(&value).unwrap_or(Value::Null),
-                Err(error) => return Seen::Other(format!("no JSON ({error}): {}", body.trim())),
+                Err(error) => return Seen::Other(format!("invalid JSON ({error}): {}", body.trim())),
             },
         });
     }
     if replies.len() != usize::try_from(requests).unwrap_or(usize::MAX) {
-        return Seen::Trouble(format!("{} replies to {requests} requests", replies.len()));
+        return Seen::Trouble(format!("got {} replies to {requests} requests", replies.len()));
     }
     Seen::Value(if requests == 1 { values.pop() } else { Some(Value::Array(values)) })
 }
 
-/// Judges the exit code of a step's command.
+/// Checks the exit code of a step's command.
 pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::time::Duration) -> CheckResult {
-    let expected =
-        if command.exit == 0 { "exit code 0".to_owned() } else { format!("exit code {}: a refusal", command.exit) };
+    let expected = if command.exit == 0 {
+        "exit code 0".to_owned()
+    } else {
+        format!("exit code {} (the command must fail)", command.exit)
+    };
     let (status, seen) = if timed_out {
-        (Status::Fail, format!("no end within {}", crate::show_duration(timeout)))
+        (Status::Fail, format!("timed out after {}", crate::show_duration(timeout)))
     } else if exit == command.exit {
         (Status::Pass, format!("exit code {exit}"))
     } else {
@@ -313,7 +316,7 @@ pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::
     CheckResult { status, expected, seen, asked: command.line.clone() }
 }
 
-/// Judges output against the chapter's recording; `None` where nothing is to be compared.
+/// Compares output with the chapter's recording. Returns `None` if there is no recording or it's ignored.
 pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> Option<CheckResult> {
     let recorded = &command.recording.as_ref()?.text;
     let observed = recording::tidy(output);
@@ -339,7 +342,7 @@ fn expected(check: &Check) -> String {
     expected_of(check, None)
 }
 
-/// Of an object that was observed, only the properties that are wrong are named.
+/// Describes the expected value. For an observed object, only the wrong properties are listed.
 fn expected_of(check: &Check, observed: Option<&Value>) -> String {
     if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
         return wanted;
@@ -362,7 +365,7 @@ fn expected_of(check: &Check, observed: Option<&Value>) -> String {
             let answer = match status {
                 200 => "an answer".to_owned(),
                 404 => "nothing there".to_owned(),
-                503 => "a refusal".to_owned(),
+                503 => "an error (service unavailable)".to_owned(),
                 other => format!("status {other}"),
             };
             (subject, answer)
@@ -409,7 +412,7 @@ fn asked(check: &Check) -> String {
 }
 
 fn cut(text: &str) -> String {
-    // A difference of outputs keeps more: its lines are what the author has to look at.
+    // Output diffs get a higher limit, because the author needs to read their lines.
     let most = if text.starts_with('\n') { limits::SEEN_CHARS * 8 } else { limits::SEEN_CHARS };
     let mut out: String = text.chars().take(most).collect();
     if out.len() < text.len() {

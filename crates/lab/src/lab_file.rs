@@ -1,4 +1,4 @@
-//! The `lab.toml` side of a lab: the cluster and, for each step, what its block cannot say.
+//! Parses `lab.toml`, which defines the cluster and the step settings that aren't in the chapter.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use crate::model::{Check, ClusterNeeds, Command, ENGINES, Eventually, FEATURES, 
 use crate::table::{Sink, Table, cut, describe, integer};
 use crate::{Examples, FORMAT_VERSION, check_file, example, limits};
 
-/// The keys of `lab.toml` itself.
+/// The top-level keys of `lab.toml`.
 pub const TOP_KEYS: &[&str] = &["format_version", "title", "slug", "cluster", "step"];
 /// The keys of `[cluster]`.
 pub const CLUSTER_KEYS: &[&str] = &["managers", "workers", "swarm", "election_timeout", "heartbeat", "metrics", "node"];
@@ -42,7 +42,7 @@ pub const STEP_KEYS: &[&str] = &[
     "alternative",
     "survivor",
 ];
-/// What `lab.toml` says.
+/// A parsed `lab.toml`.
 pub(crate) struct LabFile {
     pub(crate) title: String,
     pub(crate) slug: Option<String>,
@@ -76,18 +76,24 @@ pub(crate) struct StepFile {
     pub(crate) examples: Examples,
 }
 
-/// Reads `lab.toml`; `None` where it is no TOML or too large. One that was handed out may lack what would give exercises away.
+/// Parses `lab.toml`. Returns `None` if it's invalid TOML or too large.
+///
+/// If `handed_out` is set, exercises may omit the keys that would give away the answer.
 pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Diagnostic>) -> Option<LabFile> {
     let mut sink = Sink { file, lines: Lines::new(text), found };
     if text.len() > limits::LAB_BYTES {
-        sink.say(1, format!("a file of {} bytes", text.len()), format!("at most {} bytes", limits::LAB_BYTES));
+        sink.say(
+            1,
+            format!("the file is too large ({} bytes)", text.len()),
+            format!("at most {} bytes", limits::LAB_BYTES),
+        );
         return None;
     }
     let document = match DeTable::parse(text) {
         Ok(document) => document,
         Err(error) => {
             let line = error.span().map_or(1, |s| sink.lines.at(s.start));
-            sink.say(line, format!("no valid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
+            sink.say(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
             return None;
         }
     };
@@ -97,11 +103,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         top.missing("format_version", "`format_version = 1` on the first line", &mut sink);
     } else if top.integer("format_version", 0..=i64::MAX, &mut sink).is_some_and(|v| v != FORMAT_VERSION) {
         let line = top.line_of("format_version", &sink);
-        sink.say(
-            line,
-            "a `format_version` that this swarmlab does not know",
-            "`format_version = 1`, or a newer swarmlab",
-        );
+        sink.say(line, "unsupported `format_version`", "`format_version = 1`, or a newer swarmlab");
     }
     if !top.has("title") {
         top.missing("title", "the chapter's title, such as `title = \"Services\"`", &mut sink);
@@ -136,8 +138,8 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
                 let (id, line) = (step.id.clone(), first.line);
                 sink.say(
                     step.line,
-                    format!("a second [[step]] `{id}`, after line {line}"),
-                    "an id of its own for each step",
+                    format!("duplicate [[step]] `{id}` (first defined on line {line})"),
+                    "a unique id for each step",
                 );
                 continue;
             }
@@ -176,14 +178,14 @@ fn cluster(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> ClusterNeeds {
     needs
 }
 
-/// A list of texts `NAME=VALUE`.
+/// Reads a list of `NAME=VALUE` strings.
 fn pairs(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Vec<String> {
     let texts = table.texts(key, limits::NODE_SETTINGS, sink).unwrap_or_default();
     let is_pair =
         |text: &String| text.split_once('=').is_some_and(|(name, value)| !name.is_empty() && !value.is_empty());
     if let Some(wrong) = texts.iter().find(|text| !is_pair(text)) {
         let found = format!("`{}` in `{key}` of {}", cut(wrong), table.name);
-        sink.say(table.line_of(key, sink), found, "texts such as \"disk=ssd\" or \"GPU=2\"");
+        sink.say(table.line_of(key, sink), found, "strings such as \"disk=ssd\" or \"GPU=2\"");
     }
     texts
 }
@@ -214,7 +216,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let given = check_file::list(&table, "given", &id, sink);
     let mistakes = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
-    // Wrong answers refer to checks by number, which means nothing while a check can't be read.
+    // Wrong answers refer to checks by number, and the numbers are unreliable if a check failed to parse.
     let examples = match sink.found.len() == mistakes {
         true => example::read(
             &table,
@@ -252,7 +254,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     Some(read)
 }
 
-/// Refuses keys that say nothing for this kind of step, and asks for those that it cannot do without.
+/// Reports keys that don't apply to this kind of step, and required keys that are missing.
 fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, sink: &mut Sink<'_>) {
     let id = &step.id;
     match step.kind {
@@ -264,7 +266,7 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
                 sink.say(
                     line,
                     format!("`{key}` in the demo `{id}`"),
-                    "`kind = \"exercise\"`, or no such key: a demo shows its commands",
+                    "`kind = \"exercise\"`, or remove this key: it only applies to exercises",
                 );
             }
         }
@@ -274,7 +276,7 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
                 sink.say(
                     line,
                     format!("`{key}` in the exercise `{id}`"),
-                    "no such key: an exercise has no recorded commands",
+                    "this key only in a demo: an exercise has no recorded commands",
                 );
             }
             let wants = [
@@ -283,8 +285,8 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
                     "reset",
                     "`reset = [\"manager1$ ...\"]`: the commands that undo the solution, so that it can be tried again",
                 ),
-                ("hints", "`hints = [...]` with one to three hints, each saying more"),
-                ("check", "at least one [[step.check]]: what must hold when it is solved"),
+                ("hints", "`hints = [...]` with one to three increasingly specific hints"),
+                ("check", "at least one [[step.check]] that passes once the exercise is solved"),
             ];
             for (key, expected) in wants.into_iter().filter(|(k, _)| !table.has(k) && !handed_out) {
                 table.missing(key, expected, sink);
@@ -293,7 +295,7 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
             if all_always {
                 sink.say(
                     table.line,
-                    format!("every check of the exercise `{id}` says `always`"),
+                    format!("every check of the exercise `{id}` has `always`"),
                     "a check that fails before the exercise is solved",
                 );
             }
@@ -301,7 +303,7 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
     }
 }
 
-/// `exit = 1` or `exit = [0, 1]`
+/// Reads `exit = 1` or `exit = [0, 1]`.
 fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
     let value = table.raw("exit")?;
     let code = |v: &DeValue<'_>| integer(v).and_then(|n| i32::try_from(n).ok()).filter(|n| (0..=255).contains(n));

@@ -1,18 +1,18 @@
-//! Chapter text and `lab.toml` to a [`Lab`]; observations to a [`report::Report`].
+//! Parses a chapter and its `lab.toml` into a [`Lab`], and evaluates observations into a [`report::Report`].
 //!
-//! A lab has one source: the fenced blocks of a chapter are its steps, and `labs/<chapter>/lab.toml` says how each is
-//! checked. [`parse`] joins the two and is the only parser: the runner executes what it returns and the mdBook
-//! preprocessor renders it, so what a reader reads is what runs.
+//! A chapter's fenced blocks are the lab's steps, and `labs/<chapter>/lab.toml` defines how each is checked. [`parse`]
+//! combines the two. Both the runner and the mdBook preprocessor use its result, so the book shows exactly the commands
+//! that run.
 //!
-//! The flow through this crate:
+//! Data flows through the crate as follows:
 //!
 //! ```text
 //! chapter.md + lab.toml --parse--> Lab --> Step --(the runner executes)--> Observation
 //!     --judge--> CheckResult --StepJudge--> verdict --report--> Report, points
 //! ```
 //!
-//! Everything here is pure: no clock, files, sockets or processes. Times are passed in as a [`core::time::Duration`]
-//! since some start that the caller chose. Running commands, talking to a cluster and printing are the runner's.
+//! The crate is pure: it uses no clock, files, sockets or processes. Times are passed in as a [`core::time::Duration`]
+//! since an epoch that the caller chooses. The runner executes commands, talks to the cluster and prints results.
 
 mod answer;
 mod api_path;
@@ -67,8 +67,8 @@ pub use source::Source;
 pub use step_judge::{PROPAGATION, Round, Standing, StepJudge, WaitPolicy};
 pub use tracker::{Found, Known, Tracker};
 
-/// The keys that each table of `lab.toml` knows, in the order of the documentation. The published JSON schema is
-/// tested against them.
+/// The valid keys of each table in `lab.toml`, in documentation order. The published JSON schema is tested against
+/// them.
 pub mod keys {
     pub use crate::check_file::{
         API_KEYS, CHECK_KEYS, COMMAND_KEYS, DNS_KEYS, EVENTUALLY_KEYS, FILE_KEYS, HTTP_KEYS, OBJECT_KEYS,
@@ -83,14 +83,14 @@ pub mod keys {
 /// The only version of the lab format so far.
 pub const FORMAT_VERSION: i64 = 1;
 
-/// Joins a chapter and its `lab.toml` into a [`Lab`], or says everything that is wrong with them.
+/// Parses a chapter and its `lab.toml` into a [`Lab`], or returns all errors in them.
 ///
 /// The paths are only used to name files in diagnostics. The diagnostics are sorted by file and line.
 pub fn parse(chapter_path: &str, chapter_text: &str, lab_path: &str, lab_toml: &str) -> Result<Lab, Vec<Diagnostic>> {
     join(chapter_path, chapter_text, lab_path, lab_toml, false)
 }
 
-/// As [`parse`], of a lab as learners are handed it: its exercises may lack solution, reset, hints and checks.
+/// Like [`parse`], but for a handout, whose exercises may omit the solution, reset, hints and checks.
 pub fn parse_handout(
     chapter_path: &str,
     chapter_text: &str,
@@ -121,7 +121,7 @@ fn join(
     }
 }
 
-/// Reads only the fenced step blocks of a chapter, for tools that look at a chapter without its `lab.toml`.
+/// Returns whether a chapter contains step blocks. This doesn't need the chapter's `lab.toml`.
 pub fn has_steps(chapter_text: &str) -> bool {
     chapter::has_steps(chapter_text)
 }

@@ -1,57 +1,56 @@
-//! What a lab may hold at most. Labs may come from strangers: every size, count and time that a file can name is
-//! bounded here, and the parser refuses what is larger.
+//! Limits on the sizes, counts and durations in a lab. Labs may be untrusted, so the parser rejects anything larger.
 
 use core::time::Duration;
 
-/// Bytes of one chapter's Markdown.
+/// The maximum size of a chapter's Markdown, in bytes.
 pub const CHAPTER_BYTES: usize = 1 << 20;
-/// Bytes of one `lab.toml`.
+/// The maximum size of a `lab.toml`, in bytes.
 pub const LAB_BYTES: usize = 256 << 10;
-/// Steps of one chapter.
+/// The maximum number of steps in a chapter.
 pub const STEPS: usize = 100;
-/// Checks of one step.
+/// The maximum number of checks in a step.
 pub const CHECKS: usize = 20;
-/// Wrong answers of one exercise; likewise its alternatives and its recorded survivors.
+/// The maximum number of wrong answers per exercise. Alternatives and survivors each have the same limit.
 pub const EXAMPLES: usize = 50;
-/// Entries of a check's `values`.
+/// The maximum number of entries in a check's `values`.
 pub const VALUES: usize = 50;
-/// Commands of one step, solution or reset.
+/// The maximum number of commands in a step, solution or reset.
 pub const COMMANDS: usize = 50;
-/// Bytes of one command.
+/// The maximum length of a command, in bytes.
 pub const COMMAND_BYTES: usize = 4096;
-/// Commands of a student's answer to one exercise, which includes every look and every failed try.
+/// The maximum number of commands in a student's answer to one exercise, including inspection and failed attempts.
 pub const ANSWER_COMMANDS: usize = 500;
-/// Bytes of one command of an answer, which may write a file.
+/// The maximum length in bytes of a command in an answer, which may contain a whole file.
 pub const ANSWER_COMMAND_BYTES: usize = 24 << 10;
-/// Bytes of one recorded output.
+/// The maximum size of a command's recorded output, in bytes.
 pub const RECORDING_BYTES: usize = 64 << 10;
-/// Bytes of any other text in `lab.toml`: a hint, words, a title.
+/// The maximum length in bytes of a string in a list, such as a hint. Other strings may be as long as a command.
 pub const TEXT_BYTES: usize = 2000;
-/// Levels of hints.
+/// The maximum number of hints per exercise.
 pub const HINTS: usize = 3;
-/// The longest that a command, or a check with `eventually`, may take.
+/// The maximum timeout of a command, or of a check with `eventually`.
 pub const TIMEOUT: Duration = Duration::from_secs(600);
-/// The longest that managers may wait for a sign of their leader: Docker's default.
+/// The maximum Raft election timeout, which is Docker's default.
 pub const ELECTION: Duration = Duration::from_secs(10);
-/// The longest between two heartbeats of a node: Docker's default.
+/// The maximum interval between a node's heartbeats, which is Docker's default.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
-/// The shortest pause between two observations; less would only heat the machine.
+/// The minimum polling interval. Polling faster would only waste CPU time.
 pub const INTERVAL: Duration = Duration::from_millis(20);
-/// Requests that one `http` check may send, and runs of the command of one `command` check.
+/// The maximum number of requests in an `http` check, or of runs in a `command` check.
 pub const REQUESTS: i64 = 200;
-/// Points of one step.
+/// The maximum number of points for a step.
 pub const POINTS: i64 = 1000;
-/// Managers of one cluster: Docker advises at most seven.
+/// The maximum number of managers in a cluster. Docker recommends at most seven.
 pub const MANAGERS: i64 = 7;
-/// Workers of one cluster.
+/// The maximum number of workers in a cluster.
 pub const WORKERS: i64 = 20;
-/// Labels, and resources, of one node.
+/// The maximum number of labels on a node, and of generic resources.
 pub const NODE_SETTINGS: usize = 20;
-/// How deep `all = { any = { ... } }` may nest.
+/// The maximum nesting depth of a predicate such as `all = { any = { ... } }`.
 pub const PREDICATE_DEPTH: usize = 4;
-/// Bytes of a compiled `matches` pattern.
+/// The maximum size of a compiled `matches` pattern, in bytes.
 pub const PATTERN_BYTES: usize = 1 << 20;
-/// Bytes of observed output that are judged or reported; the rest is cut and said to be cut.
+/// The maximum number of output bytes that are evaluated or reported. Longer output is marked as truncated.
 pub const OUTPUT_BYTES: usize = 256 << 10;
-/// Characters of a value shown in `seen`.
+/// The maximum number of characters of a value shown in `seen`.
 pub const SEEN_CHARS: usize = 600;

@@ -1,5 +1,5 @@
-//! What a parsed lab is. Only [`crate::parse`] makes a [`Lab`], so whoever holds one knows that its ids are unique,
-//! its nodes exist and its `needs` can be met.
+//! The data model of a parsed lab. [`crate::parse`] guarantees that a [`Lab`]'s ids are unique, its nodes exist and its
+//! `needs` can be met.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -10,18 +10,19 @@ use crate::{api_path::Pointer, predicate::Predicate};
 /// The engines that a lab may be skipped on.
 pub const ENGINES: &[&str] = &["embedded", "docker", "dockerd", "remote"];
 
-/// What an engine may lack on a machine; a step or check that `requires` it is then skipped with the engine's reason.
+/// Optional engine features. If one is unavailable, a step or check that `requires` it is skipped with the engine's
+/// reason.
 pub const FEATURES: &[&str] = &["vip", "delay", "encryption"];
 
-/// The name that stands in a prompt for the machine outside the cluster: `lab$ swarmlab fault ...`.
+/// The prompt name of the host machine outside the cluster, as in `lab$ swarmlab fault ...`.
 pub const LAB_NODE: &str = "lab";
 
 /// A chapter's lab.
 #[derive(Debug, Clone)]
 pub struct Lab {
-    /// `chapter-3`, the name of the folder of `lab.toml`.
+    /// The name of the directory that contains `lab.toml`, such as `chapter-3`.
     pub id: String,
-    /// A word for the chapter, `services`; accepted wherever the id is.
+    /// A short name such as `services`, accepted wherever the id is.
     pub slug: String,
     /// The chapter's title.
     pub title: String,
@@ -32,12 +33,12 @@ pub struct Lab {
 }
 
 impl Lab {
-    /// The step with this id.
+    /// Returns the step with this id.
     pub fn step(&self, id: &str) -> Option<&Step> {
         self.steps.iter().find(|s| s.id == id)
     }
 
-    /// The steps that must have run before `id`, in chapter order, without `id` itself.
+    /// Returns the steps that must run before `id`, in chapter order, excluding `id` itself.
     pub fn prerequisites(&self, id: &str) -> Vec<&Step> {
         let mut wanted: Vec<&str> =
             self.step(id).map(|s| s.needs.iter().map(String::as_str).collect()).unwrap_or_default();
@@ -53,64 +54,64 @@ impl Lab {
         self.steps.iter().filter(|s| wanted.contains(&s.id.as_str())).collect()
     }
 
-    /// The points of all steps.
+    /// Returns the total points of all steps.
     pub fn points(&self) -> u32 {
         self.steps.iter().map(|s| s.points).sum()
     }
 }
 
-/// Where engines serve metrics; the port that Docker's documentation uses.
+/// The port on which engines serve metrics, as in Docker's documentation.
 pub const METRICS_PORT: u16 = 9323;
 
 /// The cluster that a lab starts from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ClusterNeeds {
-    /// Nodes `manager1`, `manager2`, ...
+    /// The number of managers, named `manager1`, `manager2` and so on.
     pub managers: u8,
-    /// Nodes `worker1`, `worker2`, ...
+    /// The number of workers, named `worker1`, `worker2` and so on.
     pub workers: u8,
-    /// Whether the nodes form a swarm when the lab begins; otherwise they are single engines.
+    /// Whether the nodes start out as a swarm rather than as standalone engines.
     pub swarm: bool,
-    /// How long managers wait at least for a sign of their leader before they elect another; `None`: as long as Docker's, ten
-    /// seconds.
+    /// The minimum time that managers wait for a heartbeat from the leader before they start an election. `None` means
+    /// Docker's default of ten seconds.
     pub election_timeout: Option<Duration>,
-    /// How often nodes tell a manager that they are there, as `docker swarm init --dispatcher-heartbeat` sets it; after three that
-    /// are missing, a node is down. `None`: Docker's default, five seconds.
+    /// The node heartbeat period, as set by `docker swarm init --dispatcher-heartbeat`. A node is down after three
+    /// missed heartbeats. `None` means Docker's default of five seconds.
     pub heartbeat: Option<Duration>,
-    /// Whether every node's engine tells Prometheus what there is to count, at port [`METRICS_PORT`].
+    /// Whether every engine serves Prometheus metrics on port [`METRICS_PORT`].
     pub metrics: bool,
-    /// What is said of single nodes, by their names.
+    /// Per-node settings, by node name.
     pub node: BTreeMap<String, NodeNeeds>,
 }
 
-/// What the operator of a lab's node tells its engine: what services may then ask of a node.
+/// The engine settings of one node, which services can use for placement.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodeNeeds {
-    /// `disk=ssd`, for constraints on `engine.labels.disk`.
+    /// Labels such as `disk=ssd`, for constraints on `engine.labels.disk`.
     pub engine_labels: Vec<String>,
-    /// `GPU=2` or `GPU=UUID1`, for `--generic-resource`.
+    /// Resources such as `GPU=2` or `GPU=UUID1`, for `--generic-resource`.
     pub generic_resources: Vec<String>,
 }
 
 impl ClusterNeeds {
-    /// The names of the nodes, managers first.
+    /// Returns the node names, managers first.
     pub fn nodes(&self) -> Vec<String> {
         let managers = (1..=self.managers).map(|n| format!("manager{n}"));
         managers.chain((1..=self.workers).map(|n| format!("worker{n}"))).collect()
     }
 }
 
-/// Whether the reader is shown a step or has to find it.
+/// Whether the chapter shows a step's commands or the reader has to work them out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StepKind {
     /// The chapter shows the commands and their output.
     Demo,
-    /// The chapter sets a task; `lab.toml` holds a solution.
+    /// The chapter sets a task, and `lab.toml` contains a solution.
     Exercise,
 }
 
 impl StepKind {
-    /// `demo` or `exercise`.
+    /// Returns `demo` or `exercise`.
     pub fn name(self) -> &'static str {
         match self {
             StepKind::Demo => "demo",
@@ -122,54 +123,54 @@ impl StepKind {
 /// One step of a lab.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// Stable name; progress and links are keyed by it.
+    /// A stable id, used as the key for progress and links.
     pub id: String,
-    /// Its number in the chapter, from 1, as the book shows it.
+    /// The 1-based step number that the book shows.
     pub number: usize,
-    /// The chapter's section (`## ...`) that it stands in; empty before the first.
+    /// The enclosing `##` heading. Empty for a step before the first heading.
     pub section: String,
-    /// A heading for reports; the id where the author gave none.
+    /// The heading used in reports. Defaults to the id, with spaces for hyphens.
     pub title: String,
     /// Demo or exercise.
     pub kind: StepKind,
-    /// Where the step's block begins in the chapter, from 1.
+    /// The 1-based line in the chapter on which the step's block starts.
     pub line: usize,
-    /// The bytes of the whole fenced block in the chapter's text, fences included.
+    /// The byte range of the block in the chapter, including the fences.
     pub block: Range<usize>,
     /// A demo's commands; empty for an exercise.
     pub commands: Vec<Command>,
     /// An exercise's task, in Markdown; empty for a demo.
     pub task: String,
-    /// How long one command may take.
+    /// The timeout for each command.
     pub timeout: Duration,
-    /// What passing is worth.
+    /// The points awarded for passing.
     pub points: u32,
-    /// The steps that must have run before.
+    /// The ids of the steps that must run first.
     pub needs: Vec<String>,
-    /// An exercise's starting situation: what holds when it begins. Empty where it can be solved from anything.
+    /// Checks that describe an exercise's starting state. Empty if it can be solved from any state.
     pub given: Vec<Check>,
-    /// What must hold afterwards.
+    /// The checks that must pass after the step.
     pub checks: Vec<Check>,
-    /// Up to three hints, each saying more than the one before.
+    /// Up to three increasingly specific hints.
     pub hints: Vec<String>,
     /// One way to solve an exercise.
     pub solution: Vec<Command>,
-    /// What undoes the step.
+    /// The commands that undo the step.
     pub reset: Vec<Command>,
-    /// Whether a command that fails lets the step go on and pass.
+    /// Whether the step may continue, and pass, after a command fails.
     pub continue_on_error: bool,
-    /// Repeats the last command of a demo until its output is the recorded one.
+    /// If set, the last command of a demo is repeated until its output matches the recording.
     pub settle: Option<Eventually>,
     /// How observed and recorded output are compared.
     pub recording: RecordingMode,
-    /// Features that an engine may lack, such as `vip`; the step is skipped where it does.
+    /// The optional engine features that the step needs, such as `vip`. It's skipped if one is unavailable.
     pub requires: Vec<String>,
     /// Engines on which the step cannot run, each with the reason.
     pub skip: BTreeMap<String, String>,
 }
 
 impl Step {
-    /// What the runner executes to reach the step's goal: a demo's commands or an exercise's solution.
+    /// Returns the commands that complete the step: a demo's commands or an exercise's solution.
     pub fn way(&self) -> &[Command] {
         match self.kind {
             StepKind::Demo => &self.commands,
@@ -183,24 +184,24 @@ impl Step {
 pub struct Command {
     /// The node, or [`LAB_NODE`].
     pub node: String,
-    /// The shell line as the reader sees it; lines that are continued keep their `\` and newline.
+    /// The shell command as the reader sees it. Continued lines keep their `\` and newline.
     pub line: String,
-    /// Where it stands in its file, from 1.
+    /// The 1-based line in the source file.
     pub source_line: usize,
-    /// The exit code that it must have.
+    /// The expected exit code.
     pub exit: i32,
-    /// Keeps what the command prints, trimmed, in an environment variable for the commands after it.
+    /// An environment variable that stores the command's trimmed output for later commands.
     pub save: Option<String>,
-    /// The output in the chapter; `None` for commands of `lab.toml`.
+    /// The output recorded in the chapter, or `None` for a command from `lab.toml`.
     pub recording: Option<Recording>,
 }
 
-/// Output as it stands in a chapter.
+/// A command's output as recorded in a chapter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recording {
-    /// The lines, joined; `[..]` stands for any text within a line, a line `...` for any lines.
+    /// The recorded text. `[..]` matches any text within a line, and a `...` line matches any number of lines.
     pub text: String,
-    /// The bytes of the lines in the chapter's text, from after the command to before the next prompt or fence.
+    /// The byte range in the chapter, from the end of the command to the next prompt or fence.
     pub range: Range<usize>,
 }
 
@@ -212,92 +213,92 @@ pub enum RecordingMode {
     Ordered,
     /// The same lines in any order.
     Unordered,
-    /// Not at all: the recording is only an example.
+    /// No comparison, because the recording is only an example.
     Ignored,
 }
 
-/// When a check is asked again.
+/// The retry policy of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Eventually {
-    /// How long to wait for it to hold.
+    /// How long to wait for the check to pass.
     pub timeout: Duration,
     /// The pause between two observations.
     pub interval: Duration,
-    /// How long it must hold without a break.
+    /// How long the check must keep passing.
     pub stable_for: Duration,
 }
 
-/// One thing that must hold after a step.
+/// A condition that must be true after a step.
 #[derive(Debug, Clone)]
 pub struct Check {
-    /// `step-id/1`, `step-id/2`, ...: stable while the order of a step's checks is.
+    /// An id such as `step-id/1`, which is stable as long as the step's checks aren't reordered.
     pub id: String,
-    /// What it means for a reader.
+    /// A description for the reader.
     pub words: String,
-    /// How it is observed.
+    /// How the value is observed.
     pub kind: CheckKind,
-    /// The node that is asked.
+    /// The node on which the check runs.
     pub node: String,
-    /// What the observed value must satisfy.
+    /// The predicate that the observed value must satisfy.
     pub expect: Option<Predicate>,
-    /// When to ask again; without it the first observation decides.
+    /// The retry policy. Without one, the first observation is final.
     pub eventually: Option<Eventually>,
-    /// Why the check holds on the untouched state too, where it does.
+    /// If the check also passes before the step, the author's explanation of why.
     pub always: Option<String>,
-    /// Whether it asks for an answer that a learner has to find: neither what is expected nor what was seen is told.
+    /// Whether the learner must discover the answer. If so, the expected and observed values are hidden.
     pub riddle: bool,
-    /// A command that shows a learner the state which the check judges.
+    /// A command that lets the learner inspect the checked state.
     pub look: Option<String>,
-    /// Features that an engine may lack, such as `vip`; the check is skipped where it does.
+    /// The optional engine features that the check needs, such as `vip`. It's skipped if one is unavailable.
     pub requires: Vec<String>,
-    /// Engines on which the check cannot be made, each with the reason.
+    /// Engines on which the check cannot run, each with the reason.
     pub skip: BTreeMap<String, String>,
-    /// Where it stands in `lab.toml`, from 1.
+    /// The 1-based line in `lab.toml`.
     pub line: usize,
 }
 
-/// How a check observes. None of these changes anything.
+/// How a check observes the lab. All kinds are read-only.
 #[derive(Debug, Clone)]
 pub enum CheckKind {
     /// `GET` a path of the Docker Engine API on the node's socket.
     Api {
-        /// The path with its query, without a version, queries encoded.
+        /// The path and percent-encoded query, without an API version.
         path: String,
-        /// The status that the answer must have.
+        /// The expected HTTP status.
         status: u16,
-        /// The part of the body that is judged.
+        /// The part of the body to test.
         select: Pointer,
-        /// Which elements of a list are kept before `select`.
+        /// Conditions that filter a list response before `select` is applied.
         filter: Vec<(Pointer, Predicate)>,
     },
-    /// Run a reading command on the node.
+    /// Run a read-only command on the node.
     Command {
-        /// The shell line.
+        /// The shell command.
         run: String,
-        /// The exit code that it must have; `None` accepts any.
+        /// The expected exit code. `None` accepts any.
         exit: Option<i32>,
-        /// Which of its outputs is judged.
+        /// The output stream to test.
         stream: Stream,
-        /// What the output is read as.
+        /// How to parse the output.
         parse: Parse,
-        /// The part that is judged where the output is JSON.
+        /// The part to test if the output is parsed as JSON.
         select: Pointer,
-        /// How long it may take.
+        /// The command's timeout.
         timeout: Duration,
-        /// How often it is run; with more than once, a list is judged.
+        /// The number of runs. With more than one, the predicate tests a list of results.
         times: u32,
     },
-    /// `GET` a URL from inside the node, or from the learner's machine where the check's node is [`LAB_NODE`].
+    /// `GET` a URL from inside the node, or from the learner's machine if the check's node is [`LAB_NODE`].
     Http {
-        /// Who asks.
+        /// Where the request is sent from.
         from: Location,
         /// The URL, `http://` only.
         url: String,
-        /// How many requests; with more than one, a list is judged.
+        /// The number of requests. With more than one, the predicate tests a list of results.
         requests: u32,
-        /// What of each reply is judged.
+        /// The part of each response to test.
         part: HttpPart,
-        /// The part that is judged where the body is read as JSON.
+        /// The part to test if the body is parsed as JSON.
         select: Pointer,
     },
     /// Read a file on the node or in a container on it.
@@ -307,18 +308,18 @@ pub enum CheckKind {
         /// Its path.
         path: String,
     },
-    /// Ask the name server of a container.
+    /// Query a container's DNS server.
     Dns {
-        /// The first running container on the node whose name begins so.
+        /// A name prefix. The first running container on the node that matches it is used.
         container: String,
-        /// The name; an address for [`RecordKind::Ptr`].
+        /// The name to resolve, or an address for [`RecordKind::Ptr`].
         name: String,
-        /// What is asked for.
+        /// The record type.
         record: RecordKind,
     },
 }
 
-/// What a name server is asked for.
+/// A DNS record type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RecordKind {
     /// IPv4 addresses.
@@ -330,7 +331,7 @@ pub enum RecordKind {
 }
 
 impl RecordKind {
-    /// `A`, `AAAA` or `PTR`.
+    /// Returns `A`, `AAAA` or `PTR`.
     pub fn name(self) -> &'static str {
         match self {
             Self::A => "A",
@@ -340,16 +341,16 @@ impl RecordKind {
     }
 }
 
-/// Where a check reads or asks from.
+/// Where a check reads a file or sends a request from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Location {
     /// The node itself.
     Node,
-    /// The first running container on the node whose name begins so.
+    /// The first running container on the node whose name has this prefix.
     Container(String),
 }
 
-/// Which output of a command is judged.
+/// The output stream that a command check tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stream {
     /// Standard output.
@@ -358,12 +359,12 @@ pub enum Stream {
     Stderr,
 }
 
-/// What an output is read as before it is judged.
+/// How a command's output is parsed before it's tested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parse {
-    /// One text, trimmed.
+    /// A trimmed string.
     Text,
-    /// A list of lines that are not empty.
+    /// A list of non-empty lines.
     Lines,
     /// One number.
     Number,
@@ -371,7 +372,7 @@ pub enum Parse {
     Json,
 }
 
-/// What of an HTTP reply is judged.
+/// The part of an HTTP response that a check tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HttpPart {
     /// The status code.

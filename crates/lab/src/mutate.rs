@@ -45,7 +45,7 @@ struct Edit {
 
 impl Edit {
     fn replace(line: &str, range: Range<usize>, text: String) -> Self {
-        // The whole word gives the context: `web=8 -> web=9`.
+        // Include the whole word for context, as in `web=8 -> web=9`.
         let start = line[..range.start].rfind([' ', '\n']).map_or(0, |at| at + 1);
         let end = line[range.end..].find([' ', '\n']).map_or(line.len(), |at| range.end + at);
         let what = format!("{} -> {}{text}{}", &line[start..end], &line[start..range.start], &line[range.end..end]);
@@ -57,7 +57,7 @@ impl Edit {
     }
 }
 
-/// Every mutant with its name, which starts with the number of the command that it changes: `2: drop --force`.
+/// Returns every mutant with its name. A name starts with the number of the changed command, as in `2: drop --force`.
 pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Vec<Command>)> {
     let mut all: Vec<(String, Vec<Command>)> = Vec::new();
     for (at, command) in solution.iter().enumerate() {
@@ -71,7 +71,7 @@ pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Ve
         if solution.len() > 1 {
             add("drop the command", None);
         }
-        // Every manager gives the same answers, so only a worker's prompt is a choice.
+        // All managers give the same answers, so the node only matters for commands on a worker.
         if let Some(node) = other_node(&command.node, nodes).filter(|_| command.node.starts_with("worker")) {
             add(&format!("run on {node}"), Some(Command { node: node.clone(), ..command.clone() }));
         }
@@ -84,7 +84,7 @@ pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Ve
     all
 }
 
-/// The next node of the same role, or any other node if the role has only one.
+/// Returns the next node with the same role, or any other node if there is none.
 fn other_node<'n>(node: &str, nodes: &'n [String]) -> Option<&'n String> {
     let at = nodes.iter().position(|known| known == node)?;
     let mut others = nodes[at + 1..].iter().chain(&nodes[..at]);
@@ -157,7 +157,7 @@ fn edits(command: &Command, nodes: &[String]) -> Vec<Edit> {
     edits
 }
 
-/// The flags of the `docker` commands in a line, each with its value.
+/// Returns the byte range of each `docker` flag in a line, including its value.
 fn flags(line: &str) -> Vec<Range<usize>> {
     let (mut found, mut from) = (Vec::new(), 0);
     while let Some(captures) = PATTERNS.flag.captures_at(line, from) {

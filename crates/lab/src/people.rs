@@ -1,7 +1,8 @@
-//! What a check of the cluster wants and what is there, in words for people: `8 running tasks`, `5 running, 1 pending`.
+//! Describes a check's expected and observed values in plain language, such as `8 running tasks` or `5 running, 1
+//! pending`.
 //!
-//! For lists as `docker node ls` or `docker service ps` show them, which is what most checks look at. The others are told
-//! in the words of their predicate.
+//! This covers lists like those of `docker node ls` or `docker service ps`, which most checks test. Other checks fall
+//! back to the description of their predicate.
 
 use serde_json::Value;
 
@@ -9,10 +10,10 @@ use crate::Pointer;
 use crate::model::{Check, CheckKind, RecordKind};
 use crate::predicate::{Condition, Predicate, counts, show};
 
-/// What is told of things by one word: `3 ready nodes`.
+/// The fields whose value reads as an adjective, as in `3 ready nodes`.
 const STATES: [&str; 4] = ["State", "Reachability", "Availability", "Role"];
 
-/// A list of things, and what is asked of them.
+/// The expectation for a list of objects.
 struct Asked<'c> {
     thing: &'static str,
     count: Option<&'c Predicate>,
@@ -20,13 +21,13 @@ struct Asked<'c> {
 }
 
 enum Of<'c> {
-    /// Only how many there are.
+    /// Only the count matters.
     Number,
-    /// All in this state.
+    /// All objects are in this state.
     State(&'c str),
-    /// Some of them in this state.
+    /// At least one object is in this state.
     Some(&'c str),
-    /// Spread over so many nodes.
+    /// The objects are spread over this many nodes.
     Nodes(&'c Predicate),
 }
 
@@ -76,7 +77,7 @@ fn several(thing: &str) -> String {
     if thing.ends_with('s') { format!("{thing}es") } else { format!("{thing}s") }
 }
 
-/// What is wanted.
+/// Describes the expected value, or returns `None` if the check isn't a recognised list check.
 pub fn wanted(check: &Check) -> Option<String> {
     let asked = Asked::by(check)?;
     let number = asked.count.map(Predicate::words);
@@ -101,7 +102,7 @@ pub fn wanted(check: &Check) -> Option<String> {
     })
 }
 
-/// What is there, of the values that the check looks at.
+/// Describes the observed value, or returns `None` if the check isn't a recognised list check.
 pub fn there(check: &Check, value: Option<&Value>) -> Option<String> {
     let asked = Asked::by(check)?;
     let all = value?.as_array()?;
@@ -121,7 +122,7 @@ pub fn there(check: &Check, value: Option<&Value>) -> Option<String> {
     })
 }
 
-/// What a pointer selects: `replicas` for `/Spec/Mode/Replicated/Replicas`.
+/// Names the field that a pointer selects, such as `replicas` for `/Spec/Mode/Replicated/Replicas`.
 pub fn subject(select: &Pointer) -> String {
     let Some(last) = select.last() else { return select.words() };
     let mut words = String::new();
@@ -132,12 +133,13 @@ pub fn subject(select: &Pointer) -> String {
     words
 }
 
-/// What Docker said instead of an answer, in one sentence and without the names of its inner parts; never a whole answer.
+/// Summarizes a response with an unexpected status: the first sentence of Docker's error, without the gRPC prefix. The
+/// body is never shown in full.
 pub fn refusal(wanted: u16, status: u16, body: &str) -> String {
     let message = serde_json::from_str::<Value>(body).ok().and_then(|v| Some(v.get("message")?.as_str()?.to_owned()));
     let Some(message) = message else {
         return match (wanted, status) {
-            (404, ..400) => "it is there".to_owned(),
+            (404, ..400) => "it exists".to_owned(),
             (_, ..400) => "an answer".to_owned(),
             _ => format!("status {status}"),
         };
@@ -213,7 +215,7 @@ mod tests {
             r#"{"message": "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible"}"#;
         assert_eq!(refusal(200, 500, no_leader), "The swarm does not have a leader");
         assert_eq!(refusal(200, 404, r#"{"message": "No such container: shop"}"#), "No such container: shop");
-        assert_eq!(refusal(404, 200, r#"[{"ID": "x"}]"#), "it is there");
+        assert_eq!(refusal(404, 200, r#"[{"ID": "x"}]"#), "it exists");
         assert_eq!(refusal(503, 200, r#"[{"ID": "x"}]"#), "an answer");
         assert_eq!(refusal(200, 502, "<html>"), "status 502");
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Evidence, Known, Lab, Step, StepKind, Typed};
 
-/// How far a learner is with a step.
+/// The learner's progress on a step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum StepState {
@@ -24,7 +24,7 @@ pub enum StepState {
 }
 
 impl StepState {
-    /// `open`, `done`, `skipped` or `passed by`
+    /// Returns `open`, `done`, `skipped` or `passed by`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Open => "open",
@@ -35,12 +35,12 @@ impl StepState {
     }
 }
 
-/// What is recorded about one step. It is stored in the progress file in this form.
+/// The recorded state of one step, as stored in the progress file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
 pub struct StepProgress {
-    /// How far the learner is.
+    /// Whether and how the step was finished.
     pub state: StepState,
     /// One more than the number of hints shown, or 0 before the first request.
     pub hints: usize,
@@ -76,7 +76,7 @@ pub enum ProgressEvent<'a> {
         /// Whether hints cost points.
         costs: bool,
     },
-    /// The learner went on to the next step.
+    /// The learner moved on to the next step.
     MovedPast(&'a Step),
     /// The learner ran `swarmlab fault` or `swarmlab backup` with these arguments, as in [`Step::faults`].
     Fault(&'a str),
@@ -90,14 +90,14 @@ pub enum ProgressEvent<'a> {
     Passed(&'a Step, Evidence),
     /// A [`StepJudge`](crate::StepJudge) passed a demo that the learner hasn't asked about.
     Noticed(&'a Step, Evidence),
-    /// The shell history shows this of a demo's commands. It counts for a demo that the learner is already past, because the
-    /// state that its checks describe may be gone.
+    /// The shell history was searched for a demo's commands. This is enough for a demo that the learner has moved past,
+    /// because the state that its checks describe may be gone.
     Typed(&'a Step, Typed),
     /// `swarmlab solve` did a step.
     Solved(&'a Step),
     /// swarmlab ran a step to prepare a new cluster.
     Replayed(&'a Step),
-    /// The cluster is now just before this step, or, without one, where the learner left off.
+    /// The cluster was prepared for this step or, with `None`, for the point where the learner left off.
     Prepared(Option<&'a Step>),
     /// The learner wants to try a step again, and the cluster has been prepared for that.
     Reset(&'a Step),
@@ -109,9 +109,9 @@ pub enum ProgressEvent<'a> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Progress {
-    /// The steps about which anything is recorded.
+    /// The steps that have recorded state.
     pub steps: BTreeMap<String, StepProgress>,
-    /// The step that the learner dealt with last.
+    /// The step that the learner worked on last.
     pub last: Option<String>,
     /// The step that the cluster was prepared for. It stays the current step until it's finished, even if it was done before.
     pub prepared_for: Option<String>,
@@ -120,34 +120,34 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// What is recorded about a step.
+    /// Returns the recorded state of a step.
     pub fn step(&self, step: &Step) -> StepProgress {
         self.steps.get(&step.id).cloned().unwrap_or_default()
     }
 
-    /// The same for [`Tracker::asks`](crate::Tracker::asks), by step id.
+    /// Returns the state of the step `id` in the form that [`Tracker::asks`](crate::Tracker::asks) needs.
     pub fn known(&self, id: &str) -> Known {
         let progress = self.steps.get(id).cloned().unwrap_or_default();
         Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
     }
 
-    /// The step that a command without an argument means: the one that the cluster was prepared for, or else the next open one.
+    /// Returns the default step for commands: the one that the cluster was prepared for, or else the next open one.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
         self.prepared_step(lab).or_else(|| first_open(self.ahead(lab))).or_else(|| first_open(&lab.steps))
     }
 
-    /// The step that the cluster was prepared for, until it's finished.
+    /// Returns the step that the cluster was prepared for, unless it has been finished since.
     pub fn prepared_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         lab.step(self.prepared_for.as_ref()?)
     }
 
-    /// The step that the learner dealt with last.
+    /// Returns the step that the learner worked on last.
     pub fn last_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         lab.step(self.last.as_ref()?)
     }
 
-    /// Whether a step that passes counts as the learner's work, given this evidence and what is recorded.
+    /// Returns whether a passing step counts as the learner's work, given this evidence and the recorded state.
     pub fn credits(&self, step: &Step, mut evidence: Evidence) -> bool {
         let recorded = self.step(step);
         evidence.saw_failing |= recorded.seen_failing;
@@ -159,7 +159,7 @@ impl Progress {
         evidence.credits(step)
     }
 
-    /// Takes in an event about a step of `lab`.
+    /// Applies an event about a step of `lab`.
     pub fn apply(&mut self, lab: &Lab, event: ProgressEvent<'_>) {
         match event {
             ProgressEvent::Selected(step) => {
@@ -207,7 +207,7 @@ impl Progress {
             ProgressEvent::Prepared(step) => self.prepared(step),
             ProgressEvent::Reset(step) => {
                 self.prepared(Some(step));
-                // Hints that were read stay read: they may cost points.
+                // Keep the hint count, because hints may cost points.
                 let hints = self.step(step).hints;
                 *self.step_mut(step) = StepProgress { begun: true, hints, ..StepProgress::default() };
             }
@@ -223,13 +223,13 @@ impl Progress {
         self.step(step).state == StepState::Open
     }
 
-    /// The steps from the last one that the learner dealt with.
+    /// Returns the steps from the one that the learner worked on last to the end.
     fn ahead<'l>(&self, lab: &'l Lab) -> &'l [Step] {
         &lab.steps[self.last_step(lab).map_or(0, |step| step.number - 1)..]
     }
 
     fn prepared(&mut self, step: Option<&Step>) {
-        // What was observed belongs to a cluster that is gone.
+        // Earlier observations were of a cluster that no longer exists.
         self.unannounced = None;
         self.steps.values_mut().for_each(|progress| progress.seen_failing = false);
         self.prepared_for = step.map(|step| step.id.clone());
@@ -243,7 +243,8 @@ impl Progress {
         }
     }
 
-    /// A fault belongs to the next step that injects the same kind, unless it's a further command of a step that has begun.
+    /// Attributes a fault to the next step that injects the same kind, unless it continues a step that has already
+    /// started.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
         let owner = self.ahead(lab).iter().find(|step| match self.step(step).struck {
@@ -256,7 +257,7 @@ impl Progress {
             self.apply(lab, ProgressEvent::Noticed(step, Evidence::default()));
         }
         if self.is_open(step) && !step.tells() {
-            // The watcher can't follow this demo, so the next `check` should mean it.
+            // The watcher can't observe this demo, so make it the default for the next `check`.
             self.pass_by(self.demos_before(lab, step));
             self.last = Some(step.id.clone());
         }
@@ -276,7 +277,8 @@ impl Progress {
         self.last = Some(step.id.clone());
     }
 
-    /// The open demos between a step and the last demo that is finished or the step that the cluster was prepared for.
+    /// Returns the open demos before `step`, back to the last finished demo or the step that the cluster was prepared
+    /// for.
     fn demos_before<'l>(&self, lab: &'l Lab, step: &Step) -> Vec<&'l Step> {
         let before = lab.steps[..step.number - 1].iter().rev();
         let before = before.take_while(|step| self.prepared_for.as_ref() != Some(&step.id));

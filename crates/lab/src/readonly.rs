@@ -1,6 +1,6 @@
-//! Whether a check's command only reads. A check that changed something would make the state depend on being watched.
+//! Detects check commands that modify state. Checks must be read-only, or watching a lab would change it.
 
-/// `docker` verbs that read, with the management command before them where there is one.
+/// The read-only `docker` subcommands.
 const READS: &[&str] = &[
     "config inspect",
     "config ls",
@@ -53,7 +53,7 @@ const READS: &[&str] = &[
     "volume ls",
 ];
 
-/// Says what in `command` would change something; `None` if nothing is known to.
+/// Returns the part of `command` that would modify state, or `None` if no such part is recognised.
 pub(crate) fn objection(command: &str) -> Option<String> {
     for part in command.split(['|', ';', '&', '\n', '(', ')', '`']) {
         let words: Vec<&str> = part.split_whitespace().collect();

@@ -1,14 +1,16 @@
-//! Recorded and observed output: when they are the same.
+//! Compares recorded output with observed output.
 //!
-//! A chapter shows real output, ids and all, since that is what a learner will see. Two runs never agree on ids, times
-//! and tokens, nor on the width of a column that holds them, so both sides are brought to one form before they are
-//! compared ([`normalise`]). What else may vary an author elides: `[..]` within a line, a line `...` for any lines.
+//! A chapter shows real output, including ids, because that is what a learner will see. Ids, times, tokens and the
+//! widths of their columns differ between runs, so both sides are normalised before comparison ([`normalise`]). Authors
+//! can elide anything else that varies: `[..]` matches text within a line, and a `...` line matches any number of
+//! lines.
 //!
-//! Docker paints progress (`overall progress: 1 out of 3 tasks`) over and over; without a terminal each state is a line
-//! of its own, and how many there are depends on luck. [`settle_progress`] keeps the last picture, as a terminal would.
+//! Docker redraws its progress display (`overall progress: 1 out of 3 tasks`) repeatedly. Without a terminal, each
+//! redraw prints new lines, and their number depends on timing. [`tidy`] keeps only the final state, as a terminal
+//! would.
 
-/// Brings output to the form in which it is recorded: no colours, no carriage returns, no blanks at the end, the last
-/// picture of a progress display only.
+/// Cleans up output for recording. Removes colours, carriage returns, trailing whitespace and all but the final state
+/// of a progress display.
 pub fn tidy(output: &str) -> String {
     let plain = strip_controls(output);
     let mut lines: Vec<&str> = plain.lines().map(str::trim_end).collect();
@@ -16,12 +18,12 @@ pub fn tidy(output: &str) -> String {
     settle_progress(&lines).join("\n").trim_start_matches('\n').trim_end().to_owned()
 }
 
-/// What Docker's client says of itself or of its surroundings, in up to four lines that begin and end with these words, and an empty one.
-/// It says nothing about the chapter, and whether it comes depends on the engine.
+/// The first and last words of Docker client notices, which span up to four lines plus a blank line. They are dropped
+/// because they depend on the engine and are irrelevant to the chapter.
 const NOTICES: [(&str, &str); 2] = [
-    // a lab need not have a registry: its images are on every node
+    // A lab may have no registry, because its images are on every node.
     ("could not be accessed on a registry to record", "versions of the image."),
-    // a client without the plugin that its makers prefer
+    // Printed by a client without the buildx plugin.
     ("DEPRECATED: The legacy builder is deprecated", "https://docs.docker.com/go/buildx/"),
 ];
 
@@ -30,7 +32,7 @@ fn drop_notices(lines: &mut Vec<&str>) {
         while let Some(at) = lines.iter().position(|line| line.contains(first)) {
             let end = lines.iter().skip(at).take(4).position(|line| line.contains(last)).unwrap_or(0);
             lines.drain(at..=at + end);
-            // the id, which goes to the other stream, may have come before the empty line
+            // The id is printed to the other stream, so it may appear before the blank line.
             if let Some(empty) = lines.iter().skip(at).take(2).position(|line| line.is_empty()) {
                 lines.remove(at + empty);
             }
@@ -38,7 +40,7 @@ fn drop_notices(lines: &mut Vec<&str>) {
     }
 }
 
-/// Keeps the last state of each line that Docker repaints, in the order of their first appearance.
+/// Keeps the final state of each line that Docker redraws, in order of first appearance.
 fn settle_progress(lines: &[&str]) -> Vec<String> {
     let mut out: Vec<(Option<String>, String)> = Vec::new();
     for line in lines {
@@ -48,15 +50,15 @@ fn settle_progress(lines: &[&str]) -> Vec<String> {
             None => out.push((key, (*line).to_owned())),
         }
     }
-    // without a terminal Docker may leave the state of a slot empty
+    // Without a terminal, Docker may leave a slot's state empty.
     out.retain(|(key, line)| key.as_ref().is_none_or(|k| line.len() != k.len() + 1));
     out.into_iter().map(|(_, l)| l).collect()
 }
 
-/// What stands for an id that is cut short.
+/// The placeholder for a truncated id.
 const SHORT_ID: &str = "<short-id>";
 
-/// What a line of a progress display is about: `overall progress`, `1/3`, `verify`, a node's id for a global service.
+/// Returns the label of a progress line: `overall progress`, `1/3`, `verify`, or a node id for a global service.
 fn progress_key(line: &str) -> Option<String> {
     let (head, rest) = line.split_once(':')?;
     let counts = head.split_once('/').is_some_and(|(a, b)| digits(a) && digits(b));
@@ -73,7 +75,8 @@ fn mixed(text: &str) -> bool {
     text.bytes().any(|b| b.is_ascii_digit()) && text.bytes().any(|b| b.is_ascii_lowercase())
 }
 
-/// Words are letters only. Of ids cut to 12 digits, one in 280 has no letter, which a chapter with a hundred of them meets.
+/// Returns whether `text` can't be a word because it contains digits. All-digit text counts: one in 280 short hex ids
+/// has no letter, and a chapter can have a hundred ids.
 fn no_word(text: &str) -> bool {
     mixed(text) || digits(text)
 }
@@ -103,13 +106,13 @@ fn strip_controls(text: &str) -> String {
     out
 }
 
-/// One line with ids, times, ages and tokens replaced by their class, and blanks within it squeezed.
+/// Replaces ids, times, ages and tokens in a line with placeholders, and collapses runs of spaces.
 pub fn normalise(line: &str) -> String {
     squeeze(&joined(&pieces(line, None)))
 }
 
-/// The same of a line of this run, where `recorded` has an id cut short: one in a hundred of those is letters only, and so looks
-/// like a word. Here it is one unless the recorded line says it too.
+/// Normalises an observed line for comparison with a `recorded` line that contains a short id. One in a hundred short
+/// ids has only letters, so a 12-letter word is treated as an id unless `recorded` contains it too.
 fn normalise_beside(recorded: &str, line: &str) -> String {
     squeeze(&joined(&pieces(line, Some(recorded))))
 }
@@ -118,8 +121,10 @@ fn joined(pieces: &[Piece<'_>]) -> String {
     pieces.iter().map(|piece| piece.class.unwrap_or(piece.text)).collect()
 }
 
-/// Output for a report that comes out the same however often the commands are run: tidied, and ids, times and tokens replaced by
-/// their class. Columns, which are as wide as their widest age, stand two blanks apart.
+/// Makes output reproducible for reports.
+///
+/// Applies [`tidy`], replaces ids, times and tokens with placeholders, and separates columns by two spaces, because
+/// their widths depend on the ages in them.
 pub fn steady(output: &str) -> String {
     let line = |line: &str| {
         let joined = joined(&pieces(line, None));
@@ -130,7 +135,7 @@ pub fn steady(output: &str) -> String {
     tidy(output).lines().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Squeezes runs of blanks after the indentation: a column is as wide as its widest cell, which may be an id or an age.
+/// Collapses runs of spaces after the indentation, because a column's width may depend on an id or an age.
 fn squeeze(line: &str) -> String {
     let line = line.trim_end();
     let body = line.trim_start();
@@ -145,7 +150,7 @@ struct Piece<'a> {
     class: Option<&'static str>,
 }
 
-/// The parts of a line. `words`: where these are, whatever else could be an id is one.
+/// Splits a line into pieces. If `words` is given, any id-shaped word that it doesn't contain is treated as an id.
 fn pieces<'a>(line: &'a str, words: Option<&str>) -> Vec<Piece<'a>> {
     let mut out: Vec<Piece<'_>> = Vec::new();
     let mut plain = 0;
@@ -176,7 +181,7 @@ fn pieces<'a>(line: &'a str, words: Option<&str>) -> Vec<Piece<'a>> {
     out
 }
 
-/// The varying value that `text` begins with: its length and class.
+/// Returns the length and placeholder of the run-specific value at the start of `text`.
 fn varying(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
     token(text).or_else(|| time(text)).or_else(|| age(text)).or_else(|| id(text, words))
 }
@@ -196,8 +201,8 @@ fn token(text: &str) -> Option<(usize, &'static str)> {
     (run(rest, |b| b.is_ascii_hexdigit()) == 64).then_some((71, "<digest>"))
 }
 
-/// Object ids: 25 letters and digits for a swarm's objects, 64 hex digits for containers and images, 12 for either
-/// when cut short. Of the latter, letters alone are a word, unless it is known which `words` there are.
+/// Matches an object id: 25 alphanumerics for swarm objects, 64 hex digits for containers and images, or 12 characters
+/// when truncated. Twelve letters count as an id only if `words` is given and doesn't contain them.
 fn id(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
     let len = run(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let ends = text.as_bytes().get(len).is_none_or(|b| !b.is_ascii_alphanumeric());
@@ -208,12 +213,12 @@ fn id(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
         64 if word.bytes().all(|b| b.is_ascii_hexdigit()) => "<long-id>",
         _ => return None,
     };
-    // no word has 25 letters
+    // No word has 25 letters.
     let known = len > 12 || no_word(word) || words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
 }
 
-/// `2026-01-02T03:04:05.678Z`, `2026-01-02 03:04:05 +0000 UTC`
+/// Matches a timestamp such as `2026-01-02T03:04:05.678Z` or `2026-01-02 03:04:05 +0000 UTC`.
 fn time(text: &str) -> Option<(usize, &'static str)> {
     let shape = b"dddd-dd-dd?dd:dd:dd";
     let bytes = text.as_bytes();
@@ -243,10 +248,10 @@ fn time(text: &str) -> Option<(usize, &'static str)> {
     Some((len + if offset { 6 } else { 0 }, "<time>"))
 }
 
-/// Docker's human durations: `3 seconds`, `About a minute ago`, `Less than a second`.
+/// Matches Docker's human-readable durations, such as `3 seconds`, `About a minute ago` or `Less than a second`.
 fn age(text: &str) -> Option<(usize, &'static str)> {
     let fixed = ["Less than a second", "About a minute", "About an hour"].iter().find(|f| {
-        // The first letter is small within a sentence: "Running about a minute ago".
+        // The first letter is lowercase within a sentence: "Running about a minute ago".
         text.get(..f.len()).is_some_and(|t| t.eq_ignore_ascii_case(f))
     });
     let len = match fixed {
@@ -267,7 +272,7 @@ fn age(text: &str) -> Option<(usize, &'static str)> {
     Some((len + if ago { 4 } else { 0 }, "<age>"))
 }
 
-/// Whether one recorded line stands for one observed line.
+/// Returns whether a recorded line matches an observed line.
 pub fn line_matches(recorded: &str, observed: &str) -> bool {
     if recorded == observed || glob(&squeeze(recorded), &squeeze(observed)) {
         return true;
@@ -277,7 +282,7 @@ pub fn line_matches(recorded: &str, observed: &str) -> bool {
         || (normal.contains(SHORT_ID) && glob(&normal, &normalise_beside(recorded, observed)))
 }
 
-/// `[..]` in `pattern` stands for any text.
+/// Matches `text` against `pattern`, in which `[..]` matches any text.
 fn glob(pattern: &str, text: &str) -> bool {
     let mut parts = pattern.split("[..]");
     let first = parts.next().unwrap_or_default();
@@ -293,14 +298,14 @@ fn glob(pattern: &str, text: &str) -> bool {
     rest.ends_with(last)
 }
 
-/// A line that stands for any number of lines.
+/// A recorded line that matches any number of lines.
 pub const ANY_LINES: &str = "...";
 
-/// Whether tidied `observed` output is what `recorded` says, line by line.
+/// Returns whether `observed`, which must have been through [`tidy`], matches `recorded` line by line.
 pub fn matches(recorded: &str, observed: &str) -> bool {
     let recorded: Vec<&str> = lines(recorded);
     let observed: Vec<&str> = lines(observed);
-    // reached[j]: the recorded lines so far can stand for the first j observed lines
+    // `reached[j]` is true if the recorded lines so far can match the first `j` observed lines.
     let mut reached = vec![false; observed.len() + 1];
     if let Some(start) = reached.first_mut() {
         *start = true;
@@ -321,7 +326,7 @@ pub fn matches(recorded: &str, observed: &str) -> bool {
     reached.last().copied().unwrap_or(false)
 }
 
-/// As [`matches`], with the lines in any order. Lines without elision choose first.
+/// Like [`matches()`], but accepts the lines in any order. Lines without wildcards are matched first.
 pub fn matches_unordered(recorded: &str, observed: &str) -> bool {
     let mut open: Vec<&str> = lines(observed);
     let mut recorded = lines(recorded);
@@ -342,10 +347,10 @@ fn lines(text: &str) -> Vec<&str> {
     if text.is_empty() { Vec::new() } else { text.lines().map(str::trim_end).collect() }
 }
 
-/// Which recorded line stands for which observed line: the longest pairing that keeps the order.
+/// Aligns recorded and observed lines by their longest common subsequence.
 pub(crate) fn pair_lines<'r, 'o>(recorded: &'r str, observed: &'o str) -> Vec<(Option<&'r str>, Option<&'o str>)> {
     let (a, b) = (lines(recorded), lines(observed));
-    // Long outputs are not worth a quadratic table; they are then shown whole.
+    // The table is quadratic in size, so long outputs are returned unaligned.
     if a.len().saturating_mul(b.len()) > 1_000_000 {
         return a.into_iter().map(|l| (Some(l), None)).chain(b.into_iter().map(|l| (None, Some(l)))).collect();
     }
@@ -376,7 +381,8 @@ pub(crate) fn pair_lines<'r, 'o>(recorded: &'r str, observed: &'o str) -> Vec<(O
     out
 }
 
-/// The difference for a reader: `-` recorded only, `+` observed only, blank for both; `...` lines are left out.
+/// Formats a diff, with `-` for lines that are only recorded and `+` for lines that are only observed. A `...` line
+/// isn't marked as a difference.
 pub fn difference(recorded: &str, observed: &str) -> String {
     let mut out = Vec::new();
     for (recorded, observed) in pair_lines(recorded, observed) {
@@ -391,10 +397,10 @@ pub fn difference(recorded: &str, observed: &str) -> String {
     out.join("\n")
 }
 
-/// The values of a recording that stand for others in this run: `(recorded, observed)` ids and tokens.
+/// Returns `(recorded, observed)` pairs of the ids and tokens that differ in this run.
 ///
 /// A chapter shows `docker swarm join --token SWMTKN-1-...` with the token that was recorded a block earlier. A learner
-/// copies the token from the own terminal; the runner replaces it by means of these pairs.
+/// copies the token from their own terminal, and the runner substitutes it using these pairs.
 pub fn bindings(recorded: &str, observed: &str) -> Vec<(String, String)> {
     let mut out: Vec<(String, String)> = Vec::new();
     for pair in pair_lines(recorded, observed) {
@@ -411,7 +417,8 @@ pub fn bindings(recorded: &str, observed: &str) -> Vec<(String, String)> {
     out
 }
 
-/// The ids and tokens in a text, each with its class. Ages and times are none: nobody quotes them.
+/// Returns the ids and tokens in `text`, each with its placeholder. Ages and times are excluded, because commands never
+/// quote them.
 pub fn values(text: &str) -> Vec<(&'static str, String)> {
     varying_values(text.lines().flat_map(|line| pieces(line, None)))
 }
@@ -422,14 +429,14 @@ fn varying_values<'a>(pieces: impl IntoIterator<Item = Piece<'a>>) -> Vec<(&'sta
     pieces.into_iter().filter_map(lasting).collect()
 }
 
-/// Replaces in `line` every recorded value by the one of this run; also the first 12 characters of an id, as Docker
-/// shows it cut short.
+/// Replaces each recorded value in `line` with its value in this run, including ids that Docker truncated to 12
+/// characters.
 pub fn substitute(line: &str, bindings: &[(String, String)]) -> String {
     let mut out = line.to_owned();
     for (recorded, observed) in bindings {
         out = out.replace(recorded, observed);
         if let (Some(short), Some(new)) = (recorded.get(..12), observed.get(..12))
-            // only ids are shown cut short; the beginning of a token is that of every token of the same swarm
+            // Only ids are truncated. All tokens of a swarm share the same prefix.
             && matches!(recorded.len(), 25 | 64)
             && no_word(short)
         {

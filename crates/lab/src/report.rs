@@ -1,46 +1,46 @@
-//! What a run found, in the shape that `--format json` prints and every other report is made from.
+//! The results of a run. `--format json` prints these types, and all other reports are derived from them.
 //!
-//! The JSON keeps its meaning while `format_version` stays: keys may be added, none removed or renamed.
+//! Within one `format_version`, keys may be added but never removed, renamed or redefined.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Check, CheckResult, Lab, Status, Step};
 
-/// The version of the report.
+/// The version of the report format.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// One chapter's run.
+/// The report for one chapter.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// [`FORMAT_VERSION`].
+    /// Always [`FORMAT_VERSION`].
     pub format_version: u32,
-    /// The chapter's id, `chapter-3`.
+    /// The chapter's id, such as `chapter-3`.
     pub chapter: String,
     /// Its title.
     pub title: String,
     /// The engine that the lab ran on.
     pub engine: String,
-    /// When it started, RFC 3339.
+    /// The start time, in RFC 3339 format.
     pub started: String,
-    /// How long it took.
+    /// The total duration.
     pub duration_ms: u64,
-    /// Until the cluster was up; part of `duration_ms`.
+    /// The time taken to boot the cluster, which is included in `duration_ms`.
     pub boot_ms: u64,
     /// The whole run's status.
     pub status: Status,
-    /// What stopped the run before its end, if anything did.
+    /// The error that aborted the run, if any.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub trouble: Option<String>,
-    /// Points.
+    /// The points earned and possible.
     pub points: Points,
     /// The steps in order.
     pub steps: Vec<StepReport>,
 }
 
-/// Several chapters' runs, as `run all` prints them.
+/// The reports for several chapters, as `run all` prints them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Reports {
-    /// [`FORMAT_VERSION`].
+    /// Always [`FORMAT_VERSION`].
     pub format_version: u32,
     /// The engine.
     pub engine: String,
@@ -50,16 +50,16 @@ pub struct Reports {
     pub chapters: Vec<Report>,
 }
 
-/// Points earned, out of those that could be. Steps that trouble or a skip kept from being judged count in neither.
+/// The points earned and possible. Steps that were skipped or hit an infrastructure error count towards neither.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Points {
-    /// Earned.
+    /// The points of the steps that passed.
     pub earned: u32,
-    /// Judged.
+    /// The points of the steps that passed or failed.
     pub possible: u32,
 }
 
-/// One step's run.
+/// The report for one step.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StepReport {
     /// The step's id.
@@ -68,60 +68,60 @@ pub struct StepReport {
     pub title: String,
     /// `demo` or `exercise`.
     pub kind: String,
-    /// How it ended.
+    /// The outcome.
     pub status: Status,
-    /// Why it was skipped or in trouble.
+    /// The reason for a skip or an error.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub reason: Option<String>,
-    /// How long it took.
+    /// The step's duration.
     pub duration_ms: u64,
-    /// What it is worth.
+    /// The points that the step is worth.
     pub points: u32,
     /// The commands that ran.
     pub commands: Vec<CommandReport>,
-    /// The checks, those of exit codes and recordings among them.
+    /// The check results, including those for exit codes and recorded output.
     pub checks: Vec<CheckReport>,
 }
 
 /// A command that ran.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CommandReport {
-    /// On this node.
+    /// The node that it ran on.
     pub node: String,
-    /// The shell line.
+    /// The shell command.
     pub command: String,
     /// Its exit code.
     pub exit: i32,
-    /// What it printed, both streams as they came.
+    /// Its standard output and standard error, interleaved.
     pub output: String,
-    /// How long it took.
+    /// Its duration.
     pub duration_ms: u64,
 }
 
 /// One check's result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CheckReport {
-    /// `step-id/1`, or `step-id/exit-2`, `step-id/recording-2` for the second command.
+    /// An id such as `step-id/1`. The second command's implicit checks are `step-id/exit-2` and `step-id/recording-2`.
     pub id: String,
-    /// `api`, `command`, `http`, `file`, `exit` or `recording`.
+    /// `api`, `command`, `http`, `file`, `dns`, `exit` or `recording`.
     pub kind: String,
-    /// What it means.
+    /// The check's description.
     pub words: String,
-    /// How it ended.
+    /// The outcome.
     pub status: Status,
-    /// What was expected.
+    /// A description of the expected value.
     pub expected: String,
-    /// What was seen.
+    /// A description of the observed value.
     pub seen: String,
-    /// What was asked.
+    /// The request, command, URL or file that was checked.
     pub command: String,
-    /// Where to look next, when it does not hold.
+    /// A hint for investigating a failure.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub hint: Option<String>,
 }
 
 impl CheckReport {
-    /// The report of a check of `lab.toml`.
+    /// Creates the report for a check defined in `lab.toml`.
     pub fn new(check: &Check, result: CheckResult) -> Self {
         let kind = match check.kind {
             crate::CheckKind::Api { .. } => "api",
@@ -134,7 +134,7 @@ impl CheckReport {
         Self { hint, ..Self::implied(&check.id, kind, &check.words, result) }
     }
 
-    /// The report of a check that every command has: its exit code, its recording.
+    /// Creates the report for a command's implicit check of its exit code or recorded output.
     pub fn implied(id: &str, kind: &str, words: &str, result: CheckResult) -> Self {
         Self {
             id: id.to_owned(),
@@ -150,7 +150,7 @@ impl CheckReport {
 }
 
 impl StepReport {
-    /// A report of a step without commands or checks yet.
+    /// Creates a step report with no commands or checks yet.
     pub fn new(step: &Step, status: Status, reason: Option<String>) -> Self {
         Self {
             id: step.id.clone(),
@@ -165,7 +165,7 @@ impl StepReport {
         }
     }
 
-    /// Whether later steps can still build on this one: an output that only looks different does not stop them.
+    /// Returns whether later steps can still run. A mismatch with the recorded output doesn't block them.
     pub fn holds(&self) -> bool {
         match self.status {
             Status::Pass => true,
@@ -176,7 +176,7 @@ impl StepReport {
 }
 
 impl Report {
-    /// Sums up the steps of a lab.
+    /// Creates a chapter report from its step reports.
     pub fn new(
         lab: &Lab,
         engine: &str,
@@ -202,14 +202,14 @@ impl Report {
 }
 
 impl Reports {
-    /// Sums up chapters.
+    /// Combines chapter reports.
     pub fn new(engine: &str, chapters: Vec<Report>) -> Self {
         let status = Status::of_all(chapters.iter().map(|c| c.status));
         Self { format_version: FORMAT_VERSION, engine: engine.to_owned(), status, chapters }
     }
 }
 
-/// The points of these steps.
+/// Adds up the points of these steps.
 pub fn points(steps: &[StepReport]) -> Points {
     let mut points = Points::default();
     for step in steps {

@@ -1,31 +1,32 @@
-//! Puts newly observed output into a chapter, changing as little as possible.
+//! Updates a chapter's recorded output, changing as little as possible.
 
 use crate::recording::{bindings, matches, matches_unordered, pair_lines, substitute, tidy};
 use crate::{Diagnostic, Lab, RecordingMode};
 
-/// What a command of a step printed.
+/// The observed output of one of a step's commands.
 #[derive(Debug, Clone)]
 pub struct NewOutput {
-    /// The step.
+    /// The step's id.
     pub step: String,
-    /// Which of its commands, from 0.
+    /// The 0-based index of the command.
     pub command: usize,
-    /// The line as it ran, with the ids and tokens of that run.
+    /// The command as it was executed, with that run's ids and tokens.
     pub ran: String,
     /// Its output.
     pub output: String,
 }
 
-/// The chapter with its recordings brought up to date.
+/// Returns the chapter with updated recordings.
 ///
-/// A recording that still matches stays as it is. In one that does not, lines that still stand for an observed line
-/// stay (with their `[..]`), the others are replaced; lines `...` go, for an author to put back where they belong.
-/// Ids and tokens agree all through the chapter afterwards: new outputs name those of the recordings that stayed, and
-/// commands that quote one that is gone quote the new one.
+/// A recording that still matches is unchanged. Otherwise, matching lines keep their `[..]`, other lines are replaced,
+/// and `...` lines are removed for the author to restore.
+///
+/// Ids and tokens stay consistent across the chapter. New output uses the values from unchanged recordings, and
+/// commands that quote a replaced value get the new one.
 pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutput]) -> Result<String, Vec<Diagnostic>> {
     let mut problems = Vec::new();
     let mut changed: Vec<(core::ops::Range<usize>, String)> = Vec::new();
-    // recorded value -> value of this run, of recordings that stay and of all others
+    // Pairs of (recorded, observed) values, for unchanged recordings and for all others.
     let mut kept: Vec<(String, String)> = Vec::new();
     let mut gone: Vec<(String, String)> = Vec::new();
     for new in outputs {
@@ -48,8 +49,8 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
             problems.push(Diagnostic::new(
                 chapter_path,
                 command.source_line,
-                format!("the output holds a line that reads as a prompt or a fence: `{line}`"),
-                "a command whose output can stand in a `console` block",
+                format!("the output contains a line that looks like a prompt or a code fence: `{line}`"),
+                "a command whose output can be recorded in a `console` block",
             ));
             continue;
         }
@@ -68,7 +69,7 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
     if !problems.is_empty() {
         return Err(problems);
     }
-    // Short ids are left alone: they could be part of something else. `substitute` shortens long ones by itself.
+    // Skip short ids, which could be substrings of something else. `substitute` handles truncated long ids.
     let long = |pairs: &mut Vec<(String, String)>| pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
     long(&mut kept);
     long(&mut gone);

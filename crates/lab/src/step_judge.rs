@@ -12,8 +12,8 @@ use core::time::Duration;
 
 use crate::{Check, CheckKind, CheckResult, Status, Step, StepKind};
 
-/// The most that the time between two rounds counts towards `stable_for`. A crash loop may be running in both of two rounds that
-/// are far apart.
+/// The maximum time between two rounds that counts towards `stable_for`. A crash-looping task may be running in both of
+/// two rounds that are far apart.
 const MAX_GAP: Duration = Duration::from_secs(1);
 /// A swarm that never converges delays a pass by this much, so that an unrelated restart loop can't block an exercise.
 const MAX_CONVERGENCE: Duration = Duration::from_secs(30);
@@ -21,39 +21,39 @@ const MAX_CONVERGENCE: Duration = Duration::from_secs(30);
 pub const PROPAGATION: Duration = Duration::from_secs(3);
 /// On a loaded machine a task's exit is reported late. It's assumed to take up to this many times the API's latency.
 const LAG_FACTOR: u32 = 10;
-/// The most that is allowed for that.
+/// The upper bound on that reporting delay.
 const MAX_LAG: Duration = Duration::from_secs(10);
 
-/// One look at all checks of a step.
+/// One observation of all of a step's checks.
 #[derive(Debug, Clone)]
 pub struct Round {
-    /// When it ended, from any fixed start. It must not go backwards.
+    /// When the round ended, relative to any fixed epoch. It must not decrease.
     pub at: Duration,
     /// One result for each check, in order.
     pub results: Vec<CheckResult>,
-    /// What the swarm is still working on that concerns the step.
+    /// A description of any convergence in progress that affects the step.
     pub activity: Option<String>,
-    /// How long the managers took to report that; a measure of the machine's load.
+    /// How long the managers took to report `activity`, as a measure of the machine's load.
     pub latency: Duration,
 }
 
-/// How long a front end keeps looking at a step that doesn't pass. It never decides what passes.
+/// How long a front end keeps polling a step that doesn't pass. The policy never affects what counts as passing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitPolicy {
     /// Each check gets the timeout of its `eventually`, one after the other.
     Timeouts,
-    /// As long as the swarm is converging.
+    /// Wait as long as the swarm is converging.
     WhileConverging {
-        /// How much longer after that.
+        /// The additional time to wait after it has converged.
         grace: Duration,
-        /// The longest wait in all.
+        /// The maximum total wait.
         limit: Duration,
     },
-    /// Without an end, for a display that follows the learner.
+    /// Wait indefinitely, for a live display of the learner's progress.
     Forever,
 }
 
-/// Where a step stands after a round.
+/// The state of a step after a round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// The step passes.
@@ -90,7 +90,7 @@ pub struct StepJudge {
     first: Option<Duration>,
     previous: Option<Duration>,
     last_activity: Option<Duration>,
-    /// Since when all checks have been passing.
+    /// When all checks started passing together.
     all_since: Option<Duration>,
     lag: Duration,
     expired: bool,
@@ -101,7 +101,7 @@ fn passes(result: &CheckResult) -> bool {
 }
 
 impl StepJudge {
-    /// A judge of the step's checks.
+    /// Creates a judge for the step's checks.
     pub fn new(step: &Step, policy: WaitPolicy) -> Self {
         Self {
             checks: step.checks.clone(),
@@ -118,12 +118,12 @@ impl StepJudge {
         }
     }
 
-    /// The checks that each round must observe.
+    /// Returns the checks that each round must observe.
     pub fn checks(&self) -> &[Check] {
         &self.checks
     }
 
-    /// Whether a round with these results needs its `activity`, which costs requests to find out.
+    /// Returns whether a round with these results needs its `activity`, which takes extra requests to determine.
     pub fn needs_activity(&self, results: &[CheckResult]) -> bool {
         match results.iter().all(passes) {
             true => self.is_exercise,
@@ -131,13 +131,13 @@ impl StepJudge {
         }
     }
 
-    /// The pause between two rounds that the checks ask for.
+    /// Returns the polling interval that the checks ask for.
     pub fn interval(&self) -> Duration {
         let intervals = self.checks.iter().filter_map(|check| Some(check.eventually?.interval));
         intervals.min().unwrap_or(Duration::from_millis(250)).min(MAX_GAP)
     }
 
-    /// Takes in a round.
+    /// Records a round and returns the step's new state.
     pub fn observe(&mut self, round: Round) -> Standing {
         let now = round.at;
         let first = *self.first.get_or_insert(now);
@@ -176,7 +176,8 @@ impl StepJudge {
         }
     }
 
-    /// The results of the last round. A check that hasn't lasted its `stable_for` yet has not passed.
+    /// Returns the results of the last round. A check that hasn't yet passed for its whole `stable_for` is reported as
+    /// failed.
     pub fn results(&self) -> Vec<CheckResult> {
         let result = |(at, result): (usize, &CheckResult)| match result.status {
             Status::Pass if !self.has_lasted(at) => {
@@ -196,7 +197,7 @@ impl StepJudge {
     fn has_lasted(&self, at: usize) -> bool {
         let skipped = self.results.get(at).is_some_and(|result| result.status == Status::Skip);
         let (History { passing, since, .. }, stable_for) = (&self.history[at], self.stable_for(at));
-        // The lag only has to go by. Counting it in observed time would take a slow machine many more rounds.
+        // The lag is measured in elapsed time. Using observed time would take a slow machine many more rounds.
         let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
         let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
         passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))
@@ -210,7 +211,7 @@ impl StepJudge {
         quiet || self.all_since.is_some_and(|since| now >= since + MAX_CONVERGENCE)
     }
 
-    /// The first check that hasn't passed and still has time.
+    /// Returns the first check that hasn't passed and still has time.
     fn next_to_wait_for(&self) -> Option<usize> {
         let timeout = |at: usize| self.checks[at].eventually.map_or(Duration::ZERO, |rule| rule.timeout);
         (0..self.checks.len()).find(|at| !self.has_lasted(*at) && self.history[*at].waited < timeout(*at))

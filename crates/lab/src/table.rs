@@ -1,6 +1,7 @@
-//! A reader over a parsed TOML table that remembers where everything stands, says what is wrong in one voice, and goes
-//! on reading, so that an author sees all mistakes at once. `lab.toml` is read by it, and whatever other file an author
-//! writes beside it.
+//! A typed reader for TOML tables, used for `lab.toml` and other author-written files.
+//!
+//! It reports errors with line numbers in a uniform format, and continues after each one so that the author sees them
+//! all in one run.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use toml::de::{DeTable, DeValue};
 use crate::diagnostic::{Diagnostic, Lines};
 use crate::{duration::parse_duration, limits};
 
-/// Where diagnostics about one file go.
+/// Collects the diagnostics for one file.
 #[derive(Debug)]
 pub struct Sink<'a> {
     pub(crate) file: &'a str,
@@ -20,39 +21,39 @@ pub struct Sink<'a> {
 }
 
 impl<'a> Sink<'a> {
-    /// For diagnostics about `text`, which messages call `file`.
+    /// Creates a sink for `text`, which diagnostics refer to as `file`.
     pub fn new(file: &'a str, text: &str, found: &'a mut Vec<Diagnostic>) -> Self {
         Self { file, lines: Lines::new(text), found }
     }
 
-    /// The line, from 1, that holds the byte at `offset`.
+    /// Returns the 1-based line that contains the byte at `offset`.
     pub fn line(&self, offset: usize) -> usize {
         self.lines.at(offset)
     }
 
-    /// Notes a mistake.
+    /// Reports an error.
     pub fn say(&mut self, line: usize, found: impl Into<String>, expected: impl Into<String>) {
         self.found.push(Diagnostic::new(self.file, line, found, expected));
     }
 }
 
-/// One table, with the name by which messages call it.
+/// A TOML table with a name for diagnostics.
 #[derive(Debug)]
 pub struct Table<'t, 'i> {
-    /// How messages call it: `[[step]] scale`.
+    /// The table's name in diagnostics, such as `[[step]] scale`.
     pub name: String,
-    /// Where it begins, from 1.
+    /// The 1-based line on which the table starts.
     pub line: usize,
     map: &'t DeTable<'i>,
 }
 
 impl<'t, 'i> Table<'t, 'i> {
-    /// A reader of `map`, which begins at `line`.
+    /// Creates a reader for `map`, which starts on `line`.
     pub fn new(name: impl Into<String>, line: usize, map: &'t DeTable<'i>) -> Self {
         Self { name: name.into(), line, map }
     }
 
-    /// Complains about every key outside `known`.
+    /// Reports every key that isn't in `known`.
     pub fn only(&self, known: &[&str], sink: &mut Sink<'_>) {
         for key in self.map.keys() {
             let name: &str = key.get_ref();
@@ -66,38 +67,38 @@ impl<'t, 'i> Table<'t, 'i> {
         }
     }
 
-    /// Whether the key is there.
+    /// Returns whether the table contains `key`.
     pub fn has(&self, key: &str) -> bool {
         self.map.contains_key(key)
     }
 
-    /// The line of the value of `key`; the table's own where there is none.
+    /// Returns the line of the value of `key`, or the table's line if the key is missing.
     pub fn line_of(&self, key: &str, sink: &Sink<'_>) -> usize {
         self.map.get(key).map_or(self.line, |v| sink.lines.at(v.span().start))
     }
 
-    /// The value of `key` as it was parsed.
+    /// Returns the unconverted value of `key`.
     pub fn raw(&self, key: &str) -> Option<&'t Spanned<DeValue<'i>>> {
         self.map.get(key)
     }
 
-    /// All keys with their values.
+    /// Iterates over all keys and values.
     pub fn entries(&self) -> impl Iterator<Item = (&str, &'t Spanned<DeValue<'i>>)> {
         self.map.iter().map(|(k, v)| (k.get_ref().as_ref(), v))
     }
 
-    /// Says that `key` is missing.
+    /// Reports that `key` is missing.
     pub fn missing(&self, key: &str, expected: &str, sink: &mut Sink<'_>) {
         sink.say(self.line, format!("{} has no `{key}`", self.name), expected);
     }
 
-    /// Says that `value`, which `key` has, is not what was expected.
+    /// Reports that `value` is invalid for `key`.
     pub fn wrong(&self, key: &str, value: &Spanned<DeValue<'_>>, expected: &str, sink: &mut Sink<'_>) {
         let line = sink.lines.at(value.span().start);
         sink.say(line, format!("`{key}` in {} is {}", self.name, describe(value.get_ref())), expected);
     }
 
-    /// A text that is not empty.
+    /// Reads a non-empty string.
     pub fn text(&self, key: &str, sink: &mut Sink<'_>) -> Option<String> {
         let value = self.map.get(key)?;
         match value.get_ref().as_str() {
@@ -106,18 +107,18 @@ impl<'t, 'i> Table<'t, 'i> {
                 None
             }
             Some(text) if text.trim().is_empty() => {
-                self.wrong(key, value, "a text that is not empty", sink);
+                self.wrong(key, value, "a non-empty string", sink);
                 None
             }
             Some(text) => Some(text.to_owned()),
             None => {
-                self.wrong(key, value, "a text in quotes", sink);
+                self.wrong(key, value, "a quoted string", sink);
                 None
             }
         }
     }
 
-    /// A text out of a small set of names.
+    /// Reads a string that must be one of the names in `of`, and returns the corresponding value.
     pub fn choice<T: Copy>(&self, key: &str, of: &[(&str, T)], sink: &mut Sink<'_>) -> Option<T> {
         let value = self.map.get(key)?;
         let names: Vec<&str> = of.iter().map(|(n, _)| *n).collect();
@@ -135,7 +136,7 @@ impl<'t, 'i> Table<'t, 'i> {
         hit
     }
 
-    /// `true` or `false`.
+    /// Reads a boolean.
     pub fn flag(&self, key: &str, sink: &mut Sink<'_>) -> Option<bool> {
         let value = self.map.get(key)?;
         let flag = value.get_ref().as_bool();
@@ -145,7 +146,7 @@ impl<'t, 'i> Table<'t, 'i> {
         flag
     }
 
-    /// A whole number within `range`.
+    /// Reads an integer within `range`.
     pub fn integer(&self, key: &str, range: core::ops::RangeInclusive<i64>, sink: &mut Sink<'_>) -> Option<i64> {
         let value = self.map.get(key)?;
         let number = integer(value.get_ref()).filter(|n| range.contains(n));
@@ -155,7 +156,7 @@ impl<'t, 'i> Table<'t, 'i> {
         number
     }
 
-    /// A time such as `"30s"`, no longer than `most`.
+    /// Reads a duration such as `"30s"`, no longer than `most`.
     pub fn duration(&self, key: &str, most: Duration, sink: &mut Sink<'_>) -> Option<Duration> {
         let value = self.map.get(key)?;
         let read = value.get_ref().as_str().and_then(parse_duration).filter(|d| *d <= most);
@@ -164,17 +165,17 @@ impl<'t, 'i> Table<'t, 'i> {
             self.wrong(
                 key,
                 value,
-                &format!("a time in quotes such as \"500ms\", \"30s\" or \"2m\", at most {most}"),
+                &format!("a quoted duration such as \"500ms\", \"30s\" or \"2m\", at most {most}"),
                 sink,
             );
         }
         read
     }
 
-    /// A list of at most `most` texts.
+    /// Reads a list of at most `most` strings.
     pub fn texts(&self, key: &str, most: usize, sink: &mut Sink<'_>) -> Option<Vec<String>> {
         let value = self.map.get(key)?;
-        let expected = format!("a list of at most {most} texts");
+        let expected = format!("a list of at most {most} strings");
         let Some(array) = value.get_ref().as_array().filter(|a| a.len() <= most) else {
             self.wrong(key, value, &expected, sink);
             return None;
@@ -189,7 +190,7 @@ impl<'t, 'i> Table<'t, 'i> {
         Some(out)
     }
 
-    /// A table within this one.
+    /// Reads a nested table.
     pub fn table(&self, key: &str, sink: &mut Sink<'_>) -> Option<Table<'t, 'i>> {
         let value = self.map.get(key)?;
         let line = sink.lines.at(value.span().start);
@@ -202,11 +203,11 @@ impl<'t, 'i> Table<'t, 'i> {
         }
     }
 
-    /// The tables of `[[key]]`.
+    /// Reads the array of tables `[[key]]`.
     pub fn tables(&self, key: &str, most: usize, sink: &mut Sink<'_>) -> Vec<Table<'t, 'i>> {
         let Some(value) = self.map.get(key) else { return Vec::new() };
         let Some(array) = value.get_ref().as_array() else {
-            self.wrong(key, value, &format!("tables, each begun by `[[{key}]]`"), sink);
+            self.wrong(key, value, &format!("tables that each start with `[[{key}]]`"), sink);
             return Vec::new();
         };
         if array.len() > most {
@@ -223,19 +224,19 @@ impl<'t, 'i> Table<'t, 'i> {
         out
     }
 
-    /// `requires = ["vip"]`
+    /// Reads `requires = ["vip"]`.
     pub(crate) fn features(&self, known: &[&str], sink: &mut Sink<'_>) -> Vec<String> {
         let asked = self.texts("requires", known.len(), sink).unwrap_or_default();
         let line = self.line_of("requires", sink);
         for name in asked.iter().filter(|n| !known.contains(&n.as_str())) {
             let found = format!("`requires` of {} names `{}`", self.name, cut(name));
-            let diagnostic = Diagnostic::new(sink.file, line, found, format!("some of {}", list(known)));
+            let diagnostic = Diagnostic::new(sink.file, line, found, format!("one or more of {}", list(known)));
             sink.found.push(diagnostic.did_you_mean(name, known.iter().copied()));
         }
         asked
     }
 
-    /// `skip = { dockerd = "reason" }`
+    /// Reads `skip = { dockerd = "reason" }`.
     pub(crate) fn skips(&self, engines: &[&str], sink: &mut Sink<'_>) -> BTreeMap<String, String> {
         let Some(table) = self.table("skip", sink) else { return BTreeMap::new() };
         table.only(engines, sink);
@@ -249,7 +250,7 @@ pub(crate) fn integer(value: &DeValue<'_>) -> Option<i64> {
     i64::from_str_radix(number.as_str(), number.radix()).ok()
 }
 
-/// What a value is, for messages.
+/// Describes a value for diagnostics.
 pub fn describe(value: &DeValue<'_>) -> String {
     match value {
         DeValue::String(text) => format!("\"{}\"", cut(text)),
@@ -262,7 +263,7 @@ pub fn describe(value: &DeValue<'_>) -> String {
     }
 }
 
-/// The beginning of a text, short enough for a message.
+/// Truncates `text` to a length that fits in a message.
 pub fn cut(text: &str) -> String {
     let mut out: String = text.chars().take(60).collect();
     if out.len() < text.len() {

@@ -7,50 +7,51 @@ use std::collections::BTreeSet;
 
 use crate::{Check, CheckKind, LAB_NODE, Lab, Step, StepKind};
 
-/// So many demos ahead are watched. Further ones say little: "five are running" can be true long before its turn.
+/// The number of upcoming demos to watch. Later ones are unreliable: "five tasks are running" may be true long before
+/// that step.
 const AHEAD: usize = 3;
 
-/// What an observation brought to light.
+/// The progress that an observation revealed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Found {
-    /// This demo, and with it those before it, has come true.
+    /// This demo is done, and so are the ones before it.
     Done(String),
-    /// The starting situation of this exercise is there.
+    /// This exercise's starting state was observed.
     Begun(String),
 }
 
-/// Remembers which steps were seen not to hold.
+/// Remembers the steps whose checks were observed to fail.
 #[derive(Debug, Default)]
 pub struct Tracker {
     failed: BTreeSet<String>,
 }
 
-/// What the caller knows of a step.
+/// The caller's recorded state for a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Known {
-    /// It is done or skipped.
+    /// The step is done or skipped.
     pub done: bool,
-    /// Its starting situation was seen.
+    /// Its starting state was observed.
     pub begun: bool,
-    /// What it breaks was broken.
+    /// Its fault was injected.
     pub struck: bool,
 }
 
 impl Step {
-    /// Whether the state of the cluster tells that its learner did it. One that does not only shows something, or is
-    /// told by its faults alone.
+    /// Returns whether the cluster's state shows that the learner did this step. If not, the step is read-only or can
+    /// only be recognised by its faults.
     pub fn tells(&self) -> bool {
         !telling(self).is_empty()
     }
 
-    /// Whether its learner is to keep something as it was. That holds before they have done anything, and says nothing until what
-    /// they do has taken effect.
+    /// Returns whether the exercise requires something to stay unchanged. Such a check passes from the start, so it's
+    /// meaningless until the learner's commands have taken effect.
     #[deprecated(note = "`StepJudge` waits for an exercise's commands to take effect")]
     pub fn denies(&self) -> bool {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
     }
 
-    /// What its commands do to the nodes from the learner's own machine, by `swarmlab fault` or `swarmlab backup`: `kill worker1`.
+    /// Returns the arguments of the step's `swarmlab fault` and `swarmlab backup` commands, such as `kill worker1`.
     pub fn faults(&self) -> impl Iterator<Item = &str> {
         let own = self.commands.iter().filter(|command| command.node == LAB_NODE);
         own.filter_map(|command| Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim()))
@@ -58,8 +59,8 @@ impl Step {
 }
 
 impl Tracker {
-    /// The steps to look at now, each with the checks that tell something of it: demos ahead of the last step that is
-    /// done, and the starting situations of exercises that have not begun.
+    /// Returns the steps to poll, each with its relevant checks: the demos after the last finished step, and the
+    /// starting states of exercises that haven't begun.
     pub fn asks<'l>(lab: &'l Lab, known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
         let front = lab.steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
         let ahead = lab.steps.iter().skip(front);
@@ -79,7 +80,7 @@ impl Tracker {
             .collect()
     }
 
-    /// Takes in whether all checks of a step that was asked for hold now.
+    /// Records whether all the polled checks of a step currently pass.
     #[deprecated(note = "report a `ProgressEvent` to `Progress`")]
     pub fn observe(&mut self, step: &Step, holds: bool) -> Option<Found> {
         match (step.kind, holds) {
@@ -94,8 +95,8 @@ impl Tracker {
     }
 }
 
-/// The checks that fail before the step and are cheap enough to be made every moment. Without one that fails, nothing
-/// can be told.
+/// Returns the checks that fail before the step, provided that all are cheap enough to poll continuously. An empty list
+/// means that the step can't be detected.
 fn telling(step: &Step) -> Vec<&Check> {
     let cheap = |check: &&Check| matches!(check.kind, CheckKind::Api { .. });
     let checks: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();

@@ -1,4 +1,4 @@
-//! Joins the two sides of a lab: every block its `[[step]]`, every `[[step]]` its block, every name one that exists.
+//! Links a chapter's blocks with the `[[step]]` tables of its `lab.toml`, and validates references to steps and nodes.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(crate) fn join(
         found.push(Diagnostic::new(
             chapter_path,
             1,
-            "no step in the chapter",
+            "the chapter has no steps",
             "at least one block such as ```console {step=create-service}",
         ));
     }
@@ -36,8 +36,8 @@ pub(crate) fn join(
     let mut needs_lines: BTreeMap<String, usize> = BTreeMap::new();
     for block in blocks {
         if let Some(first) = steps.iter().find(|s| s.id == block.id) {
-            let text = format!("a second block of step `{}`, after line {}", block.id, first.line);
-            found.push(Diagnostic::new(chapter_path, block.line, text, "an id of its own for each block"));
+            let text = format!("duplicate block for step `{}` (first defined on line {})", block.id, first.line);
+            found.push(Diagnostic::new(chapter_path, block.line, text, "a unique id for each block"));
             continue;
         }
         let Some(twin) = files.remove(&block.id) else {
@@ -65,7 +65,7 @@ pub(crate) fn join(
     Some(Lab { slug: file.slug.unwrap_or_else(|| id.clone()), id, title: file.title, cluster, steps })
 }
 
-/// `labs/chapter-3/lab.toml` is the lab `chapter-3`.
+/// Derives the lab's id from its directory, such as `chapter-3` for `labs/chapter-3/lab.toml`.
 fn lab_id(lab_path: &str, chapter_path: &str) -> String {
     let folder = lab_path.rsplit(['/', '\\']).nth(1).filter(|f| !f.is_empty() && *f != ".");
     let stem = chapter_path.rsplit(['/', '\\']).next().unwrap_or_default().trim_end_matches(".md");
@@ -127,12 +127,12 @@ fn one(
             return None;
         }
         (Body::Exercise(_), StepKind::Demo) => {
-            let text = format!("the block `{id}` is an `exercise`, its [[step]] in {lab_path} is a demo");
+            let text = format!("the block `{id}` is an `exercise`, but its [[step]] in {lab_path} is a demo");
             found.push(Diagnostic::new(
                 chapter_path,
                 block.line,
                 text,
-                "`kind = \"exercise\"` there, or a `console` block here",
+                "`kind = \"exercise\"` in lab.toml, or a `console` block in the chapter",
             ));
             return None;
         }
@@ -140,7 +140,7 @@ fn one(
     let default_node = twin.node.clone().or_else(|| commands.last().map(|c| c.node.clone()).filter(|n| n != LAB_NODE));
     let (mut given, mut checks) = (twin.given, twin.checks);
     for check in given.iter_mut().chain(&mut checks).filter(|c| c.node.is_empty()) {
-        // Most of what checks read is the swarm's state, which only managers tell.
+        // Most API checks read swarm state, which only managers serve.
         let asks_manager = matches!(check.kind, crate::CheckKind::Api { .. });
         check.node = match &default_node {
             Some(node) if !asks_manager || twin.node.is_some() || node.starts_with("manager") => node.clone(),
@@ -173,21 +173,21 @@ fn one(
     })
 }
 
-/// `needs` may only name steps, and following it must end.
+/// Verifies that `needs` only names earlier steps.
 fn needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize>, found: &mut Vec<Diagnostic>) {
     let line = |id: &str| lines.get(id).copied().unwrap_or(1);
     for (at, step) in steps.iter().enumerate() {
         for need in &step.needs {
             match steps.iter().position(|s| s.id == *need) {
                 None => {
-                    let text = format!("step `{}` needs `{need}`, which is no step", step.id);
+                    let text = format!("step `{}` needs `{need}`, which doesn't exist", step.id);
                     let others = steps.iter().map(|s| s.id.as_str()).filter(|id| *id != step.id);
                     let diagnostic =
                         Diagnostic::new(lab_path, line(&step.id), text, "ids of steps that come before it");
                     found.push(diagnostic.did_you_mean(need, others));
                 }
                 Some(there) if there >= at => {
-                    let kind = if reaches(steps, need, &step.id) { "a circle" } else { "a later step" };
+                    let kind = if reaches(steps, need, &step.id) { "a dependency cycle" } else { "a later step" };
                     let text = format!("step `{}` needs `{need}`: {kind}", step.id);
                     found.push(Diagnostic::new(
                         lab_path,
@@ -229,7 +229,7 @@ fn nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], f
             _ => format!("one of {}", names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ")),
         };
         let diagnostic =
-            Diagnostic::new(file, line, format!("the node `{node}`"), format!("{all} ([cluster] of lab.toml)"));
+            Diagnostic::new(file, line, format!("unknown node `{node}`"), format!("{all} ([cluster] of lab.toml)"));
         found.push(diagnostic.did_you_mean(node, names.iter().map(String::as_str)));
     };
     for step in steps {
@@ -240,7 +240,7 @@ fn nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], f
             ask(lab_path, command.source_line, &command.node, true);
         }
         for check in step.given.iter().chain(&step.checks) {
-            // the learner's own machine has a client for published ports, and nothing else that is the lab's
+            // The learner's machine can only be used to send requests to published ports.
             let asks = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
             ask(lab_path, check.line, &check.node, asks);
         }

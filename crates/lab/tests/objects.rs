@@ -95,7 +95,7 @@ fn mistakes_in_objects_and_examples_are_named() {
         ("kind = \"service\"\n", "has no `name`"),
         ("kind = \"swarm\"\nexpect = { manager = [] }\n", "did you mean `managers`"),
         ("kind = \"swarm\"\n[[step.wrong]]\nname = \"n\"\nrun = \"x\"\nfails = 2\n", "from 1 to 1"),
-        ("kind = \"swarm\"\n[[step.alternative]]\nname = \"n\"\nrun = \"worker9$ x\"\n", "the node `worker9`"),
+        ("kind = \"swarm\"\n[[step.alternative]]\nname = \"n\"\nrun = \"worker9$ x\"\n", "unknown node `worker9`"),
     ] {
         let found = source(rest).parse(false).unwrap_err()[0].to_string();
         assert!(found.contains(wanted), "{found}");

@@ -1,4 +1,4 @@
-//! The parser against chapters and labs, right and wrong: every mistake is told with file and line.
+//! Tests the parser with valid and invalid labs. Every error must be reported with its file and line.
 #![allow(clippy::unwrap_used)]
 
 use lab::{
@@ -18,7 +18,7 @@ fn text(diagnostics: &[Diagnostic]) -> String {
     diagnostics.iter().map(|d| format!("{d}\n")).collect()
 }
 
-/// The sample with `from` replaced by `to` in the chapter or the lab, and what the parser says about it.
+/// Replaces `from` with `to` in the sample chapter or lab, and returns the parser's diagnostics.
 fn mistake(from: &str, to: &str) -> String {
     assert!(CHAPTER.contains(from) || LAB.contains(from), "{from:?} is not in the sample");
     let chapter = CHAPTER.replacen(from, to, 1);
@@ -48,7 +48,7 @@ fn needs_default_to_the_step_before_and_are_followed_through() {
     assert_eq!(before, ["look", "refused"]);
 }
 
-/// Each mistake with the beginning of what is said about it.
+/// Each case is an edit to the sample, with fragments of the expected diagnostics.
 #[test]
 fn every_mistake_is_told_with_file_line_and_expectation() {
     let cases: &[(&str, &str, &[&str])] = &[
@@ -61,20 +61,20 @@ fn every_mistake_is_told_with_file_line_and_expectation() {
                 "l/lab.toml:10: [[step]] `look` has no block",
             ],
         ),
-        ("{step=refused}", "{step=look}", &["c.md:16: a second block of step `look`, after line 7"]),
+        ("{step=refused}", "{step=look}", &["c.md:16: duplicate block for step `look` (first defined on line 7)"]),
         (
             "```console {step=look}",
             "```consol {step=look}",
             &["c.md:7: a step block of language `consol`", "did you mean `console`?"],
         ),
         ("{step=look}", "{step=look,node=x}", &["c.md:7: unknown attribute `node=x`"]),
-        ("{step=look}", "{step=Look}", &["c.md:7: the step id `Look`", "expected: an id of at most 40"]),
+        ("{step=look}", "{step=Look}", &["c.md:7: invalid step id `Look`", "expected: an id of at most 40"]),
         ("manager1$ docker node ls", "$ docker node ls", &["c.md:8: a prompt without a node in step `look`"]),
         ("manager1$ docker node ls", "manager1$ docker node \\", &["c.md:8: a command in step `look` ends in `\\`"]),
         (
             "manager1$ docker node ls",
             "manager2$ docker node ls",
-            &["c.md:8: the node `manager2`", "did you mean `manager1`?"],
+            &["c.md:8: unknown node `manager2`", "did you mean `manager1`?"],
         ),
         ("manager1$ docker node ls\n", "", &["c.md:8: output before any command in step `look`"]),
         ("replicas.\n```\n", "replicas.\n", &["c.md:21: the block of step `scale` is not closed"]),
@@ -84,12 +84,8 @@ fn every_mistake_is_told_with_file_line_and_expectation() {
             &["c.md:18: the step `refused` is indented"],
         ),
         ("title = \"A sample\"\n", "", &["l/lab.toml:1: lab.toml has no `title`"]),
-        (
-            "format_version = 1",
-            "format_version = 2",
-            &["l/lab.toml:1: a `format_version` that this swarmlab does not know"],
-        ),
-        ("format_version = 1", "format_version = ", &["l/lab.toml:1: no valid TOML"]),
+        ("format_version = 1", "format_version = 2", &["l/lab.toml:1: unsupported `format_version`"]),
+        ("format_version = 1", "format_version = ", &["l/lab.toml:1: invalid TOML"]),
         ("workers = 1", "wokers = 1", &["l/lab.toml:7: unknown key `wokers`", "did you mean `workers`?"]),
         (
             "workers = 1",
@@ -102,22 +98,26 @@ fn every_mistake_is_told_with_file_line_and_expectation() {
             &["l/lab.toml:8: `GPU` in `generic_resources`", "GPU=2"],
         ),
         ("managers = 1", "managers = 9", &["l/lab.toml:6: `managers`", "a whole number from 1 to 7"]),
-        ("id = \"refused\"", "id = \"look\"", &["l/lab.toml:23: a second [[step]] `look`, after line 10"]),
+        ("id = \"refused\"", "id = \"look\"", &["l/lab.toml:23: duplicate [[step]] `look` (first defined on line 10)"]),
         (
             "needs = []\nexit = 1",
             "needs = [\"lok\"]\nexit = 1",
-            &["l/lab.toml:25: step `refused` needs `lok`, which is no step", "did you mean `look`?"],
+            &["l/lab.toml:25: step `refused` needs `lok`, which doesn't exist", "did you mean `look`?"],
         ),
         (
             "needs = []\nexit = 1",
             "needs = [\"scale\"]\nexit = 1",
             &["l/lab.toml:25: step `refused` needs `scale`: a later step"],
         ),
-        ("needs = []\npoints", "needs = [\"scale\"]\npoints", &["l/lab.toml:32: step `scale` needs `scale`: a circle"]),
+        (
+            "needs = []\npoints",
+            "needs = [\"scale\"]\npoints",
+            &["l/lab.toml:32: step `scale` needs `scale`: a dependency cycle"],
+        ),
         ("exit = 1", "exit = 300", &["l/lab.toml:26: `exit` in [[step]] `refused` is the number 300"]),
         ("exit = 1", "exit = [1, 0]", &["`exit` of [[step]] `refused` lists 2 codes for 1 commands"]),
         ("points = 2", "points = -1", &["l/lab.toml:33: `points`"]),
-        ("timeout = \"60s\"", "timeout = 60", &["l/lab.toml:34: `timeout`", "a time in quotes"]),
+        ("timeout = \"60s\"", "timeout = 60", &["l/lab.toml:34: `timeout`", "a quoted duration"]),
         ("timeout = \"60s\"", "timeout = \"60h\"", &["at most 10m"]),
         (
             "kind = \"exercise\"",
@@ -171,7 +171,7 @@ fn every_mistake_is_told_with_file_line_and_expectation() {
 #[test]
 fn a_chapter_without_steps_is_refused() {
     let said = text(&parse("c.md", "# Nothing\n", "l/lab.toml", LAB).unwrap_err());
-    assert!(said.contains("c.md:1: no step in the chapter"), "{said}");
+    assert!(said.contains("c.md:1: the chapter has no steps"), "{said}");
 }
 
 #[test]
@@ -227,7 +227,7 @@ fn a_list_of_tasks_is_counted_and_each_is_judged() {
     assert_eq!(tasks(&["running", "running", "starting"]), Status::Fail);
 }
 
-/// The sample lab with this as the only check of its step `look`.
+/// Parses the sample lab with `toml` as the only check of its `look` step.
 fn with_check(toml: &str) -> Result<Check, String> {
     let from = LAB.find("kind = \"api\"").unwrap();
     let to = LAB.find("[[step]]\nid = \"refused\"").unwrap();
@@ -260,7 +260,7 @@ fn outputs_of_many_runs_are_judged_as_a_distribution() {
     let runs = |first: usize| Observation::Output((0..10).map(|at| ran(if at < first { "a" } else { "b" })).collect());
     let fair = judge(&check, &runs(7));
     assert_eq!((fair.status, fair.seen.as_str()), (Status::Pass, "\"a\" (7 of 10), \"b\" (3 of 10)"));
-    assert_eq!(fair.expected, "the outputs of 10 runs: 2 different ones and each different one's share at least 0.3");
+    assert_eq!(fair.expected, "the outputs of 10 runs: 2 different ones and each distinct value's share at least 0.3");
     assert_eq!(judge(&check, &runs(8)).status, Status::Fail);
     assert_eq!(judge(&check, &runs(10)).status, Status::Fail);
     let mut broken = vec![ran("a"), Ran { exit: 3, stderr: "gone".into(), ..ran("") }];
@@ -290,7 +290,7 @@ fn a_name_server_s_answer_is_a_sorted_list_and_an_unknown_name_an_empty_one() {
         ("container = \"c\"\nname = \"web\"\nrecord = \"MX\"", "`record = \"MX\"`"),
         ("container = \"c\"\nname = \"web\"\nrecord = \"PTR\"", "an address such as"),
         ("container = \"c\"\nname = \"10.0.0.1\"", "a name such as"),
-        ("container = \"c'\"\nname = \"web\"", "how the container's name begins"),
+        ("container = \"c'\"\nname = \"web\"", "a container name prefix"),
     ] {
         let said = dns(more).unwrap_err();
         assert!(said.contains(told), "{more}: {said}");
@@ -305,7 +305,7 @@ fn http_is_asked_from_a_node_a_container_or_the_learner_s_machine() {
     assert_eq!(asked(""), "manager1: GET http://web/");
     assert_eq!(asked("container = \"client\"\nrequests = 3"), "manager1: GET http://web/ in container client, 3 times");
     assert_eq!(asked("node = \"lab\""), "your machine: GET http://web/");
-    assert!(http("node = \"lab\"\ncontainer = \"c\"").unwrap_err().contains("the node `lab`"));
+    assert!(http("node = \"lab\"\ncontainer = \"c\"").unwrap_err().contains("unknown node `lab`"));
     assert!(with_check("kind = \"api\"\npath = \"/info\"\nnode = \"lab\"\nwords = \"w\"").is_err());
 }
 

@@ -14,7 +14,7 @@ const WAITS: [WaitPolicy; 3] = [
     WaitPolicy::Forever,
 ];
 
-/// An exercise with one check for each `stable_for`, given in ticks.
+/// Builds an exercise with one check for each `stable_for`, given in ticks.
 fn exercise(stable_for: &[u32]) -> Step {
     let check = |ticks: &u32| {
         let rule = format!("{{ timeout = \"5s\", stable_for = \"{}ms\" }}", (TICK * *ticks).as_millis());
@@ -37,7 +37,7 @@ fn round(at: Duration, passes: &[bool], busy: bool) -> Round {
     Round { at, results: passes.iter().map(result).collect(), activity, latency: Duration::ZERO }
 }
 
-/// The tick at which the judge reaches a verdict, with the verdict and the checks' statuses.
+/// Returns the tick at which the judge reaches a verdict, with the verdict and the checks' statuses.
 fn verdict(
     step: &Step,
     policy: WaitPolicy,

@@ -1,5 +1,7 @@
-//! What students pack, unpacked in memory: `.zip`, `.tar.gz`, `.tar` or a single file. Told by the first bytes, since names
-//! lie. Nothing is written anywhere, links are refused, and limits hold whatever an archive says of itself.
+//! Unpacks submissions in memory: `.zip`, `.tar.gz`, `.tar` or a single file.
+//!
+//! The format is detected from magic bytes, because file names are unreliable. Nothing is written to disk, links are
+//! rejected, and size limits apply regardless of the sizes that an archive declares.
 
 mod pack;
 mod tar;
@@ -14,8 +16,10 @@ use crate::limits;
 
 pub use pack::{pack, pack_with};
 
-/// Unpacks `bytes`, the content of the file `name`. Whatever is no archive is a folder of this one file. What cannot be taken
-/// out is told, and the rest is there.
+/// Unpacks `bytes`, the content of the file `name`.
+///
+/// A file that isn't an archive is returned as the only entry. Entries that can't be extracted are reported and
+/// skipped.
 pub fn unpack(name: &str, bytes: &[u8]) -> (Files, Vec<Diagnostic>) {
     let mut files = Files::new();
     let mut found = Vec::new();
@@ -24,7 +28,7 @@ pub fn unpack(name: &str, bytes: &[u8]) -> (Files, Vec<Diagnostic>) {
 }
 
 fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) {
-    let refused = |what: &str| Diagnostic::new(name, 1, what, "a .zip or .tar.gz, or the files themselves");
+    let refused = |what: &str| Diagnostic::new(name, 1, what, "a .zip or .tar.gz archive, or the unpacked files");
     let result = match bytes {
         [b'P', b'K', 3 | 5 | 7, ..] => zip::read(name, bytes, files, found),
         [0x1f, 0x8b, ..] => gunzip(name, bytes).and_then(|inner| {
@@ -36,16 +40,16 @@ fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>
             }
         }),
         _ if is_tar(bytes) => tar::read(name, bytes, files, found),
-        [b'R', b'a', b'r', b'!', ..] => Err(refused("a RAR archive")),
-        [b'7', b'z', 0xbc, 0xaf, ..] => Err(refused("a 7z archive")),
-        [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(refused("an archive packed by xz")),
-        [] => Err(refused("an empty file")),
+        [b'R', b'a', b'r', b'!', ..] => Err(refused("RAR archives aren't supported")),
+        [b'7', b'z', 0xbc, 0xaf, ..] => Err(refused("7z archives aren't supported")),
+        [0xfd, b'7', b'z', b'X', b'Z', ..] => Err(refused("xz archives aren't supported")),
+        [] => Err(refused("the file is empty")),
         _ => files.add(name, name.rsplit(['/', '\\']).next().unwrap_or(name), bytes.to_vec()),
     };
     found.extend(result.err());
 }
 
-/// Whether this is an archive that [`unpack`] opens.
+/// Returns whether `bytes` is an archive that [`unpack`] supports.
 pub(crate) fn is_archive(bytes: &[u8]) -> bool {
     matches!(bytes, [b'P', b'K', 3 | 5 | 7, ..] | [0x1f, 0x8b, ..]) || is_tar(bytes)
 }
@@ -55,11 +59,16 @@ fn is_tar(bytes: &[u8]) -> bool {
 }
 
 fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
-    // a tar has up to a kilobyte around each entry
+    // Tar adds up to a kilobyte of overhead per entry.
     let most = limits::FILES_BYTES + limits::ENTRIES * 1024;
     let mut inner = Vec::new();
     let broken = |why| {
-        Diagnostic::new(name, 1, format!("a broken archive: {why}"), "pack the folder anew, and open it once yourself")
+        Diagnostic::new(
+            name,
+            1,
+            format!("the archive is corrupt: {why}"),
+            "a valid archive; recreate it and check that it opens",
+        )
     };
     let read = flate2::read::MultiGzDecoder::new(bytes).take(most as u64 + 1).read_to_end(&mut inner);
     read.map_err(broken)?;
@@ -70,12 +79,12 @@ fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
 }
 
 fn too_large(name: &str) -> Diagnostic {
-    let found = format!("more than {} MiB, unpacked", limits::FILES_BYTES >> 20);
-    Diagnostic::new(name, 1, found, "only what was written for the exercises, no images or programs")
+    let found = format!("the archive unpacks to more than {} MiB", limits::FILES_BYTES >> 20);
+    Diagnostic::new(name, 1, found, "only the files written for the exercises, without images or binaries")
 }
 
-/// A link, device or pipe in an archive or folder.
+/// Returns the diagnostic for a link, device or pipe in an archive or folder.
 pub(crate) fn no_file(within: &str, path: &str, what: &str) -> Diagnostic {
     let found = format!("`{}` is {what}", shown(path));
-    Diagnostic::new(within, 1, found, "the file itself: links and devices are left out")
+    Diagnostic::new(within, 1, found, "a regular file: links and devices are skipped")
 }

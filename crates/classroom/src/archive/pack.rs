@@ -1,4 +1,4 @@
-//! Files to a `.zip`, which every system opens. The same files make the same bytes.
+//! Writes `.zip` archives, which every operating system can open. The output is deterministic.
 
 use std::io::Write;
 
@@ -6,12 +6,14 @@ use super::zip::crc;
 use crate::files::Files;
 use crate::limits;
 
-/// The files in a `.zip`, below the folder `top` so that unpacking does not scatter them; `""` for none.
+/// Packs the files into a `.zip` under the folder `top`, so that unpacking doesn't scatter them. Pass `""` for no
+/// folder.
 pub fn pack(top: &str, files: &Files) -> Vec<u8> {
     pack_with(top, files, &[])
 }
 
-/// The same with files of the caller's own that are too large for [`Files`], such as programs. They are not compressed.
+/// Like [`pack`], but also adds files that are too large for [`Files`], such as binaries. Those are stored
+/// uncompressed.
 pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
     let mut out: Vec<u8> = Vec::new();
     let mut directory: Vec<u8> = Vec::new();
@@ -26,7 +28,7 @@ pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
             Some(Ok(packed)) if packed.len() < content.len() => (8u16, packed),
             _ => (0, content.to_vec()),
         };
-        // version 2.0, names in UTF-8, midnight of 1 January 1980: a time would make equal files differ
+        // Version 2.0, UTF-8 names, and a fixed timestamp of 1980-01-01 00:00 to keep the output deterministic.
         let mut common = Vec::new();
         for field in [20, 1 << 11, method, 0, 0x21] {
             common.extend_from_slice(&u16::to_le_bytes(field));
@@ -41,7 +43,7 @@ pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
         out.extend_from_slice(&common);
         out.extend_from_slice(name.as_bytes());
         out.extend_from_slice(&packed);
-        // made on a Unix, a file that its owner may write and everybody read
+        // Mark the entry as created on Unix, with mode 0644.
         directory.extend_from_slice(b"PK\x01\x02\x14\x03");
         directory.extend_from_slice(&common);
         directory.extend_from_slice(&[0; 6]);
@@ -61,7 +63,7 @@ pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
     out
 }
 
-/// [`Files`] are far smaller than what a `.zip` can say.
+/// Converts a size to a 32-bit field. [`Files`] is limited to far less than that.
 fn length(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }

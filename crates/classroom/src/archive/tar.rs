@@ -1,4 +1,4 @@
-//! `.tar`, read by the `tar` crate: names longer than its fields come in several dialects.
+//! Reads `.tar` archives. It uses the `tar` crate because there are several incompatible encodings of long names.
 
 use std::io::Read;
 
@@ -11,7 +11,12 @@ use crate::limits;
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
     let broken = |why: std::io::Error| {
-        Diagnostic::new(name, 1, format!("a broken archive: {why}"), "pack the folder anew, and open it once yourself")
+        Diagnostic::new(
+            name,
+            1,
+            format!("the archive is corrupt: {why}"),
+            "a valid archive; recreate it and check that it opens",
+        )
     };
     let mut archive = Archive::new(bytes);
     for entry in archive.entries().map_err(broken)?.take(limits::ENTRIES) {
@@ -21,13 +26,13 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => None,
             EntryType::Directory | EntryType::XGlobalHeader => continue,
             EntryType::Symlink | EntryType::Link => Some("a link"),
-            _ => Some("no file"),
+            _ => Some("not a regular file"),
         };
         if let Some(what) = what {
             found.push(no_file(name, &path, what));
             continue;
         }
-        // a sparse file may say that it is larger than any machine
+        // Limit the read, because a sparse file can declare any size.
         let mut content = Vec::new();
         entry.by_ref().take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut content).map_err(broken)?;
         found.extend(files.add(name, &path, content).err());

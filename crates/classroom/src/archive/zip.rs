@@ -1,5 +1,7 @@
-//! `.zip`, as far as anybody packs homework: the files that its central directory lists, stored or deflated.
-//! After <https://pkware.cachefly.net/webdocs/casestudies/APPNOTE.TXT>. Left out: ZIP64, encryption, other methods.
+//! A minimal `.zip` reader for the stored or deflated files that the central directory lists.
+//!
+//! It follows <https://pkware.cachefly.net/webdocs/casestudies/APPNOTE.TXT>. ZIP64, encryption and other compression
+//! methods aren't supported.
 
 use std::io::Read;
 
@@ -9,21 +11,21 @@ use super::{no_file, too_large};
 use crate::files::{Files, shown};
 use crate::limits;
 
-/// The characters of the bytes from 0x80 on in code page 437, in which archives without a mark for UTF-8 are named.
+/// The characters for bytes 0x80 to 0xff in code page 437, the encoding of names that aren't UTF-8.
 const CODE_PAGE_437: &str = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒáíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐└┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}";
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
     let broken = || {
-        let found = "a broken archive: its end is missing or does not fit the rest";
-        Diagnostic::new(name, 1, found, "pack the folder anew, and open it once yourself")
+        let found = "the archive is corrupt: its central directory is missing or inconsistent";
+        Diagnostic::new(name, 1, found, "a valid archive; recreate it and check that it opens")
     };
-    // the end record has 22 bytes and a comment of up to 65,535
+    // The end record is 22 bytes long, plus a comment of up to 65,535 bytes.
     let tail = bytes.len().saturating_sub(22 + 0xffff);
     let end = (tail..=bytes.len().saturating_sub(22)).rev().find(|at| bytes.get(*at..at + 4) == Some(b"PK\x05\x06"));
     let end = end.and_then(|at| bytes.get(at..)).ok_or_else(broken)?;
     let count = usize::from(u16_at(end, 10).ok_or_else(broken)?);
     let mut at = index(u32_at(end, 16).ok_or_else(broken)?);
-    // what is unpacked counts, even where it is thrown away
+    // All decompressed bytes count towards the limit, even if the entry is discarded.
     let mut left = limits::FILES_BYTES;
     for _ in 0..count.min(limits::ENTRIES) {
         let entry = bytes.get(at..).filter(|entry| entry.starts_with(b"PK\x01\x02")).ok_or_else(broken)?;
@@ -34,16 +36,16 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
         if path.ends_with(['/', '\\']) {
             continue;
         }
-        // made on a Unix: the upper half of the attributes is the file's mode
+        // For entries created on Unix, the upper half of the attributes is the file mode.
         let mode = if field(4)? >> 8 == 3 { u32_at(entry, 38).ok_or_else(broken)? >> 28 } else { 0 };
         if !matches!(mode, 0 | 8) {
-            found.push(no_file(name, &path, if mode == 10 { "a link" } else { "no file" }));
+            found.push(no_file(name, &path, if mode == 10 { "a link" } else { "not a regular file" }));
             continue;
         }
         let refused =
             |what: &str, expected: &str| Diagnostic::new(name, 1, format!("`{}` {what}", shown(&path)), expected);
         if field(8)? & 1 == 1 {
-            found.push(refused("is locked by a password", "an archive without a password"));
+            found.push(refused("is password-protected", "an archive without a password"));
             continue;
         }
         let size = u32_at(entry, 20).ok_or_else(broken)?;
@@ -54,7 +56,7 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             bytes.get(start..start.checked_add(index(size))?)
         });
         let Some(packed) = packed else {
-            found.push(refused("is cut off", "pack the folder anew, and open it once yourself"));
+            found.push(refused("is truncated", "a valid archive; recreate it and check that it opens"));
             continue;
         };
         let most = limits::FILE_BYTES.min(left) as u64 + 1;
@@ -63,17 +65,14 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             0 => packed.take(most).read_to_end(&mut content),
             8 => flate2::read::DeflateDecoder::new(packed).take(most).read_to_end(&mut content),
             _ => {
-                found.push(refused(
-                    "is packed in a way that few programs know",
-                    "the usual way to make a .zip, or a .tar.gz",
-                ));
+                found.push(refused("uses an unsupported compression method", "a standard .zip or a .tar.gz"));
                 continue;
             }
         };
         left = left.checked_sub(content.len()).ok_or_else(|| too_large(name))?;
         let whole = content.len() > limits::FILE_BYTES || crc(&content) == u32_at(entry, 16);
         if read.is_err() || !whole {
-            found.push(refused("is damaged", "pack the folder anew, and open it once yourself"));
+            found.push(refused("is damaged", "a valid archive; recreate it and check that it opens"));
             continue;
         }
         found.extend(files.add(name, &path, content).err());
@@ -103,7 +102,7 @@ fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
     bytes.get(at..at + 4)?.try_into().ok().map(u32::from_le_bytes)
 }
 
-/// An offset that no archive in memory reaches where this machine's numbers are too small for it.
+/// Converts an offset to `usize`. If it doesn't fit, returns an index beyond any archive in memory.
 fn index(offset: u32) -> usize {
     usize::try_from(offset).unwrap_or(usize::MAX / 2)
 }

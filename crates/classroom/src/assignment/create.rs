@@ -1,4 +1,4 @@
-//! A new assignment's folder, from chapters of the book: everything that can be said is there, with a word on it.
+//! Scaffolds a new assignment folder from chapters of the book, with a commented `assignment.toml`.
 
 use lab::{Diagnostic, Source, StepKind};
 
@@ -6,25 +6,26 @@ use super::read::FILE;
 use super::sheet;
 use crate::{Files, digest};
 
-/// What a new assignment is made from.
+/// The parameters of a new assignment.
 #[derive(Debug, Clone)]
 pub struct New<'a> {
-    /// Its id, `orchestration-1`, which is also a good name for the folder.
+    /// Its id, such as `orchestration-1`, which also works as the folder name.
     pub id: &'a str,
-    /// The chapters whose exercises it takes.
+    /// The chapters to take exercises from.
     pub chapters: &'a [&'a Source],
-    /// When it is due, as people write it: `2026-10-05`. The caller knows the day.
+    /// The due date, such as `2026-10-05`. The caller supplies it because this crate has no clock.
     pub due: &'a str,
-    /// The teacher's time zone, `Europe/Berlin`.
+    /// The teacher's time zone, such as `Europe/Berlin`.
     pub time_zone: &'a str,
-    /// 32 random bytes, of which the class's secret is made. The caller knows chance.
+    /// Random bytes for the class secret. The caller supplies them because this crate has no source of entropy.
     pub random: [u8; 32],
 }
 
-/// Writes the folder of a new assignment. Fails where a chapter cannot be read, or has no exercise.
+/// Returns the files of a new assignment. Fails if the id or a chapter is invalid, or if the chapters have no
+/// exercises.
 pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
     if !lab::is_id(new.id) {
-        return Err(vec![Diagnostic::new(new.id, 1, "the name of the assignment", lab::ID_EXPECTED)]);
+        return Err(vec![Diagnostic::new(new.id, 1, "invalid assignment name", lab::ID_EXPECTED)]);
     }
     let mut exercises = String::new();
     let mut taken: Vec<String> = Vec::new();
@@ -44,7 +45,7 @@ pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
         return Err(vec![Diagnostic::new(
             new.id,
             1,
-            "no exercise in these chapters",
+            "these chapters have no exercises",
             "chapters with exercises, such as 2 and 3",
         )]);
     }

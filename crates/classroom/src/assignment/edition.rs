@@ -1,4 +1,4 @@
-//! The assignment as one student has it: placeholders filled in, labs parsed, checks weighed.
+//! Builds one student's edition of an assignment: fills in placeholders, parses labs and assigns weights to checks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +13,10 @@ use crate::variant::{Values, fill, fill_toml};
 use crate::{Files, Points, limits};
 
 impl Assignment {
-    /// The assignment as this student has it. Any id will do, so that variants can be proved before there is a class.
-    /// Fails where a variant makes a text that is no lab, with what is wrong with it.
+    /// Returns this student's edition of the assignment.
+    ///
+    /// Any id is accepted, so that variants can be verified before there is a roster. Fails if the variant's values
+    /// make a lab invalid.
     pub fn edition_of(&self, student: &str) -> Result<Edition, Vec<Diagnostic>> {
         let values = self.values(student);
         let mut found = Vec::new();
@@ -50,7 +52,12 @@ impl Assignment {
             });
             if let Some(weights) = weights.as_ref().filter(|weights| weights.len() != checks.len()) {
                 let text = format!("{} weights for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
-                found.push(Diagnostic::new(FILE, plan.line, text, "one for each check, hidden ones last"));
+                found.push(Diagnostic::new(
+                    FILE,
+                    plan.line,
+                    text,
+                    "one weight for each check, with hidden checks last",
+                ));
             }
             let weight = |at: usize| weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
             let weighed = checks.into_iter().enumerate();
@@ -72,12 +79,12 @@ impl Assignment {
         }
     }
 
-    /// The example answers of an own exercise in this edition; `None` for an exercise of the book.
+    /// Returns the example answers of a custom exercise in this edition, or `None` for an exercise from the book.
     pub fn examples(&self, edition: &Edition, exercise: &Exercise) -> Option<lab::Examples> {
         self.filled(self.own.get(&exercise.lab.id)?, &edition.values).examples().remove(&exercise.step)
     }
 
-    /// An own lab's texts in this variant.
+    /// Returns a custom lab's source with this variant's values filled in.
     pub(super) fn filled(&self, source: &Source, values: &Values) -> Source {
         Source {
             chapter: fill(&source.chapter, values),
@@ -86,7 +93,7 @@ impl Assignment {
         }
     }
 
-    /// The checks of `[[exercise.hidden]]`, by exercise.
+    /// Parses the `[[exercise.hidden]]` checks, by exercise id.
     fn hidden(
         &self,
         values: &Values,
@@ -95,7 +102,7 @@ impl Assignment {
     ) -> BTreeMap<String, Vec<Check>> {
         let toml = fill_toml(&self.toml, &self.choices, values);
         let mut sink = Sink::new(FILE, &toml, found);
-        // it was valid before the placeholders were filled, and they hold nothing that could change that
+        // The TOML was valid before the placeholders were filled in, and their values can't break it.
         let Ok(document) = DeTable::parse(&toml) else { return BTreeMap::new() };
         let top = Table::new(FILE, 1, document.get_ref());
         let mut all = BTreeMap::new();
@@ -107,7 +114,11 @@ impl Assignment {
                     "manager1".clone_into(&mut check.node);
                 }
                 if !nodes.contains(&check.node) && check.node != lab::LAB_NODE {
-                    sink.say(check.line, format!("the node `{}`", check.node), format!("one of {}", nodes.join(", ")));
+                    sink.say(
+                        check.line,
+                        format!("unknown node `{}`", check.node),
+                        format!("one of {}", nodes.join(", ")),
+                    );
                 }
             }
             all.insert(plan.id.clone(), checks);
@@ -116,8 +127,9 @@ impl Assignment {
     }
 }
 
-/// The book's exercises gain checks from one release to the next, always at the end of their list. An assignment that was written
-/// before keeps its weights, and each added check gets the smallest of them that counts.
+/// Extends the weights of an assignment that was written for an earlier release.
+///
+/// New releases may append checks to the book's exercises. Each added check gets the smallest nonzero weight.
 fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidden: usize) -> Vec<u32> {
     let listed = weights.len().saturating_sub(hidden);
     let released = format!("{exercise} {listed}");
@@ -128,7 +140,7 @@ fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidd
     weights
 }
 
-/// Fixtures have placeholders too, where they are texts.
+/// Fills in the placeholders in text fixtures.
 fn filled_files(files: &Files, values: &Values) -> Files {
     let mut filled = Files::new();
     for (path, content) in files.iter() {
@@ -149,6 +161,6 @@ mod tests {
         let weights = |listed: &[u32]| with_added_checks(listed.to_vec(), "chapter-3/workers-only", 4, 1);
         assert_eq!(weights(&[3, 2, 9]), [3, 2, 2, 2, 9]);
         assert_eq!(weights(&[0, 0, 1]), [0, 0, 0, 0, 1], "only the hidden check counted");
-        assert_eq!(weights(&[3, 9]), [3, 9], "a list that never fitted is left to be refused");
+        assert_eq!(weights(&[3, 9]), [3, 9], "a list that was never valid is left unchanged, to be rejected later");
     }
 }

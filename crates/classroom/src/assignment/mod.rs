@@ -1,18 +1,18 @@
-//! An assignment: which exercises, what they are worth, when they are due, and what differs from student to student.
+//! Assignments: exercises, points, a due date and per-student variants.
 //!
-//! A folder holds it:
+//! An assignment is stored as a folder:
 //!
 //! ```text
 //! orchestration-1/
-//!   assignment.toml             everything below, read by `read`
-//!   roster.csv                  the class, read by `crate::Roster`
-//!   secret.txt                  from which variants are drawn; never handed out
-//!   exercises/NAME/chapter.md   own exercises, written as chapters and labs of the book are
+//!   assignment.toml             the settings, parsed by `Assignment::read`
+//!   roster.csv                  the students, parsed by `crate::Roster`
+//!   secret.txt                  the seed for variants; never handed out
+//!   exercises/NAME/chapter.md   custom exercises, in the same format as the book's
 //!                 /lab.toml
 //!                 /fixtures/    files that nodes see in /lab
 //! ```
 //!
-//! An [`Edition`] is the assignment as one student has it, with the placeholders filled in.
+//! An [`Edition`] is one student's version of the assignment, with the placeholders filled in.
 
 mod create;
 mod edition;
@@ -42,48 +42,49 @@ pub const FORMAT_VERSION: i64 = 1;
 /// The JSON schema of `assignment.toml`, for editors.
 pub const SCHEMA: &str = include_str!("../../schema/assignment.schema.json");
 
-/// Which of several submissions of a student counts.
+/// Which submission counts if a student has several.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Keep {
-    /// The one with the most points, lateness included.
+    /// The one with the most points after late penalties.
     #[default]
     Best,
     /// The last one.
     Last,
 }
 
-/// An assignment that was read and is sound.
+/// A parsed and validated assignment.
 #[derive(Debug, Clone)]
 pub struct Assignment {
-    /// `orchestration-1`; sheets name it.
+    /// The id that answer sheets refer to, such as `orchestration-1`.
     pub id: String,
     /// Its title.
     pub title: String,
-    /// What students read before the exercises, in Markdown.
+    /// The introduction shown before the exercises, in Markdown.
     pub text: String,
-    /// When it is due; `None` where it is not.
+    /// The deadline, if there is one.
     pub due: Option<Due>,
-    /// What lateness costs; `None` where it costs nothing.
+    /// The late penalty, if there is one.
     pub late: Option<LateRule>,
-    /// How many submissions of a student are looked at; `None` for all.
+    /// The maximum number of graded submissions per student, or `None` for no limit.
     pub attempts: Option<u32>,
-    /// Which of them counts.
+    /// Which submission counts.
     pub keep: Keep,
     /// Whether students may ask for hints.
     pub hints: bool,
-    /// What each hint costs, in percent of its exercise's points.
+    /// The penalty per hint, as a percentage of the exercise's points.
     pub hint_costs: u32,
-    /// Whether students' labs check exercises, with all checks but hidden ones.
+    /// Whether students can run the non-hidden checks in their own labs.
     pub show_checks: bool,
-    /// Where the book can be read, without a `/` at the end; empty where reports name chapters and sections only.
+    /// The book's URL without a trailing `/`. If it's empty, reports name chapters and sections without linking to
+    /// them.
     pub book: String,
-    /// Tells sheets of this assignment from those of an earlier wording: a digest of what students read.
+    /// A digest of the text that students see, used to detect sheets from an earlier version of the assignment.
     pub edition: String,
-    /// Whether this is what students were handed: without solutions, secret, placeholders.
+    /// Whether this is a handout, which has no solutions, secret or placeholders.
     pub handed_out: bool,
-    /// Whom it was handed to, where it was made for one.
+    /// The student that the handout was generated for, if any.
     pub student: Option<String>,
-    /// What differs between students.
+    /// The placeholders and their possible values.
     pub choices: Choices,
     secret: Vec<u8>,
     plans: Vec<Plan>,
@@ -92,11 +93,11 @@ pub struct Assignment {
     digest_of_book: String,
     own: BTreeMap<String, Source>,
     fixtures: BTreeMap<String, Files>,
-    /// The text of `assignment.toml`, whose hidden checks have placeholders too.
+    /// The source of `assignment.toml`, kept because hidden checks can contain placeholders.
     toml: String,
 }
 
-/// What `[[exercise]]` says.
+/// A parsed `[[exercise]]` table.
 #[derive(Debug, Clone)]
 struct Plan {
     id: String,
@@ -109,31 +110,31 @@ struct Plan {
     line: usize,
 }
 
-/// The assignment as one student has it.
+/// One student's version of an assignment.
 #[derive(Debug, Clone)]
 pub struct Edition {
     /// The student's id.
     pub student: String,
-    /// What the placeholders stand for.
+    /// The values of the placeholders.
     pub values: Values,
     /// The exercises in order.
     pub exercises: Vec<Exercise>,
-    /// The files that nodes see in `/lab`, by the ids of own labs. Those of the book have theirs.
+    /// The files that nodes see in `/lab`, by custom lab id. The book's labs have their own.
     pub fixtures: BTreeMap<String, Files>,
 }
 
-/// What the placeholders stand for, for a whole class: see [`Assignment::variants`].
+/// The placeholder values of every student in a class. See [`Assignment::variants`].
 #[derive(Debug, Clone, Default)]
 pub struct Variants(Vec<(String, Values)>);
 
-/// One exercise as one student has it.
+/// One student's version of an exercise.
 #[derive(Debug, Clone)]
 pub struct Exercise {
     /// Its id in the assignment and in sheets.
     pub id: String,
     /// Its title.
     pub title: String,
-    /// What it is worth.
+    /// The maximum points.
     pub points: Points,
     /// The lab that it belongs to; several exercises may share one.
     pub lab: Arc<Lab>,
@@ -141,36 +142,36 @@ pub struct Exercise {
     pub of_book: bool,
     /// The id of its step in that lab.
     pub step: String,
-    /// What is checked after the answer, hidden checks last. The step's own `checks` are among them.
+    /// The checks to run after the answer: the step's own, followed by the hidden ones.
     pub checks: Vec<Weighed>,
-    /// Where to read on, in Markdown, where the teacher says it.
+    /// The teacher's suggestion for further reading, in Markdown.
     pub read_on: Option<String>,
 }
 
-/// A check with what it counts.
+/// A check with its weight.
 #[derive(Debug, Clone)]
 pub struct Weighed {
     /// The check.
     pub check: Check,
-    /// Its share of the exercise's points, against the other checks' weights.
+    /// Its share of the exercise's points, relative to the other checks' weights.
     pub weight: u32,
-    /// Whether students do not learn what it asks.
+    /// Whether the check is hidden from students.
     pub hidden: bool,
 }
 
 impl Exercise {
-    /// The step: its task, its starting situation, its time limit.
+    /// Returns the lab step, which defines the task, starting state and timeout.
     pub fn step(&self) -> &Step {
-        // an edition is only made with steps that are there; the first one stands in for the impossible
+        // An edition only refers to steps that exist, so the fallback is unreachable.
         self.lab.step(&self.step).unwrap_or_else(|| &self.lab.steps[0])
     }
 
-    /// The steps whose [`Step::way`] brings a fresh cluster to where this exercise begins.
+    /// Returns the steps whose [`Step::commands_to_run`] take a fresh cluster to this exercise's starting state.
     pub fn before(&self) -> Vec<&Step> {
         self.lab.prerequisites(&self.step)
     }
 
-    /// The node of commands that name none.
+    /// Returns the default node for commands without a prompt.
     pub fn node(&self) -> String {
         let solved_on = self.step().solution.iter().map(|command| &command.node).find(|node| *node != lab::LAB_NODE);
         let node = solved_on.or_else(|| self.step().checks.first().map(|check| &check.node));
@@ -179,12 +180,12 @@ impl Exercise {
 }
 
 impl Assignment {
-    /// The ids of the exercises in order.
+    /// Iterates over the exercise ids in order.
     pub fn exercises(&self) -> impl Iterator<Item = &str> {
         self.plans.iter().map(|plan| plan.id.as_str())
     }
 
-    /// Changes with anything of the assignment that a grade can depend on.
+    /// Returns a digest of everything in the assignment that can affect a grade.
     pub(crate) fn fingerprint(&self) -> String {
         let mut parts: Vec<&[u8]> = vec![self.toml.as_bytes(), &self.secret, self.digest_of_book.as_bytes()];
         parts.extend(self.own.values().flat_map(|source| [source.chapter.as_bytes(), source.lab.as_bytes()]));
@@ -193,7 +194,7 @@ impl Assignment {
         crate::digest::hex(&parts)
     }
 
-    /// How late a submission came; `None` where it was in time, or nobody knows when it came.
+    /// Returns how late a submission was, or `None` if it was on time or its time is unknown.
     pub fn lateness(&self, submitted: Option<Timestamp>) -> Option<Lateness> {
         let due = self.due.as_ref()?;
         let free = LateRule {
@@ -206,18 +207,18 @@ impl Assignment {
         self.late.as_ref().unwrap_or(&free).judge(due, submitted?)
     }
 
-    /// What the placeholders stand for in a student's variant.
+    /// Returns the placeholder values of a student's variant.
     pub fn values(&self, student: &str) -> Values {
         variant::draw(&self.choices, &self.secret, &self.id, student)
     }
 
-    /// Every student's variant, to find out whose a sheet was written for.
+    /// Returns every student's variant, for detecting sheets that were written for someone else's.
     pub fn variants(&self, roster: &Roster) -> Variants {
         let ids = roster.students.iter().map(|student| &student.id).filter(|_| !self.choices.is_empty());
         Variants(ids.map(|id| (id.clone(), self.values(id))).collect())
     }
 
-    /// Whose variant these commands fit, where that is not their own student's. Empty for nearly every sheet.
+    /// Returns the other students whose variant matches these commands better than the submitter's. Usually empty.
     pub(crate) fn fits(&self, edition: &Edition, written: &str, variants: &Variants) -> Vec<String> {
         let solutions = edition.exercises.iter().flat_map(|exercise| &exercise.step().solution);
         let right: Vec<&str> = solutions.map(|command| command.line.as_str()).collect();

@@ -1,21 +1,20 @@
-//! An exercise of the book as an own one, to be changed: other names, placeholders, another story. With it come the steps that
-//! bring a cluster to where it begins.
+//! Copies an exercise from the book, with its prerequisite steps, so that a teacher can customize it.
 
 use lab::{Diagnostic, Lab, Source};
 use toml::{Table, Value};
 
 use crate::Files;
 
-/// The folder `exercises/NAME` with a copy of this exercise; `name` is an id. The book's files are not changed by what is done
-/// to it.
+/// Returns the files of `exercises/NAME`, an independent copy of the exercise `step`. `name` must be a valid id.
 pub fn copy(source: &Source, step: &str, name: &str) -> Result<Files, Vec<Diagnostic>> {
     if !lab::is_id(name) {
-        return Err(vec![Diagnostic::new(name, 1, "the name of the exercise", lab::ID_EXPECTED)]);
+        return Err(vec![Diagnostic::new(name, 1, "invalid exercise name", lab::ID_EXPECTED)]);
     }
     let lab = lab::parse(&source.chapter_path, &source.chapter, &source.lab_path, &source.lab)?;
     if lab.step(step).is_none() {
         let ids = lab.steps.iter().map(|step| step.id.as_str());
-        let found = Diagnostic::new(&source.lab_path, 1, format!("no step `{step}`"), "an exercise of this chapter");
+        let found =
+            Diagnostic::new(&source.lab_path, 1, format!("unknown step `{step}`"), "an exercise of this chapter");
         return Err(vec![found.did_you_mean(step, ids)]);
     }
     let mut wanted: Vec<&str> = lab.prerequisites(step).iter().map(|step| step.id.as_str()).collect();
@@ -40,7 +39,7 @@ fn chapter(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
 }
 
 fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
-    // it was parsed before
+    // The lab has already been validated.
     let text: Table = source.lab.parse().unwrap_or_default();
     let mut out = Table::new();
     for key in ["format_version", "title", "cluster"] {
@@ -50,7 +49,7 @@ fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
     let steps = steps.filter_map(|table| {
         let id = table.get("id")?.as_str().filter(|id| wanted.contains(id))?;
         let mut table = table.clone();
-        // "the step before" may be another one here
+        // Make `needs` explicit, because the previous step may be a different one in the copy.
         let needs = lab.step(id)?.needs.iter().map(|need| Value::from(need.as_str()));
         table.insert("needs".into(), Value::Array(needs.collect()));
         Some(Value::Table(table))

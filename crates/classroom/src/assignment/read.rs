@@ -1,4 +1,4 @@
-//! `assignment.toml` and the folder around it to an [`Assignment`], or everything that is wrong with them, with file and line.
+//! Parses an assignment folder into an [`Assignment`], or reports all errors with file and line.
 
 use core::time::Duration;
 use std::collections::BTreeMap;
@@ -13,9 +13,9 @@ use crate::due::{Due, LateRule};
 use crate::variant::{self, Choice, Choices};
 use crate::{Files, Points, digest, limits, text};
 
-/// The keys that each table of `assignment.toml` knows. The published JSON schema is tested against them.
+/// The valid keys of each table in `assignment.toml`. The published JSON schema is tested against them.
 pub mod keys {
-    /// Those of the file itself.
+    /// The top-level keys.
     pub const TOP: &[&str] = &[
         "format_version",
         "id",
@@ -36,11 +36,11 @@ pub mod keys {
         "edition",
         "student",
     ];
-    /// Those of `[late]`.
+    /// The keys of `[late]`.
     pub const LATE: &[&str] = &["grace", "each", "costs", "most", "closes"];
-    /// Those of `[[exercise]]`.
+    /// The keys of `[[exercise]]`.
     pub const EXERCISE: &[&str] = &["id", "from", "title", "points", "weights", "read_on", "hidden"];
-    /// Those of a number in `[variant]`.
+    /// The keys of a number range in `[variant]`.
     pub const NUMBER: &[&str] = &["from", "to"];
 }
 
@@ -49,7 +49,7 @@ pub(super) const FILE: &str = "assignment.toml";
 const DAY: Duration = Duration::from_secs(86_400);
 
 impl Assignment {
-    /// Reads an assignment's folder. `book` are the chapters that exercises can be taken from.
+    /// Parses an assignment folder. `book` contains the chapters that exercises can be taken from.
     pub fn read(folder: &Files, book: &[Source]) -> Result<Self, Vec<Diagnostic>> {
         let mut found = Vec::new();
         let read = read(folder, book, &mut found);
@@ -64,7 +64,7 @@ impl Assignment {
 
 fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<Assignment> {
     let Some(bytes) = folder.get(FILE) else {
-        found.push(Diagnostic::new(FILE, 1, "no such file", "a folder made by `swarmlab class new`"));
+        found.push(Diagnostic::new(FILE, 1, "no such file", "a folder created by `swarmlab class new`"));
         return None;
     };
     let toml = text::decode(FILE, bytes).map_err(|error| found.push(error)).ok()?;
@@ -73,7 +73,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         Ok(document) => document,
         Err(error) => {
             let line = error.span().map_or(1, |span| sink.line(span.start));
-            sink.say(line, format!("no valid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
+            sink.say(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
             return None;
         }
     };
@@ -82,7 +82,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
     let handed_out = top.flag("handout", &mut sink).unwrap_or(false);
     version(&top, &mut sink);
     for (key, expected) in [
-        ("id", "a short name that sheets and reports carry, such as `id = \"orchestration-1\"`"),
+        ("id", "a short name for sheets and reports, such as `id = \"orchestration-1\"`"),
         ("title", "a title, such as `title = \"Orchestration 1\"`"),
         ("exercise", "at least one [[exercise]]"),
     ] {
@@ -97,8 +97,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         let Some(plan) = plan(table, &mut sink) else { continue };
         match plans.iter().find(|other| other.id == plan.id) {
             Some(first) => {
-                let text = format!("a second exercise `{}`, after line {}", plan.id, first.line);
-                sink.say(plan.line, text, "an `id` of its own, by which sheets name it");
+                let text = format!("duplicate exercise `{}` (first defined on line {})", plan.id, first.line);
+                sink.say(plan.line, text, "a unique `id`, which answer sheets refer to");
             }
             None => plans.push(plan),
         }
@@ -133,8 +133,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         let line = top.line_of("variant", &sink);
         sink.say(
             line,
-            "variants without a secret",
-            "a file `secret.txt` of at least 16 characters that nobody can guess",
+            "[variant] needs a secret, but it's missing or too short",
+            "a `secret.txt` file with at least 16 random characters",
         );
     }
     sources(&mut assignment, folder, book, found);
@@ -142,7 +142,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         assignment.edition = edition(&assignment);
     }
     if found.is_empty() {
-        // every value fits every text, so one student's variant tells about all
+        // Any value is valid anywhere in the text, so validating one variant covers them all.
         found.extend(assignment.edition_of("").err().into_iter().flatten());
     }
     Some(assignment)
@@ -153,7 +153,7 @@ fn version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
         top.missing("format_version", "`format_version = 1` on the first line", sink);
     } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|version| version != FORMAT_VERSION) {
         let line = top.line_of("format_version", sink);
-        let text = "a `format_version` that this swarmlab does not know";
+        let text = "unsupported `format_version`";
         sink.say(line, text, "`format_version = 1`, or a newer swarmlab");
     }
 }
@@ -190,7 +190,7 @@ fn late(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<LateRule> {
     })
 }
 
-/// `[variant]`: `shop = ["teapot", "kettle"]`, `port = { from = 8100, to = 8999 }`
+/// Parses `[variant]`, with entries such as `shop = ["teapot", "kettle"]` or `port = { from = 8100, to = 8999 }`.
 fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
     let Some(table) = top.table("variant", sink) else { return Choices::new() };
     let mut choices = Choices::new();
@@ -199,19 +199,19 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
         if !variant::is_name(name) || choices.len() == limits::CHOICES {
             sink.say(
                 line,
-                format!("the placeholder `{}`", cut(name)),
-                "small letters, digits and `_`, such as `shop_port`",
+                format!("invalid placeholder `{}`", cut(name)),
+                "lowercase letters, digits and `_`, such as `shop_port`",
             );
             continue;
         }
         let choice = if value.get_ref().as_array().is_some() {
             let texts = table.texts(name, limits::CHOICES, sink).unwrap_or_default();
-            // such a text can stand anywhere in a command, in Markdown and in TOML, and mean itself
+            // These characters need no escaping in a command, in Markdown or in TOML.
             let plain = |c: char| c.is_alphanumeric() || " ._:/,=+-".contains(c);
             let sound = |text: &&String| text.chars().all(plain) && text.chars().count() <= limits::VALUE_CHARS;
             if texts.is_empty() || !texts.iter().all(|text| sound(&text)) {
-                let expected = "texts of letters, digits, blanks and `._:/,=+-`";
-                sink.say(line, format!("what `{name}` can stand for"), expected);
+                let expected = "strings of letters, digits, spaces and `._:/,=+-`";
+                sink.say(line, format!("invalid values for `{name}`"), expected);
                 continue;
             }
             Choice::OneOf(texts)
@@ -221,11 +221,11 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
             let whole = i64::from(i32::MIN)..=i64::from(i32::MAX);
             let ends = (range.integer("from", whole.clone(), sink), range.integer("to", whole, sink));
             let (Some(from), Some(to)) = ends else {
-                sink.say(line, format!("the numbers of `{name}`"), "{ from = 8100, to = 8999 }");
+                sink.say(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
                 continue;
             };
             if from > to {
-                sink.say(line, format!("`{name}` from {from} to {to}"), "the smaller number first");
+                sink.say(line, format!("`{name}` has an empty range, from {from} to {to}"), "the smaller number first");
                 continue;
             }
             Choice::Number { from, to }
@@ -287,12 +287,17 @@ fn points(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Points> {
     };
     let points = number.filter(|n| *n <= lab::limits::POINTS as f64).and_then(Points::from_number);
     if points.is_none() {
-        table.wrong("points", value, &format!("0 to {}, to the hundredth", lab::limits::POINTS), sink);
+        table.wrong(
+            "points",
+            value,
+            &format!("a number from 0 to {} with at most two decimal places", lab::limits::POINTS),
+            sink,
+        );
     }
     points
 }
 
-/// Finds the labs of all exercises: own ones first, then the book's.
+/// Resolves the lab of each exercise. Custom labs take precedence over the book's.
 fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) {
     let own = |lab: &str| {
         let path = |file: &str| format!("exercises/{lab}/{file}");
@@ -331,7 +336,7 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: 
         } else {
             let text = format!("no chapter `{}`, and no folder `exercises/{}`", plan.lab, plan.lab);
             let diagnostic =
-                Diagnostic::new(FILE, plan.line, text, "a chapter of the book, or an own exercise's folder");
+                Diagnostic::new(FILE, plan.line, text, "a chapter of the book, or the folder of a custom exercise");
             found.push(diagnostic.did_you_mean(&plan.lab, book.iter().map(|source| source.id.as_str())));
         }
     }
@@ -342,14 +347,14 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: 
 fn unknown_placeholders(path: &str, text: &str, choices: &Choices, found: &mut Vec<Diagnostic>) {
     for (name, line) in variant::placeholders(text) {
         if !choices.contains_key(name) {
-            let expected = "a placeholder of [variant] in assignment.toml";
-            let diagnostic = Diagnostic::new(path, line, format!("`@{name}@` stands for nothing"), expected);
+            let expected = "a placeholder defined under [variant] in assignment.toml";
+            let diagnostic = Diagnostic::new(path, line, format!("undefined placeholder `@{name}@`"), expected);
             found.push(diagnostic.did_you_mean(name, choices.keys().map(String::as_str)));
         }
     }
 }
 
-/// A digest of what students read: ids, tasks as they are written, and what they can say.
+/// Returns a digest of what students see: the ids, the task text and the possible placeholder values.
 fn edition(assignment: &Assignment) -> String {
     let mut parts = vec![assignment.id.clone(), format!("{:?}", assignment.choices)];
     for plan in &assignment.plans {
@@ -364,7 +369,7 @@ fn edition(assignment: &Assignment) -> String {
     digest::hex(&parts).get(..8).unwrap_or_default().to_owned()
 }
 
-/// What is wrong with taking this step for an exercise.
+/// Returns an error if the step doesn't exist or isn't an exercise.
 pub(super) fn objection(plan: &Plan, lab: &lab::Lab) -> Option<Diagnostic> {
     let exercises = || lab.steps.iter().filter(|step| step.kind == StepKind::Exercise).map(|step| step.id.as_str());
     let found = match lab.step(&plan.step) {

@@ -1,14 +1,14 @@
-//! HTML that holds what strangers wrote. Everything is escaped, and a policy in each page forbids whatever might slip through:
-//! no script but our own, nothing from the network.
+//! Renders HTML that contains untrusted text. All text is escaped, and as a second line of defence each page's Content
+//! Security Policy blocks foreign scripts and network access.
 
 use base64::Engine as _;
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd};
 use sha2::{Digest, Sha256};
 
-/// What all pages look like: light and dark, narrow and wide, on paper.
+/// The stylesheet of all pages. It covers light and dark themes, narrow screens and printing.
 const STYLE: &str = include_str!("page.css");
 
-/// A text with the characters that mean something in HTML replaced, also for attributes in quotes.
+/// Escapes text for use in HTML content or quoted attributes.
 pub fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -25,7 +25,7 @@ pub fn escape(text: &str) -> String {
     out
 }
 
-/// One of our own lines, in which names stand between backticks.
+/// Escapes a message and renders the parts between backticks as `<code>`.
 pub fn line(text: &str) -> String {
     let paired = text.matches('`').count().is_multiple_of(2);
     let parts = text.split('`').enumerate();
@@ -34,12 +34,12 @@ pub fn line(text: &str) -> String {
     parts.collect::<Vec<_>>().join(if paired { "" } else { "`" })
 }
 
-/// A page of its own, without a server. `style` and `script` are ours, `body` is HTML.
+/// Builds a standalone page. `style` and `script` must be trusted, and `body` is HTML.
 pub fn page(title: &str, style: &str, script: &str, body: &str) -> String {
     whole(title, style, script, body, "")
 }
 
-/// A page whose script may ask the server that the page came from, and nobody else.
+/// Like [`page`], but the script may send requests to the page's own origin.
 pub fn live_page(title: &str, style: &str, script: &str, body: &str) -> String {
     whole(title, style, script, body, "connect-src 'self'; ")
 }
@@ -59,7 +59,7 @@ fn whole(title: &str, style: &str, script: &str, body: &str, besides: &str) -> S
     )
 }
 
-/// Markdown to HTML. HTML within it is shown as text, and links lead to web pages only.
+/// Renders Markdown as HTML. Embedded HTML is shown as text, and links are limited to HTTP(S) URLs and fragments.
 pub fn from_markdown(markdown: &str) -> String {
     let events = Parser::new_ext(markdown, Options::ENABLE_TABLES).map(|event| match event {
         Event::Html(text) | Event::InlineHtml(text) => Event::Text(text),
@@ -68,7 +68,7 @@ pub fn from_markdown(markdown: &str) -> String {
         Event::Start(Tag::Link { link_type, dest_url, title, id }) => {
             Event::Start(Tag::Link { link_type, dest_url: sound(dest_url), title, id })
         }
-        // a picture would have to come from somewhere
+        // Images become links, because pages must not load anything from the network.
         Event::Start(Tag::Image { link_type, dest_url, title, id }) => {
             Event::Start(Tag::Link { link_type, dest_url: sound(dest_url), title, id })
         }

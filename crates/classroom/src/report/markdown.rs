@@ -1,6 +1,6 @@
-//! Texts that others wrote, put into Markdown so that they stay texts: no link, heading or HTML comes of them.
+//! Escapes untrusted text for Markdown, so that it can't produce links, headings or HTML.
 
-/// A text within a line: names, titles.
+/// Escapes inline text, such as a name or title.
 pub fn plain(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
@@ -10,14 +10,14 @@ pub fn plain(text: &str) -> String {
             c => out.push(c),
         }
     }
-    // a line must not begin as a list does
+    // A leading number must not turn the line into a list item.
     match out.trim_start().chars().next() {
         Some(c) if c.is_ascii_digit() => out.replacen('.', "\\.", 1).replacen(')', "\\)", 1),
         _ => out,
     }
 }
 
-/// A text of one line in the letters of code.
+/// Formats text as an inline code span.
 pub fn code(text: &str) -> String {
     let line: String = text.trim().chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
     if line.is_empty() {
@@ -28,14 +28,14 @@ pub fn code(text: &str) -> String {
     format!("{ticks}{blank}{line}{blank}{ticks}")
 }
 
-/// A text of several lines, as it is.
+/// Formats text as a fenced code block.
 pub fn block(language: &str, text: &str) -> String {
     let fence = "`".repeat((longest_run(text) + 1).max(3));
     let text: String = text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect();
     format!("{fence}{language}\n{}\n{fence}\n", text.trim_end())
 }
 
-/// A text as code: within the line if it is short, below it otherwise.
+/// Formats text as inline code if it's one line, and as an indented code block otherwise.
 pub fn value(text: &str) -> String {
     match text.trim().contains('\n') {
         true => format!(

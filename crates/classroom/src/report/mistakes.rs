@@ -1,4 +1,4 @@
-//! What goes wrong most often in a class, with examples: what a teacher talks about next time.
+//! Collects a class's most common mistakes, with examples, for the teacher to discuss in the next lesson.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use super::ClassGrades;
 use crate::grade::{CheckGrade, ExerciseGrade, Grade};
 use crate::limits;
 
-/// A check that does not hold for several students.
+/// A check that failed for one or more students.
 #[derive(Debug, Clone)]
 pub struct Mistake<'a> {
-    /// Its index in the assignment.
+    /// The exercise's index in the assignment.
     pub exercise: usize,
-    /// What should hold, as the first of them read it.
+    /// The check's description, taken from the first affected student's variant.
     pub words: &'a str,
-    /// How many students have an answer for which it does not hold.
+    /// The number of students whose answer failed the check.
     pub count: usize,
-    /// Some of them, each of whom shows something else.
+    /// A few of the failures, each with a different observed value.
     pub examples: Vec<Example<'a>>,
 }
 
@@ -32,7 +32,7 @@ pub struct Example<'a> {
     pub check: &'a CheckGrade,
 }
 
-/// The mistakes of a class, the most frequent first.
+/// Returns the mistakes of a class, most frequent first.
 pub fn mistakes(class: &ClassGrades) -> Vec<Mistake<'_>> {
     let mut by_check: BTreeMap<(usize, &str), Vec<Example<'_>>> = BTreeMap::new();
     for grade in &class.grades {

@@ -1,7 +1,7 @@
-//! What a class's grades are told as: to students, to the teacher, to other systems.
+//! Grade reports for students, teachers and other systems.
 //!
-//! [`ClassGrades`] is what all of them are made from, and our own JSON. Nothing here looks at a clock: the same grades make the
-//! same bytes.
+//! All reports are derived from [`ClassGrades`], which is also swarmlab's JSON format. No report uses a clock, so the
+//! same grades always produce the same bytes.
 
 pub mod html;
 pub mod markdown;
@@ -22,71 +22,72 @@ use crate::grade::{Grade, Standing};
 use crate::submission::Submission;
 use crate::{Points, Roster};
 
-/// The version of the JSON. Its keys keep their meaning while it stays: keys may be added, none removed or renamed.
+/// The version of the JSON format. Within one version, keys may be added but never removed, renamed or redefined.
 pub const FORMAT_VERSION: u32 = 1;
 
-/// The JSON's schema, for who reads it.
+/// The JSON schema of [`ClassGrades`].
 pub const SCHEMA: &str = include_str!("../../schema/grades.schema.json");
 
 /// The grades of a class in one assignment.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ClassGrades {
-    /// [`FORMAT_VERSION`].
+    /// Always [`FORMAT_VERSION`].
     pub format_version: u32,
-    /// What was asked.
+    /// A summary of the assignment.
     pub assignment: About,
-    /// One grade for each student, in the roster's order, then those who are not in it.
+    /// One grade per student in roster order, followed by students who aren't in the roster.
     pub grades: Vec<Grade>,
-    /// Who has answered an exercise several times, and it never held.
+    /// Students who attempted an exercise several times and never passed.
     pub stuck: Vec<Stuck>,
-    /// Sheets that are suspiciously alike.
+    /// Pairs of suspiciously similar sheets.
     pub alike: Vec<Alike>,
-    /// What is wrong beyond single submissions: the roster, parcels that do not count.
+    /// Problems that don't belong to one grade, such as roster errors and submissions that don't count.
     pub notes: Vec<Diagnostic>,
 }
 
-/// An assignment, as reports name it.
+/// A summary of an assignment for reports.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct About {
     /// Its id.
     pub id: String,
     /// Its title.
     pub title: String,
-    /// The digest of its wording.
+    /// The digest of its text.
     pub edition: String,
-    /// When it was due, for people; empty where it was not.
+    /// The formatted deadline. Empty if there is none.
     pub due: String,
-    /// What could be earned.
+    /// The maximum points.
     pub most: Points,
     /// Its exercises.
     pub exercises: Vec<AboutExercise>,
 }
 
-/// An exercise, as reports name it.
+/// A summary of an exercise for reports.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct AboutExercise {
     /// Its id.
     pub id: String,
     /// Its title.
     pub title: String,
-    /// What it could earn.
+    /// The maximum points.
     pub most: Points,
 }
 
-/// Somebody who tried again and again.
+/// A student who failed the same exercise repeatedly.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Stuck {
     /// The student's id.
     pub student: String,
     /// The exercise's id.
     pub exercise: String,
-    /// How many submissions had an answer to it.
+    /// The number of submissions that answered it.
     pub attempts: u32,
 }
 
 impl ClassGrades {
-    /// Brings a class's grades together: of each student's the one that counts, and an entry for everybody else.
-    /// `edition` may be anybody's; `graded` are the grades of the submissions that count, in any order.
+    /// Selects the grade that counts for each student, and adds entries for students without one.
+    ///
+    /// `edition` may be any student's. `graded` holds the grades of the submissions that count, in any order.
     pub fn new(
         assignment: &Assignment,
         edition: &Edition,
@@ -115,7 +116,7 @@ impl ClassGrades {
         }
         let mut grades = Vec::new();
         let mut seen: BTreeSet<&str> = BTreeSet::new();
-        // who is not in the roster comes after it
+        // Students who aren't in the roster come last.
         for student in roster.students.iter().chain(submissions.iter().map(|submission| &submission.student)) {
             if !seen.insert(&student.id) {
                 continue;
@@ -143,20 +144,20 @@ impl ClassGrades {
         Self { format_version: FORMAT_VERSION, assignment: about, grades, stuck, alike: Vec::new(), notes }
     }
 
-    /// As JSON, with line ends where people want them.
+    /// Serializes the grades as pretty-printed JSON.
     pub fn json(&self) -> String {
-        // plain data with texts for keys: it cannot fail
+        // Serializing plain data with string keys can't fail.
         serde_json::to_string_pretty(self).unwrap_or_default() + "\n"
     }
 
-    /// The grade of one student.
+    /// Returns the grade of one student.
     pub fn of(&self, student: &str) -> Option<&Grade> {
         self.grades.iter().find(|grade| grade.student.id == student)
     }
 }
 
-/// Which of a student's grades, in order of their attempts, counts. One in trouble might be the best yet, unless another has
-/// everything already.
+/// Selects the grade that counts from a student's grades, which are in attempt order. An unscored attempt could still
+/// turn out best, so it wins unless another has full points.
 fn counting(keep: Keep, mut grades: Vec<Grade>) -> Grade {
     let last = grades.len() - 1;
     let best = || {
@@ -189,17 +190,17 @@ fn stuck_in<'a>(student: &'a str, grades: &'a [Grade]) -> impl Iterator<Item = S
     })
 }
 
-/// What a grade looks like in a word and a sign, so that no report needs colours.
+/// An exercise's outcome as a symbol and a word, so that reports don't depend on colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Look {
-    /// A sign of one character.
+    /// A one-character symbol.
     pub sign: &'static str,
-    /// A word; also the name of its style.
+    /// A word, which is also the CSS class.
     pub word: &'static str,
 }
 
 impl Look {
-    /// How an exercise went.
+    /// Returns the badge for an exercise's outcome.
     pub fn of(exercise: &crate::grade::ExerciseGrade) -> Self {
         let (sign, word) = match (exercise.status, exercise.points) {
             (Status::Pass, _) => ("✓", "solved"),
@@ -213,7 +214,7 @@ impl Look {
     }
 }
 
-/// `5.17 of 10 points`, or why there are none.
+/// Summarizes a grade, such as `5.17 of 10 points`, or explains why it has no score.
 pub(crate) fn result(grade: &Grade) -> String {
     match (grade.standing, grade.points) {
         (Standing::Graded, Some(points)) => format!("{points} of {} points", grade.most),

@@ -1,5 +1,5 @@
-//! What a student gets back: what was asked, what was seen, where to look and to read on. It teaches first and counts second.
-//! Nothing of hidden checks, riddles and other students is in it.
+//! The student's report: the task, the observed results, and pointers for investigating and further reading. Feedback
+//! comes before the score. It reveals no hidden checks, riddle answers or other students.
 
 use lab::Status;
 
@@ -9,29 +9,29 @@ use crate::assignment::{Assignment, Edition, Exercise};
 use crate::grade::{CheckGrade, End, ExerciseGrade, Grade, Standing};
 use crate::limits;
 
-/// The report in Markdown. `edition` is the student's own.
+/// Renders the report as Markdown. `edition` must be the student's own.
 pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String {
     let mut out = format!("# {}\n\n", plain(&assignment.title));
     out.push_str(&format!("**{}: {}.**", plain(grade.student.shown()), result(grade)));
     if let Some(late) = &grade.late {
-        out.push_str(&format!(" It came {} late", late.shown()));
+        out.push_str(&format!(" Submitted {} late", late.shown()));
         match late.percent {
-            _ if late.closed => out.push_str(", when nothing was accepted any more."),
+            _ if late.closed => out.push_str(", after submissions had closed."),
             0 => out.push('.'),
-            percent => out.push_str(&format!(", which takes {percent} % of the {} points earned.", grade.earned)),
+            percent => out.push_str(&format!(", so {percent}% of the {} points earned was deducted.", grade.earned)),
         }
     }
     out.push_str(match grade.standing {
         Standing::Trouble => {
-            " The machine that grades had trouble. That is not your fault and costs you nothing: it will be done again."
+            " A technical problem interrupted grading. That is not your fault and costs you nothing: your work will be graded again."
         }
-        Standing::Unreadable => " Your answers could not be read. Below is why; please hand them in again.",
+        Standing::Unreadable => " Your answers could not be read, for the reasons below. Please submit them again.",
         Standing::Graded | Standing::Missing => "",
     });
     out.push_str("\n\n");
     if !grade.fits.is_empty() {
         out.push_str(
-            "The names and numbers in this sheet are not those of your exercises, but those of another student's.\n\n",
+            "The names and numbers in this sheet match another student's version of the exercises, not yours.\n\n",
         );
     }
     if !grade.notes.is_empty() {
@@ -63,7 +63,7 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
     out
 }
 
-/// The report as a page of its own.
+/// Renders the report as a standalone HTML page.
 pub fn page(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String {
     let body =
         format!("<main class=\"text\">\n{}</main>\n", html::from_markdown(&markdown(assignment, edition, grade)));
@@ -73,11 +73,11 @@ pub fn page(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String
 fn points(exercise: &ExerciseGrade) -> String {
     match exercise.points {
         Some(points) => format!("{points} of {}", exercise.most),
-        None => format!("not judged, of {}", exercise.most),
+        None => format!("not graded (out of {})", exercise.most),
     }
 }
 
-/// Our own words about what somebody wrote: the parts between backticks stay code, the rest is text.
+/// Escapes a message that quotes untrusted text. The parts between backticks are rendered as code.
 fn prose(text: &str) -> String {
     let parts = text.split('`').enumerate();
     let paired = text.matches('`').count().is_multiple_of(2);
@@ -89,7 +89,7 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
     let look = Look::of(exercise);
     let mut out = format!("{} **{}**, {} points", look.sign, look.word, points(exercise));
     if exercise.hints > 0 && assignment.hint_costs > 0 {
-        out.push_str(&format!(", with {} hints at {} % each", exercise.hints, assignment.hint_costs));
+        out.push_str(&format!(", hints used: {} at {}% each", exercise.hints, assignment.hint_costs));
     }
     out.push_str("\n\n");
     for line in asked.step().task.trim().lines() {
@@ -97,7 +97,9 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
     }
     out.push('\n');
     if exercise.points.is_none() {
-        out.push_str("The machine could not judge this. It will be done again, and costs you nothing.\n");
+        out.push_str(
+            "A technical problem prevented grading this exercise. It will be graded again, at no cost to you.\n",
+        );
         return out;
     }
     let open = exercise.checks.iter().filter(|check| !check.hidden);
@@ -105,16 +107,16 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
     let hidden: Vec<_> = exercise.checks.iter().filter(|check| check.hidden).collect();
     if !hidden.is_empty() {
         let hold = hidden.iter().filter(|check| check.report.status == Status::Pass).count();
-        out.push_str(&format!("- {hold} of {} further checks hold, which only your teacher knows.\n", hidden.len()));
+        out.push_str(&format!("- {hold} of {} hidden checks passed. Only your teacher can see them.\n", hidden.len()));
     }
     if !exercise.commands.is_empty() && exercise.status != Status::Pass {
         let shown = exercise.commands.iter().take(limits::SHOWN_COMMANDS).map(|ran| {
             let end = match &ran.end {
                 End::Exit(0) => String::new(),
                 End::Exit(code) => format!("[exit code {code}]\n"),
-                End::TimedOut(seconds) => format!("[ended after {seconds} s]\n"),
-                End::Flooded(_) => "[ended: it printed too much]\n".to_owned(),
-                End::Stopped(why) => format!("[ended: {why}]\n"),
+                End::TimedOut(seconds) => format!("[timed out after {seconds} s]\n"),
+                End::Flooded(_) => "[stopped: too much output]\n".to_owned(),
+                End::Stopped(why) => format!("[stopped: {why}]\n"),
             };
             let output =
                 if ran.output.trim().is_empty() { String::new() } else { format!("{}\n", ran.output.trim_end()) };
@@ -123,9 +125,9 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
         out.push_str(&format!("\nThis is what your commands did:\n\n{}", block("console", &shown.collect::<String>())));
     }
     if let Some(more) = &asked.read_on {
-        out.push_str(&format!("\n**Read on:** {more}\n"));
+        out.push_str(&format!("\n**Further reading:** {more}\n"));
     } else if asked.of_book && exercise.status != Status::Pass {
-        out.push_str(&format!("\n**Read on:** {}\n", section_of_book(assignment, asked)));
+        out.push_str(&format!("\n**Further reading:** {}\n", section_of_book(assignment, asked)));
     }
     out
 }
@@ -134,7 +136,7 @@ fn one_check(check: &CheckGrade) -> String {
     let report = &check.report;
     match report.status {
         Status::Pass => format!("- ✓ {}\n", report.words),
-        Status::Skip => format!("- ○ {} This machine cannot tell.\n", report.words),
+        Status::Skip => format!("- ○ {} This check can't run on the grading machine.\n", report.words),
         Status::Fail | Status::Error if check.riddle => format!("- ✗ {}\n", report.words),
         Status::Fail | Status::Error => {
             let mut out = format!(
@@ -157,13 +159,13 @@ fn one_check(check: &CheckGrade) -> String {
     }
 }
 
-/// What does not hold, without marks: for systems that have room for a few lines.
+/// Lists the failed checks in plain text, for systems that only show a few lines.
 pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
     if !exercise.answered {
-        return "There is no answer to this exercise.".to_owned();
+        return "This exercise was not answered.".to_owned();
     }
     if exercise.points.is_none() {
-        return "The machine could not judge this. It will be done again.".to_owned();
+        return "A technical problem prevented grading this exercise. It will be graded again.".to_owned();
     }
     let failed = exercise.checks.iter().filter(|check| check.report.status == Status::Fail);
     let (hidden, open): (Vec<_>, Vec<_>) = failed.partition(|check| check.hidden);
@@ -180,12 +182,12 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
         })
         .collect();
     if !hidden.is_empty() {
-        lines.push(format!("{} further checks do not hold, which only your teacher knows.", hidden.len()));
+        lines.push(format!("Hidden checks that failed: {}. Only your teacher can see them.", hidden.len()));
     }
-    if lines.is_empty() { "Everything holds.".to_owned() } else { lines.join("\n") }
+    if lines.is_empty() { "All checks passed.".to_owned() } else { lines.join("\n") }
 }
 
-/// The section in which the exercise stands.
+/// Returns a Markdown reference to the book section that contains the exercise.
 fn section_of_book(assignment: &Assignment, asked: &Exercise) -> String {
     let (lab, step) = (&asked.lab, asked.step());
     let section = if step.section.is_empty() { String::new() } else { format!(", “{}”", plain(&step.section)) };
@@ -193,7 +195,7 @@ fn section_of_book(assignment: &Assignment, asked: &Exercise) -> String {
     if assignment.book.is_empty() {
         return format!("{location} ({} of the book)", code(&lab.id));
     }
-    // as mdBook makes them of headings
+    // Derive the anchor from the heading as mdBook does.
     let anchor: String = step
         .section
         .trim()

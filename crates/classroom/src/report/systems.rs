@@ -1,5 +1,7 @@
-//! Grades as other systems read them. Trouble of the machine is not theirs to grade: where a system can run a submission again,
-//! there is no result ([`None`]), and the caller ends with an error so that it does.
+//! Exports grades in the formats of other grading systems.
+//!
+//! An infrastructure error must not become a grade. For systems that can rerun a submission, the result is then
+//! [`None`], and the caller exits with an error to trigger the rerun.
 
 use lab::Status;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -10,7 +12,8 @@ use super::{ClassGrades, Look, result};
 use crate::grade::{ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
-/// What Classroom 50's runner tells a grader in its environment; the identity is checked against the repository.
+/// The environment variables that Classroom 50's runner passes to a grader. The identity fields are checked against the
+/// repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repository {
     /// `CLASSROOM`
@@ -29,11 +32,11 @@ pub struct Repository {
     pub release: String,
     /// `REVIEW_URL`
     pub review: String,
-    /// When it was handed in (RFC 3339, UTC).
+    /// The submission time (RFC 3339, UTC).
     pub datetime: String,
 }
 
-/// Gradescope's `results.json` (<https://gradescope-autograders.readthedocs.io/en/latest/specs/>).
+/// Renders Gradescope's `results.json` (<https://gradescope-autograders.readthedocs.io/en/latest/specs/>).
 pub fn gradescope(grade: &Grade) -> Option<String> {
     if grade.standing == Standing::Trouble {
         return None;
@@ -62,8 +65,8 @@ pub fn gradescope(grade: &Grade) -> Option<String> {
     })))
 }
 
-/// Exercism's `results.json`, version 3 (<https://exercism.org/docs/building/tooling/test-runners/interface>). A test is a check;
-/// what its users do not see is not in it.
+/// Renders Exercism's `results.json`, version 3 (<https://exercism.org/docs/building/tooling/test-runners/interface>).
+/// Each check is a test, and hidden checks are omitted.
 pub fn exercism(grade: &Grade) -> String {
     let mut tests: Vec<Value> = Vec::new();
     for (task, exercise) in grade.exercises.iter().enumerate() {
@@ -116,7 +119,8 @@ pub fn exercism(grade: &Grade) -> String {
     pretty(&json!({ "version": 3, "status": status, "message": message, "tests": tests }))
 }
 
-/// Classroom 50's `result.json` (`classroom50/result/v1`). It takes whole numbers only, so it gets hundredths of a point.
+/// Renders Classroom 50's `result.json` (`classroom50/result/v1`). It only accepts integers, so scores are in
+/// hundredths of a point.
 pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
     if grade.standing == Standing::Trouble {
         return None;
@@ -136,7 +140,7 @@ pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
         "assignment": repository.assignment,
         "assignment_type": repository.assignment_type,
         "owner": repository.owner,
-        // its first releases had this instead of the owner
+        // Early releases of Classroom 50 used this key instead of `owner`.
         "usernames": [repository.owner],
         "submission": repository.submission,
         "commit": repository.commit,
@@ -149,7 +153,7 @@ pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
     })))
 }
 
-/// JUnit XML: a student is a suite, an exercise a case. For pipelines of code hosts.
+/// Renders JUnit XML for CI pipelines, with a suite per student and a test case per exercise.
 pub fn junit(class: &ClassGrades) -> String {
     let mut document = Report::new(class.assignment.id.as_str());
     for grade in &class.grades {
@@ -162,7 +166,7 @@ pub fn junit(class: &ClassGrades) -> String {
         }
         document.add_test_suite(suite);
     }
-    // it only fails where its writer does, and a text takes everything
+    // This only fails if the writer does, and writing to a string can't fail.
     document.to_string().unwrap_or_default()
 }
 
@@ -171,14 +175,14 @@ fn status(exercise: &ExerciseGrade) -> TestCaseStatus {
         Status::Pass => return TestCaseStatus::success(),
         Status::Skip => {
             let mut skipped = TestCaseStatus::skipped();
-            skipped.set_message("This machine cannot judge it.");
+            skipped.set_message("This exercise can't be graded on this machine.");
             return skipped;
         }
         Status::Fail => NonSuccessKind::Failure,
         Status::Error => NonSuccessKind::Error,
     };
     let mut status = TestCaseStatus::non_success(kind);
-    // why there was trouble is for the teacher: it may name a hidden check
+    // Omit the cause of an error, because it may name a hidden check.
     status.set_message(Look::of(exercise).word);
     status.set_description(brief(exercise));
     status

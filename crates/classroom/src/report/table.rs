@@ -1,15 +1,15 @@
-//! Grades as tables: for a spreadsheet, and as nbgrader exports them. See [`crate::csv`] for what keeps them from calculating.
+//! Exports grades as CSV, for spreadsheets or in nbgrader's format. See [`crate::csv`] for the escaping of formulas.
 
 use super::{ClassGrades, result};
 use crate::assignment::Assignment;
 use crate::csv::row;
 use crate::grade::{Grade, Standing};
 
-/// One row for each student, one column for each exercise. A grade that is not there yet is an empty cell, never a zero.
+/// Renders a row per student and a column per exercise. A missing score is an empty cell, never a zero.
 pub fn csv(class: &ClassGrades) -> String {
     let exercises = || class.assignment.exercises.iter().map(|exercise| exercise.id.as_str());
     let heads = ["id", "name", "email", "points", "most", "result", "handed in", "late"].into_iter().chain(exercises());
-    // a spreadsheet takes a table without this mark for one in an old encoding
+    // Without a byte order mark, spreadsheets assume a legacy encoding.
     let mut out = format!("\u{feff}{}", row(heads));
     for grade in &class.grades {
         let points = grade.points.map(|points| points.to_string()).unwrap_or_default();
@@ -47,7 +47,8 @@ pub const NBGRADER: [&str; 11] = [
     "max_score",
 ];
 
-/// As `nbgrader export` writes it. A grade that is not there yet has no row: nbgrader's readers know no empty score.
+/// Renders the format of `nbgrader export`. Unscored students have no row, because its consumers can't handle an empty
+/// score.
 pub fn nbgrader(assignment: &Assignment, class: &ClassGrades) -> String {
     let moment = |moment: jiff::Timestamp| moment.strftime("%Y-%m-%d %H:%M:%S").to_string();
     let due = assignment.due.as_ref().map(|due| moment(due.at)).unwrap_or_default();

@@ -1,5 +1,5 @@
 "use strict";
-// Everything can be read without this. It sorts and filters the map, moves in it by the arrow keys, and opens what a link leads to.
+// The page is readable without this script. It adds sorting, filtering and arrow-key navigation to the grid, and expands link targets.
 const map = document.getElementById("map"), body = map.tBodies[0], find = document.getElementById("find");
 const rows = () => [...body.rows];
 

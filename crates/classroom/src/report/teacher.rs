@@ -1,5 +1,7 @@
-//! The teacher's page: one HTML file that needs no server and no network. First what wants a person, then the map of students by
-//! exercises, then the most frequent mistakes, then each student's work. Signs and words say what colours say.
+//! The teacher's report: a standalone HTML page that works offline.
+//!
+//! It lists the items that need attention, a grid of students and exercises, the most common mistakes, and each
+//! student's work. Symbols and words repeat everything that colours show.
 
 use lab::{Diagnostic, Status};
 
@@ -10,10 +12,11 @@ use crate::Points;
 use crate::grade::{End, ExerciseGrade, Grade, Ran, Standing};
 use crate::text::cut;
 
-/// Characters of what one command printed: the page holds a whole class, the student's own report has more.
+/// The maximum number of characters of output per command. This page covers a whole class, and the student's own report
+/// shows more.
 const OUTPUT: usize = 400;
 
-/// The page.
+/// Renders the teacher's page.
 pub fn html(class: &ClassGrades) -> String {
     let about = &class.assignment;
     let due = if about.due.is_empty() {
@@ -54,7 +57,7 @@ fn facts(class: &ClassGrades) -> String {
     format!("<ul class=\"facts\">{}</ul>\n", facts.iter().map(|fact| format!("<li>{fact}</li>")).collect::<String>())
 }
 
-/// A link to a student's work.
+/// Returns a link to a student's work.
 fn student_link(class: &ClassGrades, id: &str) -> String {
     match class.grades.iter().position(|grade| grade.student.id == id) {
         Some(at) => {
@@ -70,7 +73,7 @@ fn note(note: &Diagnostic) -> String {
     format!("<code>{location}</code> {}. Expected: {}{help}.", line(&note.found), line(&note.expected))
 }
 
-/// What a program cannot settle.
+/// Renders the items that need the teacher's attention.
 fn to_look_at(class: &ClassGrades) -> String {
     let link = |id: &str| student_link(class, id);
     let all = |wanted: &dyn Fn(&Grade) -> Option<String>| -> Vec<String> {
@@ -86,35 +89,35 @@ fn to_look_at(class: &ClassGrades) -> String {
     };
     let first_note = |grade: &Grade| grade.notes.first().map(note).unwrap_or_default();
     let parts: [(&str, Vec<String>); 8] = [
-        ("The machine had trouble: grade these again", all(&|grade| {
+        ("Technical problem: grade these again", all(&|grade| {
             let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.clone());
             (grade.standing == Standing::Trouble).then(|| escape(&why.unwrap_or_default()))
         })),
-        ("Not readable: ask for these again", all(&|grade| (grade.standing == Standing::Unreadable).then(|| first_note(grade)))),
+        ("Not readable: ask for a resubmission", all(&|grade| (grade.standing == Standing::Unreadable).then(|| first_note(grade)))),
         ("Written for another student's variant", all(&|grade| {
             let whose: Vec<String> = grade.fits.iter().take(5).map(|id| link(id)).collect();
-            (!whose.is_empty()).then(|| format!("fits {}", whose.join(", ")))
+            (!whose.is_empty()).then(|| format!("matches the variant of {}", whose.join(", ")))
         })),
-        ("Suspiciously alike", class.alike.iter().map(|alike| {
+        ("Suspiciously similar", class.alike.iter().map(|alike| {
             let lines: String = alike.lines.iter().map(|line| format!("{}\n", escape(line))).collect();
             let [first, second] = &alike.students;
             format!(
-                "{} and {}: {} % of what is rare in the class<details><summary>rarest lines that both have</summary><pre>{lines}</pre></details>",
+                "{} and {}: {}% overlap in uncommon content<details><summary>rarest shared lines</summary><pre>{lines}</pre></details>",
                 link(first), link(second), alike.percent
             )
         }).collect()),
-        ("Stuck: tried again and again", class.stuck.iter().map(|stuck| {
+        ("Stuck: several failed attempts", class.stuck.iter().map(|stuck| {
             format!("{}: {}, {} times", link(&stuck.student), title(&stuck.exercise), stuck.attempts)
         }).collect()),
         ("Late", all(&|grade| {
             let late = grade.late.as_ref()?;
-            let cost = if late.closed { "not accepted".to_owned() } else { format!("{} %", late.percent) };
+            let cost = if late.closed { "not accepted".to_owned() } else { format!("{}%", late.percent) };
             Some(format!("{}, {cost}", late.shown()))
         })),
-        ("About what was handed in", class.grades.iter().filter(|grade| grade.standing != Standing::Unreadable).flat_map(|grade| {
+        ("Problems with submissions", class.grades.iter().filter(|grade| grade.standing != Standing::Unreadable).flat_map(|grade| {
             grade.notes.iter().map(|one| format!("{}: {}", link(&grade.student.id), note(one)))
         }).collect()),
-        ("About the class", class.notes.iter().map(note).collect()),
+        ("Other problems", class.notes.iter().map(note).collect()),
     ];
     let parts = parts.into_iter().filter(|(_, lines)| !lines.is_empty());
     let parts: String = parts
@@ -127,7 +130,7 @@ fn to_look_at(class: &ClassGrades) -> String {
     if parts.is_empty() {
         String::new()
     } else {
-        format!("<section>\n<h2>For you to look at</h2>\n{parts}</section>\n")
+        format!("<section>\n<h2>Needs your attention</h2>\n{parts}</section>\n")
     }
 }
 
@@ -182,7 +185,7 @@ fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> String {
         _ => String::new(),
     };
     let title = escape(&format!("{}: {}", exercise.title, look.word));
-    // what was not answered has no part of its own below
+    // An unanswered exercise has no section of its own to link to.
     let location = if exercise.answered { format!("s{row}e{column}") } else { format!("s{row}") };
     format!(
         "<td class=\"{}\" data-sort=\"{sort}\"><a href=\"#{location}\" title=\"{title}\" aria-label=\"{title}{points}\">{}{points}</a></td>",
@@ -238,7 +241,7 @@ fn students(class: &ClassGrades) -> String {
 fn work(row: usize, column: usize, exercise: &ExerciseGrade) -> String {
     let look = Look::of(exercise);
     let points =
-        exercise.points.map_or_else(|| "not judged".to_owned(), |points| format!("{points} of {}", exercise.most));
+        exercise.points.map_or_else(|| "not graded".to_owned(), |points| format!("{points} of {}", exercise.most));
     let wrong = exercise.checks.iter().filter(|check| check.report.status != Status::Pass);
     let wrong: String = wrong
         .map(|check| {
@@ -268,9 +271,9 @@ fn commands(all: &[Ran]) -> String {
         let end = match &ran.end {
             End::Exit(0) => String::new(),
             End::Exit(code) => format!("\n[exit code {code}]"),
-            End::TimedOut(seconds) => format!("\n[ended after {seconds} s]"),
-            End::Flooded(_) => "\n[ended: it printed too much]".to_owned(),
-            End::Stopped(why) => format!("\n[ended: {why}]"),
+            End::TimedOut(seconds) => format!("\n[timed out after {seconds} s]"),
+            End::Flooded(_) => "\n[stopped: too much output]".to_owned(),
+            End::Stopped(why) => format!("\n[stopped: {why}]"),
         };
         let output = cut(ran.output.trim_end(), OUTPUT);
         let output = if output.is_empty() { output } else { format!("\n{output}") };

@@ -1,8 +1,9 @@
-//! What a student types to join a class: where it is, and a code by which both sides know each other.
+//! The invitation that a student types to join a class: its address and a code for mutual authentication.
 //!
-//! As in Docker's join tokens, one half of the code vouches for the class's certificate and the other is a secret that lets
-//! students in. It must be short enough to be typed from a projector: 60 bits of a digest that is slow to compute (the caller
-//! makes it so), for a certificate that was made today, and 40 bits that can only be guessed by asking the class.
+//! As in Docker's join tokens, one part of the code pins the class's certificate and the other is a secret that admits
+//! students. It must be short enough to copy from a projector. The pin is 60 bits of a deliberately slow digest
+//! (computed by the caller) of a certificate that was created the same day. The secret is 40 bits, which can only be
+//! guessed online.
 
 use core::fmt;
 use core::str::FromStr;
@@ -11,36 +12,36 @@ use serde::{Deserialize, Serialize};
 
 use super::limits;
 
-/// Crockford's digits: none of them looks like another.
+/// Crockford's base 32 alphabet, which has no look-alike characters.
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
-/// Digits of a whole code: twelve for the certificate, eight for the secret.
+/// The number of digits in a code: twelve for the certificate and eight for the secret.
 const LENGTH: usize = 20;
 const SECRET_BITS: u32 = 40;
-/// Where a class listens unless it is told otherwise.
+/// The default port of a class.
 pub const PORT: u16 = 7788;
 
-/// A class's code, `K7QX-4M2P-9TRA-X2ND-8KWE`.
+/// A class code, such as `K7QX-4M2P-9TRA-X2ND-8KWE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Code {
     /// The first 60 bits of the certificate's slow digest.
     pub certificate: u64,
-    /// What a student shows to be let in: 40 bits.
+    /// The 40-bit secret that a student presents to join.
     pub secret: u64,
 }
 
 impl Code {
-    /// A code of these; of the digest the first 60 bits are taken, of the random bytes 40.
+    /// Creates a code from the first 60 bits of `digest` and the first 40 bits of `random`.
     pub fn new(digest: [u8; 8], random: [u8; 8]) -> Self {
         Self { certificate: u64::from_be_bytes(digest) >> 4, secret: u64::from_be_bytes(random) >> (64 - SECRET_BITS) }
     }
 
-    /// Whether this is the digest that the code vouches for.
+    /// Returns whether `digest` matches the pinned certificate.
     pub fn vouches(&self, digest: [u8; 8]) -> bool {
         u64::from_be_bytes(digest) >> 4 == self.certificate
     }
 }
 
-/// A number as so many digits, the last ones of it.
+/// Encodes the low bits of `number` as `count` base 32 digits.
 pub fn digits(number: u128, count: usize) -> String {
     let digit = |at: usize| DIGITS.get(((number >> (5 * at)) & 31) as usize).map_or('0', |digit| char::from(*digit));
     (0..count).rev().map(digit).collect()
@@ -62,7 +63,7 @@ impl fmt::Display for Code {
 impl FromStr for Code {
     type Err = String;
 
-    /// As people type it: small letters, an O for a zero, no dashes.
+    /// Parses a code leniently, accepting lowercase, `O` for zero, `I` or `L` for one, and missing dashes.
     fn from_str(text: &str) -> Result<Self, String> {
         let (mut number, mut count) = (0u128, 0);
         for typed in text.chars().filter(|c| !matches!(c, '-' | ' ')) {
@@ -72,7 +73,7 @@ impl FromStr for Code {
                 other => other,
             };
             let value = DIGITS.iter().position(|known| char::from(*known) == digit);
-            let value = value.ok_or_else(|| format!("`{}` is in no class's code", typed.escape_default()))?;
+            let value = value.ok_or_else(|| format!("`{}` is not valid in a class code", typed.escape_default()))?;
             count += 1;
             if count > LENGTH {
                 break;
@@ -80,10 +81,10 @@ impl FromStr for Code {
             number = (number << 5) | value as u128;
         }
         if count != LENGTH {
-            return Err(format!("a class's code has {LENGTH} letters and digits, this one has {}", few(count)));
+            return Err(format!("a class code has {LENGTH} letters and digits, but this one has {}", few(count)));
         }
         let secret = number & ((1 << SECRET_BITS) - 1);
-        // both fit: 60 and 40 bits
+        // The casts are lossless, because the parts are 60 and 40 bits wide.
         Ok(Self { certificate: (number >> SECRET_BITS) as u64, secret: secret as u64 })
     }
 }
@@ -92,7 +93,7 @@ fn few(count: usize) -> String {
     if count > LENGTH { "more".to_owned() } else { count.to_string() }
 }
 
-/// The whole of what a student types: `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`.
+/// The address and code that a student types, such as `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Invitation {
@@ -113,15 +114,15 @@ impl FromStr for Invitation {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let bare = text.trim().trim_start_matches("https://").trim_start_matches("http://");
-        let example = "it reads like `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`, and your teacher has it";
+        let example = "ask your teacher for the address, which looks like `192.168.1.5:7788/K7QX-4M2P-9TRA-X2ND-8KWE`";
         let (address, code) =
-            bare.split_once('/').ok_or_else(|| format!("that is not all of a class's address: {example}"))?;
+            bare.split_once('/').ok_or_else(|| format!("the class address is incomplete: {example}"))?;
         let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | ':' | '-' | '[' | ']' | '%');
         if address.is_empty() || address.len() > limits::ADDRESS || !address.chars().all(known) {
-            return Err(format!("before the `/` belongs where the class is: {example}"));
+            return Err(format!("the host before the `/` is missing or invalid: {example}"));
         }
         let code = code.trim_end_matches('/').parse().map_err(|why| format!("{why}: {example}"))?;
-        // an IPv6 address has colons of its own
+        // An IPv6 address contains colons even without a port.
         let has_port = address.rsplit_once(':').is_some_and(|(host, _)| !host.contains(':') || host.ends_with(']'));
         let address = if has_port { address.to_owned() } else { format!("{address}:{PORT}") };
         Ok(Self { address, code })
@@ -175,15 +176,15 @@ mod tests {
     #[test]
     fn what_is_no_address_is_refused_with_an_example() {
         for (typed, why) in [
-            ("192.168.1.5:7788", "not all of"),
+            ("192.168.1.5:7788", "is incomplete"),
             ("/Y00G-40R4-0M37-ZW01-2209", "before the `/`"),
             ("a b/Y00G-40R4-0M37-ZW01-2209", "before the `/`"),
             ("h/Y00G-40R4", "this one has 8"),
             ("h/Y00G-40R4-0M37-ZW01-2209-2209", "this one has more"),
-            ("h/Y00G-40R4-0M37-ZW01-220!", "`!` is in no class's code"),
+            ("h/Y00G-40R4-0M37-ZW01-220!", "`!` is not valid in a class code"),
         ] {
             let said = typed.parse::<Invitation>().unwrap_err();
-            assert!(said.contains(why) && said.contains("reads like `192.168.1.5:7788/"), "{typed}: {said}");
+            assert!(said.contains(why) && said.contains("looks like `192.168.1.5:7788/"), "{typed}: {said}");
         }
     }
 }

@@ -1,39 +1,41 @@
-//! Who needs help, in the order in which a teacher would go.
+//! Determines which students need help, in order of priority.
 
 use super::message::Is;
 use super::{Position, Presence, Room, Student};
 
-/// So many tries in vain at one step are a sign.
+/// The number of failed checks on one step after which a student seems stuck.
 const TRIES: u32 = 3;
-/// Seconds at one step that are a sign, where two thirds of the others are past it.
+/// The seconds on one step after which a student seems stuck, if two thirds of the class is past it.
 const LONG: i64 = 10 * 60;
 
-/// Somebody to go to.
+/// A student who may need help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Call<'r> {
-    /// Who.
+    /// The student.
     pub student: &'r Student,
-    /// Why.
+    /// The reason.
     pub why: Why,
-    /// Since when.
+    /// When the student raised their hand or reached the step, in Unix seconds.
     pub since: i64,
 }
 
-/// Why somebody may need help.
+/// Why a student may need help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Why {
-    /// They say so.
+    /// They raised their hand.
     Hand,
-    /// They tried the step so often.
+    /// They failed the step's check this many times.
     Tried(u32),
-    /// They have been at the step for long, and two thirds of the others are past it.
+    /// They have been on the step for a long time, and two thirds of the class is past it.
     Long,
 }
 
 impl Room {
-    /// Everybody who may need help: raised hands in the order in which they went up, then who tries in vain, longest first, then
-    /// who is left behind, furthest first. During a talk or a break nobody gets on, so time alone is a sign only where the
-    /// others did.
+    /// Returns the students who may need help, most urgent first.
+    ///
+    /// Raised hands come first, oldest first. Then come students with repeated failures, longest stuck first, and then
+    /// slow students, furthest behind first. Nobody advances during a lecture or a break, so time only counts if the
+    /// others have moved on.
     pub fn calls(&self, now: i64) -> Vec<Call<'_>> {
         let slow = self.slow();
         let mut calls: Vec<Call<'_>> = self.students.iter().filter_map(|one| call(one, slow, now)).collect();
@@ -45,7 +47,7 @@ impl Room {
         calls
     }
 
-    /// Two thirds of those who are there have come to this step, or further.
+    /// Returns the furthest step that two thirds of the present students have reached.
     fn slow(&self) -> usize {
         let mut positions: Vec<usize> = self
             .students

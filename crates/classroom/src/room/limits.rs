@@ -1,16 +1,16 @@
-//! What a class in the room may hold at most: anybody with its code can send to it.
+//! Limits for a live class. Anyone who has the class code can send messages, so all input is bounded.
 
-/// Students. Where the room is full, whoever was not heard of for longest makes room.
+/// The maximum number of students. When the class is full, the longest-absent student is evicted.
 pub const STUDENTS: usize = 500;
-/// Characters of a name.
+/// The maximum length of a name, in characters.
 pub const NAME: usize = 60;
-/// Characters of a student's word, of a chapter's id.
+/// The maximum length of a student id or chapter id, in characters.
 pub const ID: usize = 64;
-/// Steps that one message tells of.
+/// The maximum number of steps in one message.
 pub const STEPS: usize = 1000;
-/// Bytes of one message: the longest chapter's progress has four thousand.
+/// The maximum size of a message, in bytes. The longest chapter's progress takes about 4,000.
 pub const MESSAGE: usize = 64 << 10;
-/// Characters of a host and port.
+/// The maximum length of a host and port, in characters.
 pub const ADDRESS: usize = 260;
-/// Times that a step was tried, or a hint asked for, that are counted.
+/// The maximum recorded number of failed checks or hints per step.
 pub const COUNT: u32 = 999;

@@ -1,7 +1,7 @@
-//! A class at work: who is in the room, at which step, and who needs help.
+//! A live class: who is present, which step they are on, and who needs help.
 //!
-//! [`Room`] is the teacher's side, without sockets and clocks: it takes in what students' machines [say](message), and tells it
-//! as a page, as what has changed on the page since, and as JSON. Times are seconds since 1970, the caller's.
+//! [`Room`] is the teacher's side, without sockets or clocks. It processes [messages](message) from students' machines,
+//! and renders its state as a page, as incremental page updates, or as JSON. The caller supplies times as Unix seconds.
 
 pub mod code;
 pub mod help;
@@ -19,42 +19,43 @@ use message::{Is, Mark, Reply, State, Welcome, Word};
 pub use name::clean;
 use plan::Plan;
 
-/// Students' machines say at least this often that they are there, in seconds.
+/// The maximum interval between heartbeats from a student's machine, in seconds.
 pub const BEAT: i64 = 20;
-/// Who was not heard of for so long is silent: the machine sleeps, or the network is away.
+/// The seconds without a message after which a student is marked as silent, for example because their machine is asleep
+/// or offline.
 const SILENT: i64 = 4 * BEAT;
 
-/// A class at work.
+/// The state of a live class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Room {
-    /// What it works on.
+    /// The steps that the class works on.
     pub plan: Plan,
     students: Vec<Student>,
-    /// The words of those who have left: what their machine was just about to say must not bring them back.
+    /// The ids of students who have left, so that an in-flight message can't add them again.
     left: VecDeque<String>,
-    /// How many have ever joined.
+    /// The total number of students who have ever joined.
     joined: u32,
-    /// Goes up whenever something changes that the page shows.
+    /// Incremented whenever something that the page shows changes.
     version: u64,
 }
 
 /// A student in the room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Student {
-    /// The word by which their machine is known. Whoever knows it can speak for them, so no page shows it.
+    /// The random id of the student's machine. It acts as a credential, so no page shows it.
     id: String,
-    /// Their number, by which the page and the teacher speak of them.
+    /// The public number that identifies the student on the teacher's page.
     pub number: u32,
-    /// Their name, harmless to show but not escaped.
+    /// The student's name, sanitized but not HTML-escaped.
     pub name: String,
-    /// Where they are.
+    /// The student's position in the plan.
     #[serde(rename = "place")]
     pub position: Position,
-    /// Since when.
+    /// When the student reached that position.
     pub since: i64,
-    /// What they did, by the step's index in the plan.
+    /// The student's progress, by step index in the plan.
     pub marks: BTreeMap<usize, Mark>,
-    /// Whether they are there.
+    /// Whether the student is connected.
     pub presence: Presence,
     heard: i64,
     hand: u32,
@@ -63,35 +64,35 @@ pub struct Student {
     changed: u64,
 }
 
-/// Where a student is.
+/// A student's position in the plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Position {
-    /// At the step of this index in the plan.
+    /// On the step with this index.
     At(usize),
-    /// Through with all of it.
+    /// Finished with all steps.
     Through,
-    /// In another chapter, of this id.
+    /// In a chapter outside the plan, with this id.
     Elsewhere(String),
 }
 
-/// Whether a student is there.
+/// Whether a student is connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Presence {
-    /// Yes.
+    /// Heartbeats are arriving.
     Here,
-    /// Nothing was heard for a while.
+    /// No message has arrived for a while.
     Silent,
     /// The lab was closed.
     Gone,
 }
 
 impl Student {
-    /// Since when their hand is up, if it is and nobody has come yet.
+    /// Returns when the student raised their hand, if it's up and the teacher hasn't helped yet.
     pub fn hand_since(&self) -> Option<i64> {
         (self.hand > self.helped && self.presence != Presence::Gone).then_some(self.raised)
     }
 
-    /// What they did of the step where they are.
+    /// Returns the student's progress on their current step.
     pub fn here(&self) -> Mark {
         match self.position {
             Position::At(at) => self.marks.get(&at).copied().unwrap_or_default(),
@@ -99,24 +100,24 @@ impl Student {
         }
     }
 
-    /// How many steps they solved.
+    /// Returns the number of steps that the student has solved.
     pub fn solved(&self) -> usize {
         self.marks.values().filter(|mark| mark.is == Is::Solved).count()
     }
 }
 
 impl Room {
-    /// An empty one.
+    /// Creates a room without students.
     pub fn new(plan: Plan) -> Self {
         Self { plan, students: Vec::new(), left: VecDeque::new(), joined: 0, version: 0 }
     }
 
-    /// What is told to whoever has the code.
+    /// Returns the description that is sent to anyone who has the code.
     pub fn welcome(&self) -> Welcome {
         Welcome { version: message::VERSION, title: self.plan.title.clone(), chapter: self.plan.chapter.clone() }
     }
 
-    /// Takes in what a student's machine says; refuses what no swarmlab would say.
+    /// Processes a message from a student's machine. Rejects messages that a real client wouldn't send.
     pub fn hear(&mut self, word: &Word, now: i64) -> Result<Reply, String> {
         match word {
             Word::Here(state) => return self.here(state, now),
@@ -141,19 +142,19 @@ impl Room {
 
     fn here(&mut self, state: &State, now: i64) -> Result<Reply, String> {
         if !is_id(&state.student) || !is_id(&state.chapter) || state.steps.len() > limits::STEPS {
-            return Err("this is nothing that swarmlab says".to_owned());
+            return Err("the message is invalid".to_owned());
         }
         if self.left.contains(&state.student) {
             return Err("this student has left the class".to_owned());
         }
-        let name = clean(&state.name).ok_or("this name has no letter that can be shown; take another")?;
+        let name = clean(&state.name).ok_or("this name has no visible characters; choose another one")?;
         let at = match self.students.iter().position(|one| one.id == state.student) {
             Some(at) => at,
             None => self.welcome_in(&state.student, now)?,
         };
         let version = self.version + 1;
         let plan = &self.plan;
-        let Some(one) = self.students.get_mut(at) else { return Err("no place is left".to_owned()) };
+        let Some(one) = self.students.get_mut(at) else { return Err("the class is full".to_owned()) };
         let before = one.clone();
         for (at, stop) in plan.steps.iter().enumerate().filter(|(_, stop)| stop.chapter == state.chapter) {
             match state.steps.get(&stop.step).filter(|mark| **mark != Mark::default()) {
@@ -182,7 +183,7 @@ impl Room {
         Ok(Reply { helped: one.helped })
     }
 
-    /// Adds somebody; where the room is full, the longest silent one goes.
+    /// Adds a student. If the room is full, the longest-absent student is evicted.
     fn welcome_in(&mut self, id: &str, now: i64) -> Result<usize, String> {
         if self.students.len() >= limits::STUDENTS {
             let absent = self.students.iter().enumerate().filter(|(_, one)| one.presence != Presence::Here);
@@ -208,7 +209,7 @@ impl Room {
         Ok(self.students.len() - 1)
     }
 
-    /// The teacher has been with this student. Whether there is such a one.
+    /// Records that the teacher has helped this student. Returns whether the student exists.
     pub fn helped(&mut self, number: u32) -> bool {
         let version = self.version + 1;
         let Some(one) = self.students.iter_mut().find(|one| one.number == number) else { return false };
@@ -216,7 +217,7 @@ impl Room {
         true
     }
 
-    /// Notes who has fallen silent; for before anything is told.
+    /// Marks students whose heartbeats have stopped as silent. Call this before rendering the room.
     pub fn look(&mut self, now: i64) {
         let version = self.version + 1;
         let silent = |one: &&mut Student| one.presence == Presence::Here && now - one.heard > SILENT;
@@ -225,14 +226,14 @@ impl Room {
         }
     }
 
-    /// Everybody, by name; two of one name in the order in which they came.
+    /// Returns all students sorted by name, and then by the order in which they joined.
     pub fn students(&self) -> Vec<&Student> {
         let mut all: Vec<&Student> = self.students.iter().collect();
         all.sort_by_cached_key(|one| (one.name.to_lowercase(), one.number));
         all
     }
 
-    /// The names under which they are shown, by number: the second Ada is `Ada (2)`.
+    /// Returns the display names by student number. A second Ada is shown as `Ada (2)`.
     pub fn names(&self) -> BTreeMap<u32, String> {
         let mut seen: BTreeMap<String, usize> = BTreeMap::new();
         let mut name = |one: &Student| {
@@ -240,21 +241,21 @@ impl Room {
             *count += 1;
             if *count == 1 { one.name.clone() } else { format!("{} ({count})", one.name) }
         };
-        // they stand in the order in which they came
+        // `students` is in the order in which they joined.
         self.students.iter().map(|one| (one.number, name(one))).collect()
     }
 
-    /// Goes up with every change.
+    /// Returns a counter that increases with every change.
     pub fn version(&self) -> u64 {
         self.version
     }
 
-    /// How many are there.
+    /// Returns the number of connected students.
     pub fn present(&self) -> usize {
         self.students.iter().filter(|one| one.presence == Presence::Here).count()
     }
 
-    /// For each step of the plan how many are there now, of those who are in the room, and how many have solved it.
+    /// Returns, for each step in the plan, how many connected students are on it and how many students have solved it.
     pub fn crowd(&self) -> Vec<Crowd> {
         let mut crowd = vec![Crowd::default(); self.plan.steps.len()];
         for one in &self.students {
@@ -277,17 +278,17 @@ fn is_id(id: &str) -> bool {
     (1..=limits::ID).contains(&id.len()) && id.bytes().all(|b| b.is_ascii_graphic())
 }
 
-/// A step's students.
+/// The student counts for one step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Crowd {
-    /// How many are there now.
+    /// The number of connected students who are on it.
     pub here: usize,
-    /// How many have solved it.
+    /// The number of students who have solved it.
     pub solved: usize,
 }
 
-/// Where a student is, by the step that their own machine names. That of an assignment may lie between two exercises: then it is
-/// the first that is open.
+/// Maps the step that a student's machine reports to a position in the plan. In an assignment, that step may lie
+/// between two exercises, and the first open exercise is used instead.
 fn position(plan: &Plan, state: &State, marks: &BTreeMap<usize, Mark>) -> Position {
     if let Some(at) = state.at.as_ref().and_then(|step| plan.find(&state.chapter, step)) {
         return Position::At(at);

@@ -1,14 +1,16 @@
-//! Names as strangers type them, made harmless to show.
+//! Sanitizes untrusted names for display.
 
 use super::limits;
 
-/// Marks above and below one letter that are kept: some languages need two, and a tower of them hides the neighbours.
+/// The maximum number of combining marks per letter. Some languages need two, and a taller stack would cover adjacent
+/// lines.
 const MARKS: usize = 2;
 
-/// A name on one line, of bounded length, without what cannot be seen or turns the text around. None where nothing is left.
+/// Returns a single-line, length-limited name without invisible or bidirectional characters, or `None` if nothing is
+/// left.
 pub fn clean(typed: &str) -> Option<String> {
     let (mut name, mut count, mut marks) = (String::new(), 0, 0);
-    // whatever comes after this is not looked at: a name of a megabyte costs no more than another
+    // Ignore the rest of the input, so that a huge name costs no more than a normal one.
     for c in typed.chars().take(limits::NAME * 8) {
         let c = if c.is_whitespace() || c.is_control() { ' ' } else { c };
         marks = if is_mark(c) { marks + 1 } else { 0 };
@@ -27,13 +29,13 @@ pub fn clean(typed: &str) -> Option<String> {
     name.chars().any(|c| !is_mark(c) && !c.is_whitespace()).then_some(name)
 }
 
-/// Marks that combine with the letter before them.
+/// Returns whether `c` is a combining mark.
 fn is_mark(c: char) -> bool {
     matches!(c, '\u{300}'..='\u{36f}' | '\u{483}'..='\u{489}' | '\u{1ab0}'..='\u{1aff}' | '\u{1dc0}'..='\u{1dff}'
         | '\u{20d0}'..='\u{20ff}' | '\u{fe00}'..='\u{fe0f}' | '\u{fe20}'..='\u{fe2f}')
 }
 
-/// Characters that have no width, turn the direction, or are letters only by name.
+/// Returns whether `c` is zero-width, changes the text direction, or is a blank filler character.
 fn is_hidden(c: char) -> bool {
     matches!(c, '\u{ad}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}' | '\u{200e}' | '\u{200f}'
         | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{206f}' | '\u{2800}' | '\u{3164}' | '\u{feff}' | '\u{ffa0}'

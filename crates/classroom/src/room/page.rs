@@ -1,5 +1,7 @@
-//! The teacher's page: who needs help, where the class is, and everybody's steps. It is whole when it is loaded, and then asks
-//! every two seconds for [what has changed](Room::changes). Signs and words say what colours say.
+//! The teacher's live page: who needs help, where the class is, and each student's progress.
+//!
+//! The page is complete when it loads, and then polls for [changes](Room::changes) every two seconds. Symbols and words
+//! repeat everything that colours show.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +12,23 @@ use super::message::{Is, Mark};
 use super::{Position, Presence, Room, Student};
 use crate::report::html::{escape, line as marked, live_page};
 
-/// Of those who seem stuck the page tells so many; nobody can go to more.
+/// The maximum number of stuck students to list. A teacher couldn't visit more.
 const STUCK: usize = 8;
-/// Steps that are named as those where most are.
+/// The number of busiest steps to name.
 const MOST: usize = 3;
 const STYLE: &str = concat!(include_str!("../report/teacher.css"), include_str!("room.css"));
 const KEY: [(&str, &str, &str); 6] = [
     ("solved", "✓", "solved"),
     ("unsolved", "✗", "tried, not yet solved"),
-    ("partly", "?", "took a hint"),
+    ("partly", "?", "used a hint"),
     ("skipped", "○", "shown by `solve`"),
     ("", "–", "passed by"),
-    ("here", "•", "is here"),
+    ("here", "•", "current step"),
 ];
 const BOLD: &str = "Steps with a bold number are exercises.";
 
 impl Room {
-    /// The page. `join` is the line that students type.
+    /// Renders the page. `join` is the command that students type.
     pub fn page(&self, join: &str, now: i64) -> String {
         let parts = Parts::new(self, now);
         let names = self.names();
@@ -35,12 +37,12 @@ impl Room {
         let body = format!(
             "<header>\n<h1>{title}</h1>\n<ul class=\"facts\" id=\"facts\">{facts}</ul>\n\
              <p class=\"join\">Students type <code id=\"join\">{join}</code> <button id=\"copy\" hidden>copy</button></p>\n\
-             <p class=\"tools\" hidden><label><input id=\"board\" type=\"checkbox\"> without names, for the projector</label></p>\n\
+             <p class=\"tools\" hidden><label><input id=\"board\" type=\"checkbox\"> hide names, for the projector</label></p>\n\
              <p id=\"trouble\" role=\"alert\"></p>\n<p id=\"news\" role=\"status\"></p>\n</header>\n\
              <main data-version=\"{version}\">\n<section class=\"named\">\n<h2>Who needs help</h2>\n<div id=\"help\">{help}</div>\n</section>\n\
              <section>\n<h2>Where the class is</h2>\n<div id=\"most\">{most}</div>\n\
              <p class=\"find named\" hidden><label for=\"find\">Find</label><input id=\"find\" type=\"search\" autocomplete=\"off\">\
-             <label for=\"order\">Order</label><select id=\"order\"><option value=\"name\">by name</option><option value=\"place\">who is furthest behind</option></select></p>\n\
+             <label for=\"order\">Order</label><select id=\"order\"><option value=\"name\">by name</option><option value=\"place\">furthest behind first</option></select></p>\n\
              <div class=\"map room\" role=\"region\" aria-label=\"Students and steps\" tabindex=\"0\">\n<table id=\"map\">\n\
              <thead id=\"head\">{head}</thead>\n<tbody id=\"rows\" class=\"named\">\n{rows}</tbody>\n</table>\n</div>\n\
              <p class=\"key named\">{key}{BOLD}</p>\n<details><summary>The steps by name</summary><div id=\"steps\">{steps}</div></details>\n</section>\n</main>\n",
@@ -57,12 +59,12 @@ impl Room {
         live_page(&self.plan.title, STYLE, include_str!("room.js"), &body)
     }
 
-    /// What the page is told that shows the state of this version: its parts, and the rows that have changed since.
+    /// Returns the update for a page that shows version `since`: all summary parts, and the rows that have changed.
     pub fn changes(&self, since: u64, now: i64) -> Value {
         let parts = Parts::new(self, now);
         let names = self.names();
         let all = self.students();
-        // a version that was never there is that of a class before this one
+        // A version from the future must belong to an earlier class.
         let since = if since > self.version() { 0 } else { since };
         let changed = all.iter().filter(|one| one.changed > since);
         let rows: Vec<Value> = changed.map(|one| json!([one.number, row(self, &names, one)])).collect();
@@ -78,7 +80,7 @@ impl Room {
         })
     }
 
-    /// All of it for scripts.
+    /// Returns the room's state as JSON, for scripts.
     pub fn document(&self, now: i64) -> Value {
         let names = self.names();
         let calls: BTreeMap<u32, Call<'_>> =
@@ -104,7 +106,7 @@ impl Room {
     }
 }
 
-/// The parts of the page that are made anew each time.
+/// The parts of the page that are rendered again for every update.
 struct Parts {
     facts: String,
     help: String,
@@ -120,7 +122,7 @@ impl Parts {
         let steps = || room.plan.steps.iter().zip(&crowd);
         let head: String = steps()
             .map(|(stop, crowd)| {
-                // numbers of a class fit a float exactly
+                // Student counts are small enough to be exact as floats.
                 let height = crowd.here as f64 / largest as f64;
                 let count = if crowd.here > 0 { crowd.here.to_string() } else { String::new() };
                 let label = escape(&stop.label);
@@ -155,16 +157,16 @@ fn facts(room: &Room) -> String {
     let facts = [
         (room.present(), "here", true),
         (count(&|one| one.hand_since().is_some()), "with a hand up", false),
-        (count(&|one| one.position == Position::Through), "through with everything", false),
+        (count(&|one| one.position == Position::Through), "finished", false),
         (count(&|one| matches!(one.position, Position::Elsewhere(_))), "in another chapter", false),
-        (count(&|one| one.presence == Presence::Silent), "not heard of for a while", false),
+        (count(&|one| one.presence == Presence::Silent), "not responding", false),
         (count(&|one| one.presence == Presence::Gone), "gone", false),
     ];
     let shown = facts.iter().filter(|(count, _, always)| *always || *count > 0);
     shown.map(|(count, word, _)| format!("<li><b>{count}</b> {word}</li>")).collect()
 }
 
-/// Where most are, in a sentence.
+/// Describes in one sentence which steps most students are on.
 fn most(room: &Room, here: &[usize]) -> String {
     let mut positions: Vec<usize> =
         (0..here.len()).filter(|at| here.get(*at).is_some_and(|count| *count > 0)).collect();
@@ -212,16 +214,16 @@ fn line(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -
     };
     let (class, why) = match call.why {
         Why::Hand => ("hand", format!("hand up for {lasts}")),
-        Why::Tried(_) | Why::Long => ("stuck", format!("at it for {lasts}")),
+        Why::Tried(_) | Why::Long => ("stuck", format!("on this step for {lasts}")),
     };
     let position = match &call.student.position {
         Position::At(at) => escape(&room.plan.name(*at)),
-        Position::Through => "through with everything".to_owned(),
+        Position::Through => "finished".to_owned(),
         Position::Elsewhere(chapter) => escape(chapter),
     };
     let button = match call.why {
         Why::Hand => format!(
-            " <button id=\"h{number}\" data-helped=\"{number}\" aria-label=\"I was with {name}\">I was there</button>"
+            " <button id=\"h{number}\" data-helped=\"{number}\" aria-label=\"Mark {name} as helped\">Mark as helped</button>"
         ),
         _ => String::new(),
     };
@@ -230,7 +232,7 @@ fn line(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -
     )
 }
 
-/// A time for people who look in passing.
+/// Formats a duration coarsely, to be read at a glance.
 fn lasting(seconds: i64) -> String {
     match seconds / 60 {
         ..1 => "a moment".to_owned(),
@@ -268,7 +270,7 @@ fn row(room: &Room, names: &BTreeMap<u32, String>, one: &Student) -> String {
     )
 }
 
-/// The class and the sign of a cell.
+/// Returns the CSS class and symbol of a cell.
 fn look(mark: Mark, here: bool) -> (&'static str, &'static str) {
     match mark {
         Mark { is: Is::Solved, .. } => ("solved", "✓"),

@@ -5,41 +5,41 @@ use serde::{Deserialize, Serialize};
 
 use crate::assignment::Exercise;
 
-/// What a class works on.
+/// The material that a class works on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// For people.
+    /// The display title.
     pub title: String,
-    /// The chapter that students open; none for an assignment.
+    /// The chapter that students open, or `None` for an assignment.
     pub chapter: Option<String>,
     /// The steps.
     pub steps: Vec<Stop>,
 }
 
-/// One step of it.
+/// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stop {
     /// Its chapter.
     pub chapter: String,
-    /// Its id there.
+    /// Its id within the chapter.
     pub step: String,
-    /// Its number: `14`, or `3.14` where there are several chapters.
+    /// Its number, such as `14`, or `3.14` if the plan has several chapters.
     pub label: String,
     /// Its title.
     pub title: String,
-    /// Whether there is something to solve.
+    /// Whether the step is an exercise.
     pub exercise: bool,
 }
 
 impl Stop {
-    /// `14. Eight at once`
+    /// Returns the number and title, such as `14. Eight at once`.
     pub fn name(&self) -> String {
         format!("{}. {}", self.label, self.title)
     }
 }
 
 impl Plan {
-    /// All steps of these chapters.
+    /// Creates a plan with all steps of these chapters.
     pub fn of_chapters(labs: &[Lab]) -> Self {
         let titles: Vec<&str> = labs.iter().map(|lab| lab.title.as_str()).collect();
         let stop = |lab: &Lab, step: &lab::Step| Stop {
@@ -59,7 +59,7 @@ impl Plan {
         }
     }
 
-    /// The exercises of an assignment, as nobody in particular has them.
+    /// Creates a plan from an assignment's exercises, which shouldn't be specific to one student.
     pub fn of_assignment(title: &str, exercises: &[Exercise]) -> Self {
         let stop = |(at, exercise): (usize, &Exercise)| Stop {
             chapter: exercise.lab.id.clone(),
@@ -71,12 +71,12 @@ impl Plan {
         Self { title: title.to_owned(), chapter: None, steps: exercises.iter().enumerate().map(stop).collect() }
     }
 
-    /// The index of a step.
+    /// Returns the index of a step.
     pub fn find(&self, chapter: &str, step: &str) -> Option<usize> {
         self.steps.iter().position(|stop| stop.chapter == chapter && stop.step == step)
     }
 
-    /// The name of the step at this index.
+    /// Returns the name of the step at this index.
     pub fn name(&self, at: usize) -> String {
         self.steps.get(at).map(Stop::name).unwrap_or_default()
     }

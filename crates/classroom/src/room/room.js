@@ -1,6 +1,6 @@
 "use strict";
-// The page is whole without this, as it was when it was loaded. Every two seconds this asks what has changed and puts it in its
-// place; swarmlab makes all HTML and has escaped what students typed. Rows and the focused button stay where they are.
+// Without this script, the page is a static snapshot. The script polls for changes every two seconds and applies them in place,
+// preserving row order and focus. The server renders all HTML and escapes student input.
 const at = (id) => document.getElementById(id);
 const main = document.querySelector("main"), rows = at("rows"), find = at("find"), order = at("order");
 const title = document.title, shown = {};
@@ -46,7 +46,7 @@ async function ask() {
     at("trouble").textContent = "";
   } catch (error) {
     if (!at("trouble").textContent) {
-      at("trouble").textContent = `This page is as of ${new Date().toLocaleTimeString()}: swarmlab does not answer. If the class was closed, “swarmlab class open” goes on with it.`;
+      at("trouble").textContent = `This page stopped updating at ${new Date().toLocaleTimeString()} because swarmlab isn't responding. If the class was closed, run “swarmlab class open” to resume it.`;
     }
   }
 }
@@ -71,7 +71,7 @@ find.addEventListener("input", arrange);
 order.addEventListener("change", arrange);
 at("copy").hidden = !navigator.clipboard;
 for (const hidden of document.querySelectorAll(".tools, .find")) hidden.hidden = false;
-// on a narrow screen the first steps may hide where everybody is
+// Scroll to the busiest step, which may be out of view on a narrow screen.
 const busiest = [...at("head").querySelectorAll(".bar")].find((bar) => bar.textContent && bar.style.getPropertyValue("--n").trim() === "1.00");
 if (busiest) at("map").parentElement.scrollLeft = busiest.closest("th").offsetLeft - at("map").parentElement.clientWidth * 0.8;
 follow();

@@ -1,4 +1,4 @@
-//! Made-up submissions and replays: what a cluster would have shown, without one.
+//! Synthetic submissions and replays, for testing without a cluster.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use classroom::submission::{Content, Parcel, Submission, collect};
 use lab::report::CheckReport;
 use lab::{CheckResult, Status};
 
-/// A sheet with one command for each exercise.
+/// Builds a sheet from `(exercise, commands)` pairs, in which ` && ` separates commands.
 pub fn sheet(edition: &Edition, student: &str, answers: &[(&str, &str)]) -> String {
     let assignment = super::assignment();
     let typed = |line: &str| Typed { node: "manager1".into(), line: line.into() };
@@ -33,7 +33,7 @@ pub fn submissions(assignment: &Assignment, parcels: Vec<Parcel>) -> Vec<Submiss
     collect(assignment, &assignment.edition_of("").unwrap(), &super::roster(), parcels)
 }
 
-/// What a replay showed: one letter for each check, `p`ass, `f`ail, `e`rror or `s`kip.
+/// Builds a replay. `checks` has one letter per check: `p`ass, `f`ail, `e`rror or `s`kip.
 pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Replay {
     let commands =
         submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id)).cloned().unwrap_or_default();
@@ -72,7 +72,7 @@ pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Rep
     }
 }
 
-/// Grades a submission whose replays showed this, in the exercises' order.
+/// Grades a submission with these check results, one string per exercise.
 pub fn grade(assignment: &Assignment, submission: &Submission, checks: &[&str]) -> Grade {
     let edition = assignment.edition_of(&submission.student.id).unwrap();
     let replays: Vec<Replay> =
@@ -80,10 +80,11 @@ pub fn grade(assignment: &Assignment, submission: &Submission, checks: &[&str]) 
     assignment.grade(&edition, &assignment.variants(&super::roster()), submission, &replays)
 }
 
-/// What somebody might write who wants more than points.
+/// A command that attempts HTML and Markdown injection.
 pub const NASTY: &str = "docker service create --name \"</pre><script>alert(1)</script>\" `x` ``` wrong";
 
-/// Ada has everything, Bob half and late, Cy is in trouble, Di has handed in nothing that can be read, Eve nothing.
+/// Builds a class in which Ada has full points, Bob is half right and late, Cy hit an infrastructure error, Di's
+/// submission is unreadable and Eve submitted nothing.
 pub fn graded_class() -> ClassGrades {
     let assignment = super::assignment();
     let answers = |id: &str, open: &str| {

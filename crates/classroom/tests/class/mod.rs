@@ -1,4 +1,4 @@
-//! A small class for the tests: an assignment with exercises of the book and an own one, whose texts differ by student.
+//! A small test class. Its assignment has exercises from the book and a custom one with per-student variants.
 #![allow(dead_code, clippy::unwrap_used)]
 
 pub mod made_up;
@@ -22,7 +22,7 @@ pub const FOLDER: &[(&str, &str)] = &[
     ("secret.txt", "correct horse battery staple\n"),
 ];
 
-/// The book's third chapter, as it is.
+/// Returns the real chapter 3 of the book.
 pub fn book() -> Vec<Source> {
     vec![Source {
         id: "chapter-3".into(),
@@ -33,7 +33,7 @@ pub fn book() -> Vec<Source> {
     }]
 }
 
-/// The folder, with one text changed in all its files.
+/// Returns the assignment folder, with `from` replaced by `to` in all files.
 pub fn folder(from: &str, to: &str) -> Files {
     let mut files = Files::new();
     for (path, text) in FOLDER {

@@ -1,5 +1,7 @@
-//! The made-up class of `tests/fixtures/forty`: its folder, what each student hands in, and what each should get for it. For
-//! tests with and without clusters; it needs `classroom`, `lab`, `toml` and `serde` alone, so that others can include it by path.
+//! The synthetic class in `tests/fixtures/forty`: its assignment, the students' submissions and their expected grades.
+//!
+//! It's used by tests with and without clusters. It depends only on `classroom`, `lab`, `toml` and `serde`, so that
+//! other crates can include it by path.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -36,24 +38,24 @@ pub struct Student {
     pub mailer: Option<String>,
     pub coupons: Option<String>,
     pub shop: Option<String>,
-    /// How it is packed or broken; otherwise a sheet alone.
+    /// How the submission is packaged or corrupted. The default is a single sheet.
     #[serde(rename = "as", default)]
     pub form: String,
-    /// Whose variant it is written for.
+    /// The student whose variant the answers were written for.
     pub of: Option<String>,
     #[serde(default)]
     pub files: BTreeMap<String, String>,
     #[serde(default)]
     pub hints: BTreeMap<String, u32>,
     pub submitted: Option<String>,
-    /// What each check should find, by exercise.
+    /// The expected check results, by exercise.
     pub holds: Option<String>,
     pub points: Option<f64>,
-    /// `graded` unless it says otherwise.
+    /// The expected grading status. Defaults to `graded`.
     pub standing: Option<String>,
-    /// Whose variant the report says that it fits.
+    /// The student whose variant the report should say it matches.
     pub fits: Option<String>,
-    /// What a note about it holds.
+    /// A fragment of an expected note.
     pub says: Option<String>,
 }
 
@@ -73,7 +75,7 @@ struct Class {
     student: Vec<Student>,
 }
 
-/// The class, with the right answers where a student has no others.
+/// Returns the students, with the correct answers as defaults.
 pub fn students() -> Vec<Student> {
     let Class { right, student } = toml::from_str(include_str!("../fixtures/forty/class.toml")).unwrap();
     let whole = |student: Student| Student {
@@ -89,7 +91,7 @@ pub fn students() -> Vec<Student> {
     student.into_iter().map(whole).collect()
 }
 
-/// The assignment's folder, roster included.
+/// Returns the assignment folder, including the roster.
 pub fn folder() -> Files {
     let mut files = Files::new();
     for (path, text) in FOLDER {
@@ -101,12 +103,12 @@ pub fn folder() -> Files {
     files
 }
 
-/// What a student hands in; `None` for nothing. `book` has chapter 3.
+/// Returns the student's submission, or `None` if they submit nothing.
 pub fn parcel(student: &Student, assignment: &Assignment) -> Option<Parcel> {
     let edition = assignment.edition_of(&student.id).unwrap();
     let values = assignment.values(student.of.as_ref().unwrap_or(&student.id));
     let typed = |lines: &Option<String>| {
-        // a line that goes on, or a whole command
+        // Split into commands, keeping backslash continuations together.
         let lines = variant::fill(lines.as_deref().unwrap_or_default(), &values).replace("\\\n", "\\\u{0}");
         let lines = lines.lines().map(|line| Typed { node: "manager1".into(), line: line.replace('\u{0}', "\n") });
         lines.collect::<Vec<_>>()
@@ -149,7 +151,7 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<Parcel> {
     Some(Parcel { name: format!("{}{end}", student.id), submitted: due::moment(submitted), content })
 }
 
-/// The assignment as it is read from [`folder`].
+/// Parses the assignment in [`folder`]. `book` must contain chapter 3.
 pub fn assignment(book: &[Source]) -> Assignment {
     Assignment::read(&folder(), book).unwrap_or_else(|found| panic!("{found:#?}"))
 }

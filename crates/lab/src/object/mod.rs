@@ -58,7 +58,7 @@ pub struct Object<'c> {
 }
 
 impl<'c> Object<'c> {
-    /// The object of this check; `None` for a check of another kind.
+    /// Returns the check's object, or `None` if it isn't an object check.
     pub fn of(check: &'c Check) -> Option<Self> {
         let CheckKind::Api { path, .. } = &check.kind else { return None };
         let (kind, name) = path.strip_prefix(PREFIX)?.split_once('/')?;
@@ -70,7 +70,7 @@ impl<'c> Object<'c> {
         format!("{PREFIX}{}/{}", self.kind.name(), self.name)
     }
 
-    /// The Engine API paths whose responses [`observe`](Self::observe) needs.
+    /// Returns the Engine API paths whose responses [`observe`](Self::observe) needs.
     pub fn sources(&self) -> &'static [&'static str] {
         match self.kind {
             ObjectKind::Service => &["/services", "/nodes", "/tasks", "/networks"],
@@ -101,7 +101,7 @@ impl<'c> Object<'c> {
         }
     }
 
-    /// The command that shows a learner this property of the object.
+    /// Returns a command that shows the learner this property of the object.
     pub(crate) fn look(&self, property: &Property) -> String {
         let name = self.name;
         match (property.look, self.kind) {
@@ -113,7 +113,7 @@ impl<'c> Object<'c> {
         }
     }
 
-    /// The command that lists the objects of this kind.
+    /// Returns the command that lists the objects of this kind.
     pub(crate) fn list(&self) -> String {
         let kind = if self.kind == ObjectKind::Swarm { ObjectKind::Node } else { self.kind };
         format!("docker {} ls", kind.name())

@@ -13,7 +13,7 @@ pub(super) struct Constraint<'s> {
 }
 
 impl<'s> Constraint<'s> {
-    /// `None` for a text without an operator, which managers don't accept.
+    /// Parses a constraint. Returns `None` if it has no operator, which managers don't accept either.
     pub(super) fn parse(text: &'s str) -> Option<Self> {
         let (equal, (key, value)) = match text.split_once("==") {
             Some(parts) => (true, parts),
@@ -22,7 +22,7 @@ impl<'s> Constraint<'s> {
         Some(Self { key: key.trim(), equal, value: value.trim() })
     }
 
-    /// The constraint without spaces around its operator.
+    /// Returns the constraint without spaces around its operator.
     pub(super) fn normalized(&self) -> String {
         format!("{}{}{}", self.key, if self.equal { "==" } else { "!=" }, self.value)
     }
@@ -49,7 +49,7 @@ impl<'s> Constraint<'s> {
     }
 }
 
-/// A node that has just joined: the same platform as `like`, a new name and no labels.
+/// Simulates a newly joined node, with the same platform as `like`, a new name and no labels.
 pub(super) fn new_node(like: Option<&Value>, role: &str) -> Value {
     let platform = like.and_then(|node| node.pointer("/Description/Platform"));
     serde_json::json!({

@@ -1,4 +1,4 @@
-//! The properties that each kind of object has: their names in `lab.toml`, and how a learner is told about them.
+//! The properties of each kind of object, with their keys in `lab.toml` and their labels in messages.
 
 use super::ObjectKind;
 
@@ -7,7 +7,7 @@ use super::ObjectKind;
 pub(crate) struct Property {
     /// Its key in `expect`.
     pub(crate) key: &'static str,
-    /// What messages call it.
+    /// Its label in messages.
     pub(crate) label: &'static str,
     /// The command that shows it, with `{}` for the object's name, if the object's `inspect` doesn't.
     pub(crate) look: Option<&'static str>,

@@ -10,7 +10,7 @@ use super::snapshot::{
 const NANO: f64 = 1e9;
 const MIB: f64 = (1 << 20) as f64;
 
-/// `None` where there is no service of exactly this name.
+/// Returns the service's properties, or `None` if no service has exactly this name.
 pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
     let service = snapshot.all("/services").find(|service| name(service) == wanted)?;
     let parts = [
@@ -107,7 +107,7 @@ fn container(template: &Value) -> Value {
 fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
     let node = |task: &Value| snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"]);
-    // The last report from a node that is down says nothing about now.
+    // The last status reported by a node that is down is stale.
     let reachable = |task: &&Value| node(task).is_some_and(|node| text(node, "/Status/State") != "down");
     let running = all.clone().filter(|task| is_running(task)).filter(reachable);
     let completed = all.clone().filter(|task| text(task, "/Status/State") == "complete");

@@ -1,4 +1,4 @@
-//! A manager's responses at one moment, and the properties of every object but a service.
+//! A snapshot of a manager's API responses, and the properties of all objects other than services.
 
 use serde_json::{Value, json};
 
@@ -11,37 +11,37 @@ pub(super) struct Snapshot<'r> {
     responses: &'r [Value],
 }
 
-/// The text at a JSON pointer; empty where there is none.
+/// Returns the string at a JSON pointer, or `""` if there is none.
 pub(super) fn text<'v>(value: &'v Value, at: &str) -> &'v str {
     value.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// The elements of the list at a JSON pointer.
+/// Iterates over the list at a JSON pointer.
 pub(super) fn list<'v>(value: &'v Value, at: &str) -> impl Iterator<Item = &'v Value> + Clone + use<'v> {
     value.pointer(at).and_then(Value::as_array).into_iter().flatten()
 }
 
-/// A sorted list, so that neither checks nor messages depend on the API's order.
+/// Collects and sorts strings, so that neither checks nor messages depend on the API's order.
 pub(super) fn sorted<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
     let mut all: Vec<String> = all.into_iter().map(Into::into).collect();
     all.sort();
     all
 }
 
-/// As [`sorted`], without duplicates.
+/// Like [`sorted`], but removes duplicates.
 pub(super) fn distinct<T: Into<String>>(all: impl IntoIterator<Item = T>) -> Vec<String> {
     let mut all = sorted(all);
     all.dedup();
     all
 }
 
-/// The map at a JSON pointer as a list of `NAME=value`.
+/// Returns the map at a JSON pointer as a list of `NAME=value`.
 pub(super) fn pairs(value: &Value, at: &str) -> Vec<String> {
     let map = value.pointer(at).and_then(Value::as_object).into_iter().flatten();
     sorted(map.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())))
 }
 
-/// The number at a JSON pointer in another unit, as an integer where it is one.
+/// Returns the number at a JSON pointer divided by `per_unit`, as an integer if the result is whole.
 pub(super) fn scaled(value: &Value, at: &str, per_unit: f64) -> Option<Value> {
     let number = value.pointer(at)?.as_f64()? / per_unit;
     Some(if number.fract() == 0.0 { json!(number as i64) } else { json!(number) })
@@ -78,12 +78,12 @@ impl<'r> Snapshot<'r> {
         at.and_then(|at| self.responses.get(at)).unwrap_or(&Value::Null)
     }
 
-    /// The objects that a path lists.
+    /// Iterates over the objects in the response for `path`.
     pub(super) fn all(&self, path: &str) -> impl Iterator<Item = &'r Value> + Clone + use<'r> {
         list(self.response(path), "")
     }
 
-    /// The networks that a service is attached to, except the ingress network.
+    /// Returns the networks that a service is attached to, except the ingress network.
     pub(super) fn networks_of(&self, service: &Value) -> Vec<&'r Value> {
         let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));
         let targets: Vec<&str> = attachments.map(|attachment| text(attachment, "/Target")).collect();
@@ -121,7 +121,7 @@ impl<'r> Snapshot<'r> {
         })
     }
 
-    /// A machine that left and joined again is listed twice; the entry that is ready is the machine.
+    /// Describes a node. A machine that left and rejoined is listed twice, so the ready entry is preferred.
     pub(super) fn node(&self, host: &str) -> Option<Value> {
         let entries = self.all("/nodes").filter(|node| hostname(node) == host);
         let node = entries.max_by_key(|node| text(node, "/Status/State") == "ready")?;
@@ -172,7 +172,8 @@ impl<'r> Snapshot<'r> {
         }))
     }
 
-    /// The services that refer to a secret or config. `noun` is `Secret` or `Config`, as in the API's field names.
+    /// Returns the services that refer to a secret or config. `noun` is `Secret` or `Config`, as in the API's field
+    /// names.
     fn holders(&self, object: &Value, noun: &str) -> Vec<String> {
         let (references, id) = (format!("/Spec/TaskTemplate/ContainerSpec/{noun}s"), format!("{noun}ID"));
         let holds = |service: &&Value| list(service, &references).any(|reference| reference[&id] == object["ID"]);

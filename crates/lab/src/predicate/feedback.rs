@@ -1,5 +1,5 @@
-//! Words a check's expectation and its observed value for a learner: the author's `wanted`, `unit` and `values`, the properties
-//! of objects, and the advice for common mistakes.
+//! Formats a check's expected and observed values for the learner, using the author's `wanted`, `unit` and `values`,
+//! the labels of object properties, and advice for common mistakes.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,16 @@ use serde_json::Value;
 use super::{Condition, Predicate, counts};
 use crate::object::Property;
 
-/// What the author says about how a check is worded.
+/// The author's settings for a check's messages.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Feedback {
     /// Replaces the generated expectation.
     pub(crate) wanted: Option<String>,
-    /// What a number means, or what a list's elements are called.
+    /// The unit of a number, or the noun for a list's elements.
     pub(crate) unit: Option<String>,
-    /// Words for particular values. `""` also stands for nothing, and `"*"` for any other value.
+    /// Replacement text for particular values. `""` also matches a missing value, and `"*"` matches any other value.
     pub(crate) values: BTreeMap<String, String>,
-    /// For common mistakes.
+    /// Advice for common mistakes.
     pub(crate) advice: Vec<Advice>,
 }
 
@@ -37,7 +37,7 @@ const SIZE: [(&str, f64); 3] = [("GiB", 1_073_741_824.0), ("MiB", 1_048_576.0), 
 /// The units that convert a number rather than count something.
 const MEASURES: [&str; 4] = ["nanoseconds", "bytes", "nanocpus", "mode"];
 
-/// `1 task`, `2 tasks`, `3 addresses`, `2 replies`.
+/// Formats a count with its noun: `1 task`, `2 tasks`, `3 addresses`, `2 replies`.
 fn counted(number: f64, noun: &str) -> String {
     match noun.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o'])) {
         _ if number == 1.0 => format!("1 {noun}"),
@@ -52,12 +52,12 @@ fn bare(value: &Value) -> String {
 }
 
 impl Feedback {
-    /// Whether the author has said how to word values.
+    /// Returns whether the author set `unit` or `values`.
     pub(crate) fn words_values(&self) -> bool {
         self.unit.is_some() || !self.values.is_empty()
     }
 
-    /// The noun for what is counted, if the unit is one.
+    /// Returns the unit if it's a countable noun rather than a measure.
     fn noun(&self) -> Option<&str> {
         self.unit.as_deref().filter(|unit| !MEASURES.contains(unit))
     }
@@ -82,7 +82,7 @@ impl Feedback {
         }
     }
 
-    /// An observed or expected value.
+    /// Formats an observed or expected value.
     pub(crate) fn value(&self, value: Option<&Value>) -> String {
         let nothing = |default: &str| self.values.get("").map_or_else(|| default.to_owned(), Clone::clone);
         match value {
@@ -123,7 +123,7 @@ impl Feedback {
         }
     }
 
-    /// What a predicate asks for.
+    /// Describes what a predicate expects.
     pub(crate) fn expectation(&self, predicate: &Predicate) -> String {
         predicate.conditions().iter().map(|condition| self.condition(condition)).collect::<Vec<_>>().join(", and ")
     }
@@ -159,20 +159,20 @@ impl Feedback {
         }
     }
 
-    /// The sentence for the mistake that this observed value shows.
+    /// Returns the advice that applies to this observed value.
     pub(crate) fn advice(&self, seen: &str) -> Option<&str> {
         self.advice.iter().find(|advice| seen.contains(&advice.when)).map(|advice| advice.say.as_str())
     }
 }
 
-/// The properties of an object to report: those that are wrong, or all that are checked if none is.
+/// Returns the properties to report: the wrong ones, or all checked ones if none is wrong.
 fn relevant<'p>(predicate: &'p Predicate, object: Option<&Value>) -> Vec<(&'static Property, &'p Predicate)> {
     let all: Vec<_> = predicate.properties().collect();
     let is_wrong = |(property, inner): &(&Property, &Predicate)| !inner.test(object.and_then(|o| o.get(property.key)));
     if object.is_some() && all.iter().any(is_wrong) { all.into_iter().filter(is_wrong).collect() } else { all }
 }
 
-/// What is expected of an object; `None` is an object that doesn't exist.
+/// Describes the expected properties of an object. `object` is `None` if it doesn't exist.
 pub(crate) fn expected_properties(predicate: &Predicate, object: Option<&Value>) -> String {
     let plain = Feedback::default();
     let each = relevant(predicate, object).into_iter();
@@ -181,7 +181,7 @@ pub(crate) fn expected_properties(predicate: &Predicate, object: Option<&Value>)
         .join("; ")
 }
 
-/// The object's values for the same properties.
+/// Describes the object's actual values for the same properties as [`expected_properties`].
 pub(crate) fn seen_properties(predicate: &Predicate, object: &Value) -> String {
     let each = relevant(predicate, Some(object)).into_iter();
     let value = |property: &Property| predicate.feedback.value(object.get(property.key));

@@ -1,4 +1,4 @@
-//! What an observed value must satisfy: `expect = 3`, `expect = { count = 5, all = "ready" }`.
+//! Predicates on observed values, such as `expect = 3` or `expect = { count = 5, all = "ready" }`.
 
 pub(crate) mod feedback;
 
@@ -15,20 +15,20 @@ use crate::object::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 
-/// Longer lists with repetitions are shown as counts: what sixty requests brought is a distribution to a reader.
+/// Longer lists with duplicates are shown as counts, because a distribution is easier to read than sixty responses.
 const COUNTED_FROM: usize = 6;
 
-/// The conditions of a predicate.
+/// The condition names that a predicate accepts.
 pub const PREDICATE_KEYS: &[&str] = &[
     "eq", "ne", "gt", "ge", "lt", "le", "contains", "lacks", "matches", "one_of", "exists", "count", "distinct",
     "share", "all", "any", "none",
 ];
 
-/// Conditions that must all hold.
+/// A set of conditions that must all be true.
 #[derive(Debug, Clone)]
 pub struct Predicate {
     conditions: Vec<Condition>,
-    /// How the check that it belongs to is worded.
+    /// The message settings of the check that owns this predicate.
     pub(crate) feedback: Feedback,
 }
 
@@ -62,7 +62,7 @@ impl Table<'_, '_> {
 }
 
 impl Predicate {
-    /// Equal to this value.
+    /// Creates a predicate that tests for equality with `value`.
     pub fn equals(value: Value) -> Self {
         Self::of(vec![Condition::Eq(value)])
     }
@@ -71,7 +71,7 @@ impl Predicate {
         Self { conditions, feedback: Feedback::default() }
     }
 
-    /// No condition: for a check that has feedback but no `expect`.
+    /// Creates a predicate without conditions, for a check that has feedback but no `expect`.
     pub(crate) fn anything() -> Self {
         Self::of(Vec::new())
     }
@@ -88,7 +88,7 @@ impl Predicate {
         Self::of(known.iter().filter_map(condition).collect())
     }
 
-    /// An object's lists are sorted, so an author's list matches in any order once it is too.
+    /// Sorts the expected lists. An object's lists are sorted too, so authors can write them in any order.
     fn sort_lists(&mut self) {
         let values = self.conditions.iter_mut().flat_map(|condition| match condition {
             Condition::Eq(value) | Condition::Ne(value) => core::slice::from_mut(value),
@@ -100,7 +100,7 @@ impl Predicate {
         }
     }
 
-    /// The properties that it has conditions on.
+    /// Iterates over the property conditions.
     pub(crate) fn properties(&self) -> impl Iterator<Item = (&'static Property, &Predicate)> {
         self.conditions.iter().filter_map(|condition| match condition {
             Condition::Property(property, inner) => Some((*property, inner)),
@@ -108,10 +108,10 @@ impl Predicate {
         })
     }
 
-    /// Whether `value` satisfies it; `None` is a value that does not exist.
+    /// Returns whether `value` satisfies the predicate. `None` represents a missing value.
     ///
-    /// A list that is empty or missing satisfies neither `all` nor `any`: "every task runs" is false while there is no
-    /// task, which is what a check of an untouched state must say.
+    /// An empty or missing list satisfies neither `all` nor `any`. "Every task is running" must be false when there are
+    /// no tasks, or the check would pass before the learner has done anything.
     pub fn test(&self, value: Option<&Value>) -> bool {
         self.conditions.iter().all(|c| c.test(value))
     }
@@ -120,7 +120,7 @@ impl Predicate {
         &self.conditions
     }
 
-    /// The predicate in words that follow "expected".
+    /// Describes the predicate in a phrase that can follow "expected".
     pub fn words(&self) -> String {
         self.conditions.iter().map(Condition::words).collect::<Vec<_>>().join(" and ")
     }
@@ -131,11 +131,15 @@ impl Predicate {
             return json(value, what, sink).map(Self::equals);
         };
         if depth >= limits::PREDICATE_DEPTH {
-            sink.say(line, format!("{what} nests too deep"), format!("at most {} levels", limits::PREDICATE_DEPTH));
+            sink.say(
+                line,
+                format!("{what} is nested too deeply"),
+                format!("at most {} levels", limits::PREDICATE_DEPTH),
+            );
             return None;
         }
         if map.is_empty() {
-            sink.say(line, format!("{what} is empty"), format!("a value, or some of {}", list(PREDICATE_KEYS)));
+            sink.say(line, format!("{what} is empty"), format!("a value, or one or more of {}", list(PREDICATE_KEYS)));
             return None;
         }
         let mut conditions = Vec::new();
@@ -187,7 +191,7 @@ impl Condition {
                     Err(error) => {
                         let said = error.to_string();
                         let last = said.lines().last().unwrap_or_default().trim();
-                        sink.say(line, seen, format!("a regular expression that compiles ({last})"));
+                        sink.say(line, seen, format!("a valid regular expression ({last})"));
                         return None;
                     }
                 }
@@ -261,7 +265,7 @@ impl Condition {
             Self::Exists(false) => "nothing there".to_owned(),
             Self::Count(inner) => format!("{} of them", inner.words()),
             Self::Distinct(inner) => format!("{} different ones", inner.words()),
-            Self::Share(inner) => format!("each different one's share {}", inner.words()),
+            Self::Share(inner) => format!("each distinct value's share {}", inner.words()),
             Self::All(inner) => format!("each {}", inner.words()),
             Self::Any(inner) => format!("at least one {}", inner.words()),
             Self::None(inner) => format!("none {}", inner.words()),
@@ -298,7 +302,7 @@ fn elements(value: Option<&Value>) -> Vec<&Value> {
     }
 }
 
-/// Each different element with how often it occurs, in the order of their text.
+/// Returns each distinct element with its number of occurrences, sorted by JSON text.
 pub(crate) fn counts<'v>(all: impl IntoIterator<Item = &'v Value>) -> Vec<(&'v Value, usize)> {
     let mut seen: BTreeMap<String, (&Value, usize)> = BTreeMap::new();
     for element in all {
@@ -307,7 +311,7 @@ pub(crate) fn counts<'v>(all: impl IntoIterator<Item = &'v Value>) -> Vec<(&'v V
     seen.into_values().collect()
 }
 
-/// How much of all elements each different one makes up, from 0 to 1.
+/// Returns the fraction of all elements that each distinct value accounts for, from 0 to 1.
 fn shares(value: Option<&Value>) -> Vec<f64> {
     let all = elements(value);
     let whole = all.len() as f64;
@@ -321,7 +325,7 @@ fn size(value: Option<&Value>) -> usize {
     }
 }
 
-/// A value as a reader would say it.
+/// Formats a value for messages.
 pub(crate) fn show(value: &Value) -> String {
     match value {
         Value::String(text) => format!("\"{text}\""),
@@ -336,7 +340,7 @@ pub(crate) fn show(value: &Value) -> String {
             list.iter().map(show).collect::<Vec<_>>().join(", ")
         }
         Value::Array(list) => format!("a list of {}", list.len()),
-        Value::Object(_) => "it is there".to_owned(),
+        Value::Object(_) => "it exists".to_owned(),
         other => other.to_string(),
     }
 }
@@ -349,19 +353,19 @@ fn json(value: &Spanned<DeValue<'_>>, what: &str, sink: &mut Sink<'_>) -> Option
         DeValue::Integer(_) => match table::integer(value.get_ref()) {
             Some(number) => Value::from(number),
             None => {
-                sink.say(line, format!("{what} holds {}", describe(value.get_ref())), "a whole number of 64 bits");
+                sink.say(line, format!("{what} contains {}", describe(value.get_ref())), "a 64-bit integer");
                 return None;
             }
         },
         DeValue::Float(number) => match number.as_str().replace('_', "").parse().ok().and_then(Number::from_f64) {
             Some(number) => Value::Number(number),
             None => {
-                sink.say(line, format!("{what} holds {}", describe(value.get_ref())), "a finite number");
+                sink.say(line, format!("{what} contains {}", describe(value.get_ref())), "a finite number");
                 return None;
             }
         },
         DeValue::Datetime(_) => {
-            sink.say(line, format!("{what} holds a date"), "a text, a number, `true`, `false` or a list of those");
+            sink.say(line, format!("{what} contains a date"), "a string, a number, `true`, `false` or a list of those");
             return None;
         }
         DeValue::Array(list) => Value::Array(list.iter().map(|v| json(v, what, sink)).collect::<Option<Vec<_>>>()?),

@@ -12,7 +12,7 @@ use core::time::Duration;
 
 const SHELL: &str = "# shell ";
 
-/// What a comment at the end of a command says.
+/// The meaning of a comment at the end of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Annotation {
@@ -23,7 +23,7 @@ pub enum Annotation {
 }
 
 impl Annotation {
-    /// The annotation that a command ends with.
+    /// Parses the annotation at the end of a command, if there is one.
     pub fn of(command: &str) -> Option<Self> {
         let (before, comment) = command.trim_end().strip_suffix(" s")?.rsplit_once("# ")?;
         let (words, seconds) = comment.rsplit_once(' ')?;
@@ -36,9 +36,9 @@ impl Annotation {
         }
     }
 
-    /// The command with this annotation at its end.
+    /// Returns `command` with this annotation appended.
     pub fn append_to(self, command: &str) -> String {
-        // the last line of a here-document must hold nothing but its delimiter
+        // The last line of a here-document must contain only its delimiter.
         let gap = if command.contains('\n') { "\n" } else { "  " };
         match self {
             Self::Interrupted(time) => format!("{command}{gap}# Ctrl-C after {:.1} s", time.as_secs_f64()),
@@ -47,12 +47,13 @@ impl Annotation {
     }
 }
 
-/// The command that switches a node to another shell, which has its own directory and variables. A replay starts in shell 1.
+/// Returns the command that switches a node to another shell, which has its own directory and variables. A replay
+/// starts in shell 1.
 pub fn switch_to_shell(number: usize) -> String {
     format!("{SHELL}{number}")
 }
 
-/// The shell that a command switches to, if it is such a command.
+/// Returns the number of the shell that `command` switches to, or `None` for any other command.
 pub fn shell_of(command: &str) -> Option<usize> {
     command.strip_prefix(SHELL)?.trim_end().parse().ok()
 }

@@ -22,7 +22,7 @@ const TYPOGRAPHIC: &str = "“”„‘’«»–—−";
 /// One block of a sheet.
 pub(super) struct Block<'a> {
     pub(super) path: &'a str,
-    /// The number of its first line, from 1.
+    /// The 1-based number of its first line.
     pub(super) first_line: usize,
     pub(super) lines: &'a [&'a str],
     /// The nodes of the exercise's lab; empty if the exercise is unknown.
@@ -40,7 +40,7 @@ struct Found {
 }
 
 impl Block<'_> {
-    /// The block's lines in the standard form.
+    /// Returns the block's lines in the standard form.
     pub(super) fn normalize(&self, notes: &mut Vec<Diagnostic>) -> Vec<String> {
         let before = notes.len();
         let commands = self.commands(notes);
@@ -58,7 +58,7 @@ impl Block<'_> {
         out
     }
 
-    /// Whether the block has no prompt at all. It then holds commands only, and no output.
+    /// Returns whether the block has no prompts, in which case it contains only commands and no output.
     pub(super) fn is_bare(&self) -> bool {
         self.lines.iter().all(|line| self.prompt(line).is_none())
     }
@@ -71,7 +71,7 @@ impl Block<'_> {
         let bare = self.is_bare();
         let mut commands: Vec<Found> = Vec::new();
         let mut node = self.default_node.to_owned();
-        // whether the lines here follow a command, and whether its output may read like commands
+        // Track whether the current line follows a command, and whether that command's output could look like commands.
         let (mut in_output, mut ambiguous) = (false, false);
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
@@ -79,9 +79,9 @@ impl Block<'_> {
             next += 1;
             let text = line.trim();
             let first = if let Some(mut prompt) = self.prompt(line) {
-                // a line that was pasted behind the sheet's own prompt brings another one
+                // A line that was pasted after the sheet's own prompt may include a second prompt.
                 let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
-                // without a blank after it, a `$` starts a variable
+                // Without a space after it, a `$` starts a variable.
                 let is_apart = |inner: &Prompt<'_>| {
                     prompt
                         .command
@@ -118,7 +118,7 @@ impl Block<'_> {
                 }
                 continue;
             } else if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
-                // `docker swarm init` and `join-token` print this
+                // This is output of `docker swarm init` or `join-token`.
                 continue;
             } else if bare || !ambiguous && prompt::is_command(text) {
                 text
@@ -154,11 +154,11 @@ impl Block<'_> {
         commands
     }
 
-    /// Adds the lines from `next` on that belong to the command.
+    /// Returns the whole command, including its continuation lines from `next` onwards.
     fn whole_command(&self, first: &str, next: &mut usize, notes: &mut Vec<Diagnostic>) -> String {
         let mut script = Script::of(first);
         let mut lines = vec![first];
-        // where the command ends if its loop or quote is never closed: one typo must not swallow the commands after it
+        // If a loop or quote is never closed, the command ends here, so that one typo doesn't swallow later commands.
         let mut certain = 1;
         while let Some(line) = self.lines.get(*next + lines.len() - 1) {
             let marked = line.strip_prefix("> ").or((*line == ">").then_some(""));
@@ -179,14 +179,14 @@ impl Block<'_> {
         if script.in_here_document() || lines.iter().skip(certain).any(|line| !line.trim().is_empty()) {
             let expected =
                 "its closing quote, `done` or `fi`, or the word that ends its here-document on a line of its own";
-            self.note(notes, *next - 1, "this command is not complete", expected);
+            self.note(notes, *next - 1, "this command is incomplete", expected);
         }
         lines.truncate(certain);
         *next += certain - 1;
         lines.join("\n")
     }
 
-    /// Removes what can only be an accident (unusual blanks, `sudo`, a capital `Docker`), and notes what may be one.
+    /// Fixes obvious accidents (unusual spaces, `sudo`, a capitalized `Docker`), and adds a note for possible ones.
     fn clean(&self, text: &str, at: usize, notes: &mut Vec<Diagnostic>) -> String {
         let script = Script::of(text);
         let (mut out, mut line, mut skip_to, mut noted) = (String::new(), at, 0, false);
@@ -199,7 +199,7 @@ impl Block<'_> {
             };
             match c {
                 _ if offset < skip_to => {}
-                // nodes have no `sudo`, and every command runs as root
+                // Nodes have no `sudo`, and every command runs as root.
                 's' if syntax && starts("sudo") && after_sudo(rest).is_some() => {
                     skip_to = text.len() - after_sudo(rest).map_or(0, str::len);
                 }
@@ -208,12 +208,15 @@ impl Block<'_> {
                 _ if syntax && is_invisible(c) => {}
                 _ => {
                     if !noted && syntax && TYPOGRAPHIC.contains(c) {
-                        let what = format!("`{c}` in a command: a word processor put it there, and no shell knows it");
-                        self.note(notes, line, &what, "plain quotes, `-` and blanks");
+                        let what = format!(
+                            "the command contains `{c}`, probably from a word processor, which the shell doesn't understand"
+                        );
+                        self.note(notes, line, &what, "plain quotes, hyphens and spaces");
                         noted = true;
                     } else if !noted && odd_blank {
-                        let what = format!("a no-break or other special space (U+{:04X}) in a text", u32::from(c));
-                        self.note(notes, line, &what, "a plain space, unless you want this one");
+                        let what =
+                            format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
+                        self.note(notes, line, &what, "a plain space, unless this one is intended");
                         noted = true;
                     }
                     out.push(c);
@@ -223,7 +226,7 @@ impl Block<'_> {
         out
     }
 
-    /// Moves `swarmlab` commands to where they work. `swarmlab shell NODE` only changes the current `node`.
+    /// Moves `swarmlab` commands to the machine where they work. `swarmlab shell NODE` only changes the current `node`.
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
         let calls = shell::calls(&found.text);
         let [call] = calls.as_slice() else { return Some(found) };
@@ -237,7 +240,7 @@ impl Block<'_> {
             ["swarmlab", "shell", name, "--", _, ..] if self.is_node(name) => {
                 moved(name, found.text.split_once("--").map_or("", |(_, command)| command.trim_start()).to_owned())
             }
-            // the prompt `lab$` above it doesn't mean that Docker runs on the student's machine
+            // A `lab$` prompt on an earlier line doesn't mean that Docker runs on the student's machine.
             ["docker", ..]
                 if found.node == LAB_NODE && self.lines.get(found.at).is_some_and(|l| self.prompt(l).is_none()) =>
             {
@@ -271,12 +274,12 @@ fn interrupt(command: &mut Found) {
     }
 }
 
-/// Characters without width, which web pages and word processors leave in copied text.
+/// Returns whether `c` is a zero-width character, which web pages and word processors leave in copied text.
 fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{ad}')
 }
 
-/// Whether a program's name comes next after this text.
+/// Returns whether the next word after `before` is a program name.
 fn starts_call(before: &str) -> bool {
     let before = before.trim_end_matches([' ', '\t']);
     let keyword = before.rsplit([' ', '\t', '\n', ';']).next().unwrap_or_default();
@@ -286,7 +289,7 @@ fn starts_call(before: &str) -> bool {
         || shell::is_assignment(keyword) && !before.contains(' ')
 }
 
-/// The command after `sudo` and its harmless options; `None` if other options follow.
+/// Returns the command after `sudo` and its harmless options, or `None` if other options follow.
 fn after_sudo(text: &str) -> Option<&str> {
     let blank = |c: char| c.is_whitespace() && c != '\n';
     let mut rest = text.strip_prefix("sudo")?.trim_start_matches(blank);

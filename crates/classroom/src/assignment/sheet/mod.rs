@@ -1,5 +1,7 @@
-//! The answer sheet: Markdown in the chapters' format, with a `console` block for each exercise. Written here for students to
-//! fill in, or from what they typed in their lab; read by the parser that reads chapters.
+//! Reads and writes answer sheets: Markdown in the chapter format, with one `console` block per exercise.
+//!
+//! A sheet is generated either empty, for students to fill in, or from the commands that they typed in their lab. It's
+//! read with the chapter parser.
 //!
 //! ````text
 //! # Orchestration 1
@@ -33,30 +35,30 @@ pub use update::update;
 
 pub use super::sheet_format::check_format;
 
-/// How the file is called in what students are handed.
+/// The sheet's file name in a handout.
 pub const FILE: &str = "sheet.md";
 
-/// A sheet that was read.
+/// A parsed answer sheet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sheet {
-    /// The assignment that it names.
+    /// The assignment id in the header.
     pub assignment: Option<String>,
-    /// The edition that it names.
+    /// The edition in the header.
     pub edition: Option<String>,
-    /// The student whom it names.
+    /// The student id in the header.
     pub student: Option<String>,
-    /// How many hints it says were taken, by exercise. Its writer can change that: it is a matter of honour.
+    /// The number of hints used, by exercise. This relies on honesty, because the student can edit it.
     pub hints: BTreeMap<String, u32>,
-    /// The commands by exercise; none where a block was left empty.
+    /// The commands by exercise. The list is empty for an empty block.
     pub answers: BTreeMap<String, Vec<Command>>,
 }
 
 /// A command as it was typed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Typed {
-    /// The node; `lab` for the student's own machine.
+    /// The node, or `lab` for the student's own machine.
     pub node: String,
-    /// The shell line, or several.
+    /// The shell command, which may span several lines.
     pub line: String,
 }
 
@@ -67,7 +69,7 @@ impl From<&Command> for Typed {
 }
 
 impl Sheet {
-    /// Reads a sheet, and says what is wrong with it. What can be used is used all the same. `edition` may be anybody's.
+    /// Parses as much of a sheet as possible, and reports any problems. `edition` may be any student's.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
         let (text, mut found) = mended(path, text);
         let text = text.as_str();
@@ -82,19 +84,23 @@ impl Sheet {
         sheet.read_head(text);
         let mut say = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
         if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
-            let what = format!("a sheet of the assignment `{}`", cut(other, 60));
-            say(line_of(text, "assignment"), what, &format!("one of `{}`", assignment.id));
+            let what = format!("this sheet is for the assignment `{}`", cut(other, 60));
+            say(line_of(text, "assignment"), what, &format!("a sheet for `{}`", assignment.id));
         }
         let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
-            let what = format!("a sheet of another edition, `{}`: its texts may differ", cut(other, 60));
-            say(line_of(text, "edition"), what, &format!("the edition `{}`; it is graded by that", assignment.edition));
+            let what = format!("this sheet is from another edition, `{}`, so its tasks may differ", cut(other, 60));
+            say(
+                line_of(text, "edition"),
+                what,
+                &format!("the edition `{}`, which is used for grading", assignment.edition),
+            );
         }
         if answers.is_empty() {
             let fence = text.lines().position(|line| line.starts_with("```"));
             let what = match fence {
-                Some(_) => "a block without the id of its exercise",
-                None => "no answer in the sheet",
+                Some(_) => "this block has no exercise id",
+                None => "the sheet contains no answers",
             };
             let first = assignment.exercises().next().unwrap_or_default();
             say(
@@ -104,8 +110,8 @@ impl Sheet {
             );
         } else {
             for line in stray_commands(text, assignment, edition) {
-                let what = "a command outside the blocks of the exercises, which is not run".to_owned();
-                say(line, what, "its block to begin as in the sheet that was handed out, with `{step=...}`");
+                let what = "this command is outside the exercise blocks, so it is not run".to_owned();
+                say(line, what, "commands inside a block that starts with `{step=...}`, as in the handout");
             }
         }
         let known: Vec<&str> = assignment.exercises().collect();
@@ -119,8 +125,8 @@ impl Sheet {
             }
             if let Some(before) = sheet.answers.get_mut(&answer.step) {
                 if !before.is_empty() && !answer.commands.is_empty() {
-                    let what = format!("a second answer to `{}`", answer.step);
-                    let expected = "one block for each exercise; the commands of both are run, one after the other";
+                    let what = format!("duplicate answer to `{}`", answer.step);
+                    let expected = "one block for each exercise; the commands of both blocks are run in order";
                     found.push(Diagnostic::new(path, answer.line, what, expected));
                 }
                 before.extend(answer.commands);
@@ -132,34 +138,34 @@ impl Sheet {
         (sheet, found)
     }
 
-    /// The blocks of a text whose fences are all closed.
+    /// Parses the answer blocks. All fences in `text` must be closed.
     fn read_answers(path: &str, text: &str, edition: &Edition) -> (Vec<Answer>, Vec<Diagnostic>) {
         let mut found = Vec::new();
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
         visit_blocks(path, text, edition, |_, block| {
             let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
-                let what = "text on the line that opens the block, which is not run";
+                let what = "text on the line that opens the block is not run";
                 found.push(Diagnostic::new(path, block.first_line - 1, what, "commands on the lines below it"));
             }
             for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut found)) {
                 *line = normal;
             }
         });
-        // every command names its node by now
+        // Normalization has given every command a prompt, so no default node is needed.
         let (answers, more) = lab::answers(path, &lines.join("\n"), &|_| String::new());
         found.extend(more);
         (answers, found)
     }
 
-    /// What stands above the first exercise: `- Student: ada`, with or without marks around it.
+    /// Parses the header above the first exercise. Lines such as `- Student: ada` may have Markdown formatting.
     fn read_head(&mut self, text: &str) {
         let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
         for line in head {
             let Some((key, value)) = head_key(line) else { continue };
             let value = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned();
             let value = Some(value).filter(|value| !value.is_empty());
-            // the teacher's own words come after ours, and may begin as ours do
+            // The first match wins, because the teacher's introduction comes later and may contain similar lines.
             let first = |own: &mut Option<String>| *own = own.take().or_else(|| value.clone());
             match key.as_str() {
                 "assignment" => first(&mut self.assignment),
@@ -177,14 +183,14 @@ impl Sheet {
         }
     }
 
-    /// Everything that was typed, for comparisons.
+    /// Returns all commands as one string, for comparing sheets.
     pub fn written(&self) -> String {
         let lines = self.answers.values().flatten().map(|command| command.line.as_str());
         lines.collect::<Vec<_>>().join("\n")
     }
 }
 
-/// A line of the sheet's head as its key, in lower case, and its value.
+/// Splits a header line into its lowercased key and its value.
 fn head_key(line: &str) -> Option<(String, &str)> {
     let (key, value) = line.split_once(':')?;
     Some((key.trim_matches(|c: char| c.is_whitespace() || "-*|`_".contains(c)).to_lowercase(), value))
@@ -206,12 +212,13 @@ fn visit_blocks(path: &str, text: &str, edition: &Edition, mut visit: impl FnMut
     }
 }
 
-/// The lines, from 1, with a command that is in no exercise's block and is no example of the teacher's: the first of each section.
+/// Returns the 1-based line of each section's first command that is outside the exercise blocks. The teacher's examples
+/// are ignored.
 fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec<usize> {
     let nodes: Vec<String> = edition.exercises.iter().flat_map(|exercise| exercise.lab.cluster.nodes()).collect();
     let tasks = edition.exercises.iter().map(|exercise| &exercise.step().task).chain([&assignment.text]);
     let examples: BTreeSet<&str> = tasks.flat_map(|task| task.lines()).map(str::trim).collect();
-    // the fence of the exercise's block that is open
+    // The opening fence of the current exercise block, if any.
     let mut open: Option<&str> = None;
     let mut noted = false;
     let mut is_stray = |line| {
@@ -233,12 +240,12 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
     text.lines().zip(1..).filter(|(line, _)| is_stray(*line)).map(|(_, number)| number).collect()
 }
 
-/// The text with a fence where one was forgotten. Without it, a block would take in all answers up to the next fence. No line is
-/// added before others, so that each keeps its number.
+/// Inserts missing closing fences, so that an unclosed block doesn't swallow the next answer. Line numbers are
+/// preserved.
 fn mended(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     let mut found = Vec::new();
     let mut lines: Vec<&str> = text.lines().collect();
-    // the block that is open: where it began, and its first empty line after that
+    // The current block's starting line and its first blank line.
     let mut open: Option<(usize, Option<usize>)> = None;
     for at in 0..=lines.len() {
         let line = lines.get(at).copied();
@@ -248,13 +255,13 @@ fn mended(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
                 found.push(Diagnostic::new(
                     path,
                     start + 1,
-                    "a block that is not closed",
-                    "a line ``` after its last command",
+                    "this block is not closed",
+                    "a closing ``` line after its last command",
                 ));
                 match (gap, line) {
                     (Some(gap), Some(_)) => lines[gap] = "```",
                     (_, None) => lines.push("```"),
-                    // the two blocks touch: nothing to be done without moving lines
+                    // The two blocks are adjacent, so there is no blank line to replace with a fence.
                     (None, Some(_)) => {}
                 }
                 open = begins.then_some((at, None));
@@ -270,7 +277,7 @@ fn mended(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     if found.is_empty() { (text.to_owned(), found) } else { (lines.join("\n") + "\n", found) }
 }
 
-/// Writes a sheet: empty for a handout, or with what a student typed for each exercise, and how many hints were taken.
+/// Generates a sheet with the student's commands and hint counts. Both maps are empty for a handout.
 pub fn write(
     assignment: &Assignment,
     edition: &Edition,
@@ -294,8 +301,8 @@ pub fn write(
         out.push_str(&format!("\n{}\n", assignment.text.trim()));
     }
     out.push_str(
-        "\nWrite the commands that solve an exercise into its block, as in a terminal: each after the name of the node that it\n\
-         runs on. What they printed may stay. Files that your commands need belong beside this sheet.\n",
+        "\nWrite the commands that solve each exercise in its block. Start each command with its node's prompt, as in a\n\
+         terminal. You can leave their output in. Put any files that your commands need next to this sheet.\n",
     );
     for (number, exercise) in edition.exercises.iter().enumerate() {
         let unit = if exercise.points.in_hundredths() == 100 { "point" } else { "points" };
@@ -310,27 +317,27 @@ pub fn write(
     out
 }
 
-/// The line of the sheet's head that counts hints; `None` if none were taken.
+/// Returns the header line with the hint counts, or `None` if no hints were used.
 fn hints_line(hints: &BTreeMap<String, u32>) -> Option<String> {
     let taken: Vec<String> =
         hints.iter().filter(|(_, count)| **count > 0).map(|(id, count)| format!("`{id}` {count}")).collect();
     (!taken.is_empty()).then(|| format!("- Hints: {}", taken.join(", ")))
 }
 
-/// An exercise's block, with a fence that no line of it can close.
+/// Formats an exercise's block, with a fence that no line of `body` can close.
 fn fenced(id: &str, body: &str) -> String {
     let ticks = body.lines().map(|line| line.chars().take_while(|c| *c == '`').count()).max().unwrap_or(0);
     let fence = "`".repeat((ticks + 1).max(3));
     format!("{fence}console {{step={id}}}\n{body}\n{fence}")
 }
 
-/// A typed command as a terminal shows it.
+/// Formats a command with its prompt, as a terminal shows it.
 fn prompted(typed: &Typed) -> String {
     let line = typed.line.replace('\r', "");
     format!("{}$ {}", typed.node, line.trim().replace('\n', "\n> "))
 }
 
-/// The line, from 1, of the sheet's head that says `key`.
+/// Returns the 1-based number of the header line for `key`.
 fn line_of(text: &str, key: &str) -> usize {
     let says = |line: &str| line.trim_start_matches(['-', '*', ' ', '|', '`']).to_lowercase().starts_with(key);
     text.lines().position(says).map_or(1, |at| at + 1)

@@ -65,12 +65,12 @@ const PRINTERS: &[&str] = &[
 /// A prompt, and the command after it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Prompt<'a> {
-    /// The machine that it names, in lower case; `None` for a lone `$`.
+    /// The lowercased host name, or `None` for a bare `$`.
     pub(super) host: Option<String>,
     pub(super) command: &'a str,
 }
 
-/// The prompts that the sheet's format defines: `manager1$ ` and `$ `.
+/// Parses the prompts that the sheet format defines: `manager1$ ` and `$ `.
 pub(super) fn standard(line: &str) -> Option<Prompt<'_>> {
     let (host, rest) = line.split_once('$')?;
     let named = host.starts_with(|c: char| c.is_ascii_lowercase())
@@ -79,7 +79,7 @@ pub(super) fn standard(line: &str) -> Option<Prompt<'_>> {
     prompt.then(|| Prompt { host: named.then(|| host.to_owned()), command: rest.trim() })
 }
 
-/// A standard prompt, or one as other terminals and people write it: `root@manager1:~#`, `[root@manager1 ~]#`, `Manager1>`.
+/// Parses a standard prompt or a common variation, such as `root@manager1:~#`, `[root@manager1 ~]#` or `Manager1>`.
 pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     if let Some(prompt) = standard(line) {
         return Some(prompt);
@@ -93,7 +93,7 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     };
     let (before, command) = (before.trim_end(), command.trim());
     if before.is_empty() {
-        // `# docker ...` is more often a comment than root's prompt
+        // `# docker ...` is more often a comment than a root prompt.
         let prompt = !line.starts_with('#') && is_command(command) || line == "$";
         return prompt.then_some(Prompt { host: None, command });
     }
@@ -108,7 +108,7 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     prompt.then_some(Prompt { host: Some(host), command })
 }
 
-/// Whether a line without a prompt reads like a command rather than like output.
+/// Returns whether a line without a prompt looks like a command rather than output.
 pub(super) fn is_command(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words.as_slice() {
@@ -122,7 +122,8 @@ pub(super) fn is_command(line: &str) -> bool {
     }
 }
 
-/// Whether a line starts with a `docker` command, even a misspelled one: the student should see the shell's error for it.
+/// Returns whether a line starts with a `docker` command. Misspellings count, so that the student sees the shell's
+/// error.
 pub(super) fn runs_docker(line: &str) -> bool {
     let mut words = line.split_whitespace().skip_while(|word| *word == "sudo");
     let (Some(first), Some(second)) = (words.next(), words.next()) else { return false };
@@ -136,7 +137,7 @@ pub(super) fn runs_docker(line: &str) -> bool {
     }
 }
 
-/// Whether a `docker` command follows a few words that are no known prompt: `PS C:\> docker ...`, `1. docker ...`.
+/// Returns whether a `docker` command follows an unrecognised prompt, as in `PS C:\> docker ...` or `1. docker ...`.
 pub(super) fn hides_command(line: &str) -> bool {
     line.find("docker ").and_then(|at| line.split_at_checked(at)).is_some_and(|(before, command)| {
         // Docker's own messages quote commands after a word: Run 'docker ...', Usage:  docker ...
@@ -146,7 +147,7 @@ pub(super) fn hides_command(line: &str) -> bool {
     })
 }
 
-/// Whether the output of a command can contain lines that read like commands.
+/// Returns whether the output of a command can contain lines that look like commands.
 pub(super) fn may_print_commands(command: &str) -> bool {
     let prints = |call: &Call| {
         let argv = call.argv();

@@ -1,12 +1,14 @@
-//! Changes answers in a sheet that exists, and leaves the rest of it as its student wrote it.
+//! Updates the answers in an existing sheet, preserving everything else that the student wrote.
 
 use std::collections::BTreeMap;
 
 use super::{Sheet, Typed, fenced, head_key, hints_line, mended, prompted, visit_blocks};
 use crate::assignment::Edition;
 
-/// The sheet `text` with these answers, this student and these hints. An exercise that `answers` doesn't name keeps its block.
-/// So does one whose answer only grows: the new commands are added below the old ones.
+/// Returns the sheet `text` updated with these answers, this student and these hints.
+///
+/// Exercises that aren't in `answers` keep their blocks. If an answer only adds commands, they are appended to its
+/// block.
 pub fn update(
     text: &str,
     edition: &Edition,
@@ -23,7 +25,7 @@ pub fn update(
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let mut missing = answers.clone();
     missing.retain(|_, typed| !typed.is_empty());
-    // from the end, so that the blocks above keep their places
+    // Work backwards, so that the line ranges of earlier blocks stay valid.
     for (at, (id, range, _)) in blocks.iter().enumerate().rev() {
         let Some(typed) = answers.get(id) else { continue };
         missing.remove(id);
@@ -55,7 +57,7 @@ pub fn update(
     lines.join("\n") + "\n"
 }
 
-/// Replaces the line of the sheet's head that has this key, or adds it after the last of the known keys.
+/// Replaces the header line for `key`, or inserts it after the last known header line.
 fn set_head(lines: &mut Vec<String>, key: &str, line: &str) {
     let head = lines.iter().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
     let keys: Vec<Option<String>> = head.map(|line| Some(head_key(line)?.0)).collect();
