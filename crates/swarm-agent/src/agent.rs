@@ -1,4 +1,4 @@
-//! The agent itself: its session with the dispatcher, and the way of inputs to the worker.
+//! The agent's top-level state machine, which maintains the dispatcher session and routes inputs to the worker.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -10,25 +10,25 @@ use crate::input::{Input, Output, SessionFacts};
 use crate::reporter::Reporter;
 use crate::worker::Worker;
 
-/// What an agent starts with.
+/// An agent's initial configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// What the node says of itself.
+    /// The node's description.
     pub description: NodeDescription,
     /// The managers known from joining or from the last session.
     pub managers: Vec<ManagerPeer>,
-    /// Seed of the random choices (back-off, order of managers).
+    /// The seed for random choices (backoff and the order of managers).
     pub seed: u64,
 }
 
-/// A node's agent. See the crate for the order of calls.
+/// A node's agent. See the crate documentation for the order of calls.
 #[derive(Debug)]
 pub struct Agent {
     description: NodeDescription,
     managers: Managers,
     random: IdSource,
     link: Link,
-    /// The last session, which a new connection asks to go on with.
+    /// The last session, which the agent tries to resume on a new connection.
     session: Option<SessionId>,
     heartbeat: Heartbeat,
     worker: Worker,
@@ -38,16 +38,16 @@ pub struct Agent {
     outputs: VecDeque<Output>,
 }
 
-/// The connection and session as they stand.
+/// The state of the connection and session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Link {
-    /// Not connected; to be tried again then (or never, where no manager is known).
+    /// Disconnected. The next attempt is at `until`, or never if no manager is known.
     Waiting { until: Option<Timestamp> },
-    /// Asked for.
+    /// A connection was requested.
     Connecting { deadline: Timestamp },
-    /// Connected, a session asked for.
+    /// Connected, and a session was requested.
     Opening { deadline: Timestamp },
-    /// In session.
+    /// The session is open.
     Open,
 }
 
@@ -55,9 +55,9 @@ enum Link {
 struct Heartbeat {
     period: Duration,
     next: Timestamp,
-    /// When the dispatcher was last heard of.
+    /// When the last message from the dispatcher arrived.
     heard: Timestamp,
-    /// When to send unanswered statuses again.
+    /// When to resend unacknowledged statuses.
     resend: Timestamp,
 }
 
@@ -68,11 +68,11 @@ enum Leaving {
     Done,
 }
 
-/// Silence of so many heartbeat periods ends a session, as the dispatcher ends it on its side.
+/// The number of silent heartbeat periods after which the agent drops the session. The dispatcher uses the same limit.
 const SILENT_PERIODS: u32 = 3;
 
 impl Agent {
-    /// An agent that waits for [`Input::Restored`].
+    /// Creates an agent that waits for [`Input::Restored`].
     pub fn new(config: Config) -> Self {
         Self {
             description: config.description,
@@ -94,13 +94,13 @@ impl Agent {
         }
     }
 
-    /// Sets the longest wait between two rounds of asking the managers for a session; 8 s, as with Docker, unless it is set. Where
-    /// leaders are chosen sooner, nodes have to look for them sooner as well.
+    /// Sets the maximum backoff between rounds of connection attempts. The default is 8 s, as in Docker. Lower it if
+    /// elections are faster, so that nodes find a new leader sooner.
     pub fn set_longest_wait(&mut self, most: Duration) {
         self.managers.wait_at_most(most);
     }
 
-    /// Takes an input in.
+    /// Handles an input.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match input {
             Input::Restored(stored) => self.restored(now, stored),
@@ -127,7 +127,7 @@ impl Agent {
         self.flush(now);
     }
 
-    /// `poll_timeout` was reached.
+    /// Runs the timers. Call this when the deadline from `poll_timeout` has passed.
     pub fn tick(&mut self, now: Timestamp) {
         match self.link {
             Link::Waiting { until: Some(until) } if now >= until => self.connect(now),
@@ -144,7 +144,8 @@ impl Agent {
         self.flush(now);
     }
 
-    /// The clock was set `by` so many nanoseconds: whatever waits for a point in time goes on waiting as long as it would have.
+    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds, so that their remaining time is
+    /// unchanged.
     pub fn clock_set(&mut self, by: i64) {
         let link = match &mut self.link {
             Link::Waiting { until } => until.as_mut(),
@@ -155,12 +156,12 @@ impl Agent {
         link.into_iter().chain([next, heard, resend]).for_each(|at| *at = at.moved(by));
     }
 
-    /// What to do next; `None` when all was said.
+    /// Returns the next output, if any.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    /// When to call [`tick`](Self::tick) next, if ever.
+    /// Returns when to call [`tick`](Self::tick) next, if at all.
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         match self.link {
             Link::Waiting { until } => until,
@@ -173,17 +174,17 @@ impl Agent {
         }
     }
 
-    /// The tasks that the node has, each with what was last observed of it.
+    /// Returns the node's tasks, each with its latest observed status.
     pub fn tasks(&self) -> impl Iterator<Item = Task> {
         self.worker.observed()
     }
 
-    /// The managers known.
+    /// Returns the known managers.
     pub fn managers(&self) -> &[ManagerPeer] {
         self.managers.known()
     }
 
-    /// Whether a session is open.
+    /// Returns whether a session is open.
     pub fn in_session(&self) -> bool {
         self.link == Link::Open
     }
@@ -224,7 +225,7 @@ impl Agent {
         }
     }
 
-    /// Gives the connection up.
+    /// Closes the connection and schedules a retry.
     fn lose(&mut self, now: Timestamp) {
         self.outputs.push_back(Output::Disconnect);
         self.retry_later(now);
@@ -243,7 +244,7 @@ impl Agent {
 
     fn message(&mut self, now: Timestamp, message: DispatcherMessage) {
         if matches!(self.link, Link::Waiting { .. } | Link::Connecting { .. }) {
-            // A straggler from a connection that was given up.
+            // Ignore late messages from a closed connection.
             return;
         }
         self.heartbeat.heard = now;
@@ -298,12 +299,14 @@ impl Agent {
         self.schedule_beat(now);
     }
 
-    /// A period of zero would be a busy loop, one of years a dead node: both come from a broken manager.
+    /// Sets the heartbeat period, clamped in case the manager is broken. Zero would cause a busy loop, and a period of
+    /// years would make the node look dead.
     fn set_period(&mut self, period: Duration) {
         self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
     }
 
-    /// Somewhere in the second half of the period, so that a thousand agents do not beat as one.
+    /// Schedules the next heartbeat at a random point in the second half of the period, so that agents don't
+    /// synchronize.
     fn schedule_beat(&mut self, now: Timestamp) {
         let half = self.heartbeat.period / 2;
         let jitter = Duration::from_millis(self.random.below(half.as_millis() as u64 + 1));
@@ -337,7 +340,7 @@ impl Agent {
         self.with_worker(|worker, reporter, out| worker.unassign_all(now, reporter, out));
     }
 
-    /// Sends what is to be sent, once nothing else changes.
+    /// Sends pending statuses and completes a pending leave. Runs after each input or tick.
     fn flush(&mut self, now: Timestamp) {
         if let (Link::Open, Some(session)) = (&self.link, self.session) {
             loop {

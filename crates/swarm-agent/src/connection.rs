@@ -1,32 +1,32 @@
-//! Which manager to turn to, and when to try again.
+//! Chooses which manager to connect to and when to retry.
 
 use std::time::Duration;
 
 use swarm_types::*;
 
-/// The first wait after a failure, and the longest. Swarmkit's: short enough that a lab does not notice a change of
-/// leader, long enough that a thousand agents do not trample a manager that just came up.
+/// The initial and maximum backoff, from SwarmKit. They are short enough that a lab doesn't notice a leader change, and
+/// long enough that a thousand agents don't overwhelm a manager that has just started.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
-/// How long a connection may take. A manager without power does not answer at all, and others wait to be asked.
+/// The timeout for connecting. A powered-off manager never responds, and the agent must move on to the others.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a manager may take to answer a request for a session: a new leader has many.
+/// The timeout for opening a session. A new leader may have many session requests to answer.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The managers known, asked in rounds: each once, in random order, before any is asked again. So one that lives is found soon,
-/// however many are dead.
+/// The known managers, tried in rounds. Each is tried once per round in random order, so a live manager is found
+/// quickly however many are down.
 #[derive(Debug)]
 pub(crate) struct Managers {
     known: Vec<ManagerPeer>,
-    /// The leader, as the last manager that refused us said.
+    /// The leader, according to the last manager that rejected the session.
     hint: Option<ManagerPeer>,
-    /// Who was asked in this round, in vain.
+    /// The managers already tried in this round.
     asked: Vec<NodeId>,
     last: Option<NodeId>,
     backoff: Duration,
-    /// The longest wait.
+    /// The maximum backoff.
     most: Duration,
 }
 
@@ -35,12 +35,12 @@ impl Managers {
         Self { known, hint: None, asked: Vec::new(), last: None, backoff: Duration::ZERO, most: MAX_BACKOFF }
     }
 
-    /// Never waits longer than this between two rounds.
+    /// Sets the maximum backoff between rounds.
     pub fn wait_at_most(&mut self, most: Duration) {
         self.most = most;
     }
 
-    /// The managers, as the swarm has them now. An empty list is no news.
+    /// Replaces the list of managers. An empty list is ignored.
     pub fn learn(&mut self, managers: Vec<ManagerPeer>) {
         if !managers.is_empty() {
             self.known = managers;
@@ -51,13 +51,13 @@ impl Managers {
         &self.known
     }
 
-    /// Where the leader is said to be. Followed once: what it says may be out of date.
+    /// Records a redirect to the leader. It is followed only once, because it may be stale.
     pub fn hint(&mut self, leader: Option<ManagerPeer>) {
         self.hint = leader;
     }
 
-    /// The manager to try next: the leader if we were told, else one that was not asked in this round. A round does not
-    /// begin with the one that ended the last.
+    /// Returns the manager to try next: the redirect target if there is one, otherwise one not yet tried in this round.
+    /// A new round doesn't start with the manager that ended the previous one.
     pub fn next(&mut self, random: &mut IdSource) -> Option<ManagerPeer> {
         let choice = match self.hint.take() {
             Some(leader) => leader,
@@ -74,8 +74,10 @@ impl Managers {
         Some(choice)
     }
 
-    /// How long to wait after a failure: hardly at all within a round, and after it random below a bound that doubles, so that
-    /// agents spread out. Managers that send us to one another use up a round too.
+    /// Returns how long to wait after a failure.
+    ///
+    /// The wait is minimal within a round. Between rounds it is a jittered exponential backoff, so that agents spread
+    /// out. Redirects count toward a round, so managers that redirect to each other also cause a backoff.
     pub fn failed(&mut self, random: &mut IdSource) -> Duration {
         let mut bound = FIRST_BACKOFF;
         if self.asked.len() >= self.known.len() {
@@ -87,7 +89,7 @@ impl Managers {
         half + Duration::from_millis(random.below(half.as_millis() as u64 + 1))
     }
 
-    /// A session was opened. The manager served us well; it may be tried again after a loss.
+    /// Resets the backoff after a session opens. The same manager may be tried again if the connection is lost.
     pub fn succeeded(&mut self) {
         self.backoff = Duration::ZERO;
         self.asked.clear();

@@ -1,4 +1,4 @@
-//! What goes into the agent and what comes out of it.
+//! The agent's inputs and outputs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -6,170 +6,176 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use swarm_types::*;
 
-/// What happened.
+/// An event for the agent to handle.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Input {
-    /// The connection that [`Output::Connect`] asked for is up.
+    /// The connection requested by [`Output::Connect`] is established.
     Connected,
-    /// It failed to come up, or went down.
+    /// The connection attempt failed, or the connection was lost.
     Disconnected,
-    /// The dispatcher said something over it.
+    /// A message arrived from the dispatcher.
     Message(DispatcherMessage),
-    /// The runtime did something with a task's container.
+    /// The runtime reported an event for a task's container.
     Runtime {
-        /// Which task.
+        /// The task ID.
         task: TaskId,
-        /// What.
+        /// The event.
         event: RuntimeEvent,
     },
-    /// What the node has on disk, once at the start: only then does the agent do anything.
+    /// The tasks restored from disk. Send this once at startup, because the agent does nothing until it arrives.
     Restored(Vec<StoredTask>),
-    /// The node describes itself anew (resources, plugins, labels).
+    /// The node's description changed (resources, plugins or labels).
     Description(Box<NodeDescription>),
-    /// Managers to turn to that were learnt otherwise than by a session.
+    /// A list of managers obtained outside a session.
     Managers(Vec<ManagerPeer>),
-    /// The node leaves the swarm: says so, and stops and removes all tasks.
+    /// The node is leaving the swarm. The agent notifies the managers, then stops and removes all tasks.
     Leave,
 }
 
-/// What became of a container. Each command is answered by one of the events named there; the others come unasked.
+/// An event from the container runtime: either the response to a [`RuntimeCommand`] or an unsolicited change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RuntimeEvent {
-    /// Answers `Prepare` (and `Recover`): the container exists and can be started.
+    /// The container exists and can be started. A response to `Prepare` or `Recover`.
     Prepared {
-        /// Its id.
+        /// The container ID.
         container_id: String,
     },
-    /// Answers `Prepare`: there is no container (no such image, no such secret ...). Rejects the task.
+    /// The container couldn't be created, for example because its image is missing. A response to `Prepare` that
+    /// rejects the task.
     PrepareFailed {
-        /// The engine's text: `No such image: web:9`.
+        /// The engine's error message, such as `No such image: web:9`.
         reason: String,
     },
-    /// Answers `Start` (and `Recover`): the container runs.
+    /// The container is running. A response to `Start` or `Recover`.
     Started {
-        /// Its id.
+        /// The container ID.
         container_id: String,
-        /// Its first process as the node sees it.
+        /// The PID of the container's main process on the node.
         pid: i32,
-        /// Ports published on the node itself, with the numbers they got.
+        /// The ports published in host mode, with their assigned numbers.
         host_ports: Vec<PortConfig>,
-        /// Whether a health check decides when the task counts as running; `Healthy` or `Unhealthy` follow.
+        /// Whether the task must pass a health check to count as running. If so, `Healthy` or `Unhealthy` follows.
         health_check: bool,
     },
     /// The health check succeeded.
     Healthy,
-    /// The health check failed as often as allowed: the agent stops the container.
+    /// The health check exhausted its retries, so the agent stops the container.
     Unhealthy,
-    /// Answers `Start`: it could not be started.
+    /// The container couldn't be started. A response to `Start`.
     StartFailed {
-        /// The engine's text; `starting container failed: ` is put before it.
+        /// The engine's error message. The agent prefixes it with `starting container failed: `.
         reason: String,
-        /// The exit code that Docker gives such a container (126, 127, 128); 0 if none.
+        /// The exit code that Docker reports for such a container (126, 127 or 128), or 0 if there is none.
         exit_code: i32,
     },
-    /// The container ended, by itself, by `Stop` or otherwise. Also answers `Stop` and `Recover`.
+    /// The container exited for any reason. Also a response to `Stop` or `Recover`.
     Exited {
-        /// Its exit code; 128 + n when signal n ended it.
+        /// The exit code, or 128 + n if the container was killed by signal n.
         code: i32,
-        /// For lack of memory.
+        /// Whether the container was killed for running out of memory.
         oom: bool,
-        /// The engine's text on what went wrong, if it knows; empty otherwise.
+        /// The engine's error message, or empty if there is none.
         message: String,
     },
-    /// Answers `Stop` where nothing ran: preparation was given up, or the container had not been started.
+    /// A response to `Stop` when nothing was running, because preparation was cancelled or the container hadn't
+    /// started.
     Stopped,
-    /// Answers `Remove` and, where the runtime knows nothing of the task, `Recover`: there is no container (any more).
+    /// The container doesn't exist. A response to `Remove`, or to `Recover` if the runtime doesn't know the task.
     Removed,
 }
 
-/// What to do.
+/// An action or notification for the daemon.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
-    /// Connect to a manager, instead of to any other before; answer `Connected` or `Disconnected`.
+    /// Connect to a manager, replacing any existing connection. Respond with `Connected` or `Disconnected`.
     Connect(ManagerPeer),
-    /// Close the connection; needs no answer.
+    /// Close the connection. No response is needed.
     Disconnect,
-    /// Send this over the connection.
+    /// Send a message to the dispatcher.
     Send(AgentMessage),
-    /// Have the runtime do this.
+    /// Pass a command to the container runtime.
     Runtime(RuntimeCommand),
-    /// Keep this on disk in place of what was kept for the task before.
+    /// Write the task to disk, replacing any earlier version.
     Persist(Box<StoredTask>),
     /// Remove the task from disk.
     Forget(TaskId),
-    /// What the managers say of this node and the swarm.
+    /// The managers' latest information about this node and the swarm.
     Session(Box<SessionFacts>),
-    /// The networks that the node is to have, all of them: with the first complete set of assignments, and whenever one
-    /// was added, changed or removed. Those of its tasks and those that it is itself attached to (with its addresses in
-    /// the `attachments` of [`SessionFacts::node`]). Said before the commands that need them. A network may be missing
-    /// here while a container on it still stops; when the node leaves they are gone once its containers are.
+    /// The complete list of networks that the node needs: those of its tasks and those that it is attached to itself.
+    ///
+    /// The node's own addresses are in the `attachments` of [`SessionFacts::node`]. The list is emitted with the first
+    /// complete set of assignments and on every change, before any commands that depend on it. A network may disappear
+    /// from the list while a container on it is still stopping. When the node leaves, the list is emptied after its
+    /// containers are gone.
     Networks(Vec<Arc<Network>>),
-    /// After [`Input::Leave`]: the managers were told (or could not be) and all containers are gone.
+    /// The response to [`Input::Leave`]: all containers are gone, and the managers were notified if they were
+    /// reachable.
     Left,
 }
 
-/// What the runtime is asked to do. Commands on one task are to be carried out in their order, except that `Stop`
-/// interrupts a `Prepare` or `Start` under way.
+/// A command for the container runtime. Commands for one task must run in order, except that `Stop` interrupts a
+/// `Prepare` or `Start` in progress.
 #[derive(Debug, Clone, PartialEq)]
 pub enum RuntimeCommand {
-    /// Find the image and create the container. Answer: `Prepared`, `PrepareFailed`, or `Stopped` if interrupted.
+    /// Find the image and create the container. Respond with `Prepared`, `PrepareFailed`, or `Stopped` if interrupted.
     Prepare {
-        /// What to run.
+        /// The task to prepare.
         task: Arc<Task>,
-        /// The networks of its attachments.
+        /// The networks that the task is attached to.
         networks: Vec<Arc<Network>>,
-        /// The secrets that it names.
+        /// The secrets that the task references.
         secrets: Vec<Arc<Secret>>,
-        /// The configs that it names.
+        /// The configs that the task references.
         configs: Vec<Arc<Config>>,
     },
-    /// Start it. Answer: `Started` or `StartFailed`.
+    /// Start the container. Respond with `Started` or `StartFailed`.
     Start {
-        /// Which task.
+        /// The task ID.
         task: TaskId,
     },
-    /// Stop it by its stop signal, and by KILL after the grace period. Answer: `Exited`, or `Stopped` if nothing ran.
+    /// Send the stop signal, then `SIGKILL` after the grace period. Respond with `Exited`, or `Stopped` if nothing was
+    /// running.
     Stop {
-        /// Which task.
+        /// The task ID.
         task: TaskId,
-        /// How long it may take.
+        /// The grace period.
         grace: Duration,
     },
-    /// Remove the container and its anonymous volumes, by force if it runs. Answer: `Removed`.
+    /// Remove the container and its anonymous volumes, forcibly if it is running. Respond with `Removed`.
     Remove {
-        /// Which task.
+        /// The task ID.
         task: TaskId,
     },
-    /// After a restart of the daemon: look how the container stands and go on watching it. Answer: `Prepared`,
-    /// `Started` (then `Healthy` again, if it is), `Exited` or `Removed`.
+    /// Inspect the container after a daemon restart and resume monitoring it. Respond with `Prepared`, `Started`
+    /// (followed by `Healthy` if it is), `Exited` or `Removed`.
     Recover {
         /// The task.
         task: Arc<Task>,
     },
 }
 
-/// A task as the node keeps it on disk.
+/// A task as stored on the node's disk.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StoredTask {
-    /// As assigned. Its `status` is what was last observed here.
+    /// The task as assigned, with `status` set to the latest local observation.
     pub task: Task,
-    /// Whether it is still assigned; otherwise its container is being removed.
+    /// Whether the task is still assigned. If not, its container is being removed.
     pub assigned: bool,
 }
 
-/// What a session tells of the node and the swarm.
+/// The information about the node and the swarm that a session provides.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SessionFacts {
-    /// The node as the managers have it.
+    /// The managers' record of the node.
     pub node: Box<Node>,
-    /// The managers to turn to: keep them on disk for the next start.
+    /// The managers that the node can connect to. Persist them for the next start.
     pub managers: Vec<ManagerPeer>,
-    /// Keys of the nodes' networks.
+    /// The encryption keys for overlay networking.
     pub network_keys: Vec<EncryptionKey>,
-    /// The UDP port of the swarm's VXLAN packets; 0: the default, 4789.
+    /// The UDP port for VXLAN traffic, or 0 for the default of 4789.
     pub data_path_port: u32,
     /// The root certificate to trust, in PEM.
     pub trust_root: String,
-    /// The public key (DER) of whoever must have issued the node's certificate, while the root is being replaced.
+    /// During a root rotation, the public key (DER) of the CA that must have issued the node's certificate.
     pub issuer: Option<Vec<u8>>,
 }

@@ -1,29 +1,31 @@
-//! A node's agent: drives the tasks that the managers assign to it, and reports what it observes.
+//! A node's agent, which runs the tasks that the managers assign to it and reports their status.
 //!
-//! Pure and sans-IO. The daemon feeds an [`Agent`] with time, messages and runtime events, and carries out what it
-//! gives back. The order of calls:
+//! This crate is pure and sans-I/O. The daemon feeds an [`Agent`] with time, messages and runtime events, and carries
+//! out its outputs. Make the calls in this order:
 //!
-//! 1. [`Agent::new`], then once [`Input::Restored`] with what [`Output::Persist`] left on disk (an empty list on a
-//!    first start);
-//! 2. [`Agent::handle`] for every input, [`Agent::tick`] whenever [`Agent::poll_timeout`] is reached;
-//! 3. after either, [`Agent::poll_output`] until it gives `None`.
+//! 1. Call [`Agent::new`], then send [`Input::Restored`] once with the tasks that [`Output::Persist`] wrote to disk (an
+//!    empty list on the first start).
+//! 2. Call [`Agent::handle`] for every input, and [`Agent::tick`] whenever the deadline from [`Agent::poll_timeout`]
+//!    passes.
+//! 3. After either call, drain [`Agent::poll_output`] until it returns `None`.
 //!
-//! # A task's way
+//! # Task lifecycle
 //!
 //! ```text
 //! ASSIGNED -> ACCEPTED -> PREPARING -> READY -> STARTING -> RUNNING -> COMPLETE or FAILED
 //!                             |                    |           |
-//!                          REJECTED              FAILED     SHUTDOWN (wanted from any state)
+//!                          REJECTED              FAILED     SHUTDOWN (on request, from any state)
 //! ```
 //!
-//! READY waits there for as long as only READY is wanted. STARTING lasts until the container is healthy, where there
-//! is a health check. A task that is no longer assigned is stopped, its container removed, and the task forgotten.
-//! Losing the session stops nothing: tasks go on, and the complete set of the next session reconciles.
+//! A task stays in `READY` for as long as that is its desired state. With a health check, `STARTING` lasts until the
+//! container is healthy. When a task is no longer assigned, the agent stops it, removes its container and forgets it.
+//! Losing the session stops nothing: tasks keep running and are reconciled with the next session's complete set of
+//! assignments.
 //!
-//! # What is left out
+//! # Out of scope
 //!
-//! Connections, files and containers: `swarm-node` does these. Certificates and the node's role: the session's facts
-//! are handed on as [`Output::Session`].
+//! `swarm-node` handles connections, files and containers. The agent doesn't act on certificates or the node's role,
+//! and only passes that information on as [`Output::Session`].
 
 mod agent;
 mod connection;

@@ -6,7 +6,8 @@ use swarm_types::*;
 
 use crate::limits::MAX_STATUSES_PER_MESSAGE;
 
-/// Statuses on their way to the managers. Only the latest of a task matters: one that is replaced is never sent.
+/// Statuses that the managers haven't stored yet. A task's newer status replaces an older one, even if that was never
+/// sent.
 #[derive(Debug, Default)]
 pub(crate) struct Reporter {
     pending: BTreeMap<TaskId, Report>,
@@ -15,29 +16,29 @@ pub(crate) struct Reporter {
 #[derive(Debug)]
 struct Report {
     status: TaskStatus,
-    /// Sent in the current session and not answered yet.
+    /// Whether the status was sent in the current session and is awaiting acknowledgement.
     sent: bool,
 }
 
 impl Reporter {
-    /// A new observation.
+    /// Queues a task's latest status.
     pub fn observe(&mut self, task: TaskId, status: TaskStatus) {
         self.pending.insert(task, Report { status, sent: false });
     }
 
-    /// The task is gone; nobody wants to know any more.
+    /// Drops the pending status of a task that was removed.
     pub fn forget(&mut self, task: TaskId) {
         self.pending.remove(&task);
     }
 
-    /// What was sent but not confirmed is to be sent again.
+    /// Marks all unacknowledged statuses for resending.
     pub fn resend(&mut self) {
         for report in self.pending.values_mut() {
             report.sent = false;
         }
     }
 
-    /// The next statuses to send, at most as many as fit a message.
+    /// Returns the next batch of unsent statuses, up to the limit for one message.
     pub fn take_batch(&mut self) -> Vec<(TaskId, TaskStatus)> {
         let unsent = self.pending.iter_mut().filter(|(_, report)| !report.sent);
         unsent
@@ -49,7 +50,7 @@ impl Reporter {
             .collect()
     }
 
-    /// The managers have these. A status that was replaced meanwhile stays to be sent.
+    /// Drops the statuses that the managers acknowledged. A status that has since been replaced stays queued.
     pub fn stored(&mut self, tasks: &[(TaskId, TaskState)]) {
         for (task, state) in tasks {
             if self.pending.get(task).is_some_and(|r| r.sent && r.status.state <= *state) {
@@ -58,7 +59,7 @@ impl Reporter {
         }
     }
 
-    /// Whether something waits for an answer.
+    /// Returns whether any sent status is awaiting acknowledgement.
     pub fn awaits_answer(&self) -> bool {
         self.pending.values().any(|report| report.sent)
     }

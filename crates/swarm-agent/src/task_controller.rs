@@ -1,7 +1,7 @@
-//! One task: what is wanted, what was observed, and the command that the runtime is busy with.
+//! The state machine for one task: its desired state, its observed status and the runtime command in progress.
 //!
-//! [`TaskController::drive`] is called after every change and does all that can be done now; it never waits. The texts
-//! in statuses are Docker's, because people and scripts know them from `docker service ps`.
+//! [`TaskController::drive`] is called after every change and advances the task as far as it can without blocking.
+//! Status messages match Docker's, because users and scripts know them from `docker service ps`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,33 +11,33 @@ use swarm_types::*;
 use crate::input::{RuntimeCommand, RuntimeEvent};
 use crate::limits;
 
-/// The grace period of a container that names none.
+/// The stop grace period for containers that don't specify one.
 const DEFAULT_STOP_GRACE: Duration = Duration::from_secs(10);
 
-/// Where a task's container stands, as far as the runtime said.
+/// The state of a task's container, as last reported by the runtime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Container {
-    /// After a restart: the runtime was asked and has not answered.
+    /// The agent has restarted and is waiting for the response to `Recover`.
     Unknown,
-    /// There is none.
+    /// The container doesn't exist.
     None,
-    /// It is being made.
+    /// The container is being created.
     Preparing,
-    /// It can be started.
+    /// The container is ready to start.
     Prepared,
-    /// It is being started, or waits to become healthy.
+    /// The container is starting or waiting to become healthy.
     Starting,
-    /// It runs.
+    /// The container is running.
     Up,
-    /// It was told to stop.
+    /// The container was asked to stop.
     Stopping,
-    /// It ended and was not removed.
+    /// The container has exited but hasn't been removed.
     Ended,
-    /// It is being removed.
+    /// The container is being removed.
     Removing,
 }
 
-/// What the controller needs from outside to prepare a task.
+/// The networks, secrets and configs needed to prepare a task.
 #[derive(Debug, Default)]
 pub(crate) struct Dependencies {
     pub networks: Vec<Arc<Network>>,
@@ -45,23 +45,23 @@ pub(crate) struct Dependencies {
     pub configs: Vec<Arc<Config>>,
 }
 
-/// Why a task cannot be prepared now.
+/// The reason that a task's dependencies are unavailable.
 #[derive(Debug)]
 pub(crate) enum Missing {
-    /// The session has not said yet what the node has.
+    /// The first complete set of assignments hasn't arrived yet.
     NotYet,
-    /// The managers did not send it.
+    /// The managers didn't send a dependency.
     Never(String),
 }
 
-/// What a drive led to.
+/// The result of a call to `drive`.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
-    /// For the runtime.
+    /// The commands to send to the runtime.
     pub commands: Vec<RuntimeCommand>,
-    /// The status or the assignment changed: report and persist.
+    /// Whether the status or assignment changed and must be reported and persisted.
     pub changed: bool,
-    /// Nothing is left of the task: forget it.
+    /// Whether the task is fully cleaned up and can be forgotten.
     pub gone: bool,
 }
 
@@ -71,31 +71,31 @@ pub(crate) struct TaskController {
     status: TaskStatus,
     assigned: bool,
     container: Container,
-    /// The health check gave up, so the stop under way is a failure.
+    /// Whether the health check failed, which makes the stop in progress a failure.
     unhealthy: bool,
 }
 
 impl TaskController {
-    /// A task that is new to this node.
+    /// Creates a controller for a task that is new to this node.
     pub fn assigned(task: Arc<Task>) -> Self {
         let status = task.status.clone();
-        // A status from beyond ASSIGNED comes from an earlier life of this node, whose disk was lost or restored.
+        // A state past `ASSIGNED` means that this node had the task before its disk was lost or restored.
         let container = if status.state > TaskState::Assigned { Container::Unknown } else { Container::None };
         Self { task, status, assigned: true, container, unhealthy: false }
     }
 
-    /// A task from disk.
+    /// Creates a controller for a task restored from disk.
     pub fn restored(task: Arc<Task>, assigned: bool) -> Self {
         let status = task.status.clone();
         Self { task, status, assigned, container: Container::Unknown, unhealthy: false }
     }
 
-    /// What to ask the runtime first.
+    /// Returns the `Recover` command to send if the container's state is unknown.
     pub fn recovery(&self) -> Option<RuntimeCommand> {
         (self.container == Container::Unknown).then(|| RuntimeCommand::Recover { task: self.task.clone() })
     }
 
-    /// The task with what was observed of it here.
+    /// Returns the task with its locally observed status.
     pub fn observed(&self) -> Task {
         Task { status: self.status.clone(), ..Task::clone(&self.task) }
     }
@@ -108,7 +108,7 @@ impl TaskController {
         self.assigned
     }
 
-    /// The managers changed the task. Desired states only advance, whatever order messages arrive in.
+    /// Applies an update from the managers. The desired state only advances, even if messages arrive out of order.
     pub fn update(&mut self, task: Arc<Task>) {
         let desired = self.task.desired_state.max(task.desired_state);
         self.assigned = true;
@@ -119,12 +119,12 @@ impl TaskController {
         };
     }
 
-    /// The managers took the task away.
+    /// Marks the task as no longer assigned to this node.
     pub fn unassign(&mut self) {
         self.assigned = false;
     }
 
-    /// The task is refused without having been tried.
+    /// Rejects the task without attempting it. Returns `false` if it has already started.
     pub fn reject(&mut self, now: Timestamp, reason: &str) -> bool {
         if self.status.state >= TaskState::Starting {
             return false;
@@ -137,7 +137,7 @@ impl TaskController {
         !self.assigned || self.task.desired_state >= DesiredState::Shutdown
     }
 
-    /// Takes an event in; `drive` must follow. Says whether the status changed.
+    /// Handles a runtime event and returns whether the status changed. The caller must call `drive` afterward.
     pub fn handle(&mut self, now: Timestamp, event: RuntimeEvent) -> bool {
         match event {
             RuntimeEvent::Prepared { container_id } => {
@@ -145,12 +145,13 @@ impl TaskController {
                     Container::Preparing | Container::None | Container::Unknown => {
                         self.container = Container::Prepared;
                     }
-                    // A preparation that finished before the stop reached it: the stop is still answered.
+                    // Preparation finished before `Stop` could interrupt it. The response to `Stop` is still coming.
                     _ => {}
                 }
                 self.container_status().container_id = container_id;
                 if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
-                    // It ran, says our record, and the runtime has it unstarted: the record is older than a crash.
+                    // Our record says that the task started, but the runtime says that it didn't, so the record
+                    // predates a crash.
                     self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
                 }
                 true
@@ -207,7 +208,7 @@ impl TaskController {
         container.pid = pid;
         self.status.host_ports = ports;
         match self.container {
-            // It is told to stop already: whether it started no longer matters.
+            // The container is already being stopped, so it doesn't matter that it started.
             Container::Stopping | Container::Removing => {}
             _ if self.status.state.is_terminal() => self.container = Container::Up,
             _ if health_check && self.status.state < TaskState::Running => {
@@ -253,7 +254,7 @@ impl TaskController {
     fn removed(&mut self, now: Timestamp) -> bool {
         self.container = Container::None;
         if self.status.state > TaskState::Preparing && !self.status.state.is_terminal() && !self.wants_stop() {
-            // Somebody removed it behind our back, or the node lost its disk.
+            // The container was removed externally, or the node lost its disk.
             let state = if self.status.state < TaskState::Starting { TaskState::Rejected } else { TaskState::Failed };
             let id = self.status.container.as_ref().map_or("", |c| c.container_id.as_str());
             self.fail(now, state, format!("No such container: {id}"));
@@ -262,7 +263,7 @@ impl TaskController {
         false
     }
 
-    /// Does all that can be done now. `dependencies` is asked when the task is to be prepared.
+    /// Advances the task as far as possible. Calls `dependencies` when the task is ready to be prepared.
     pub fn drive(
         &mut self,
         now: Timestamp,
@@ -322,7 +323,7 @@ impl TaskController {
         }
     }
 
-    /// Towards an end: stop, tell, and remove what is no longer assigned.
+    /// Stops the container, reports the shutdown, and removes the container if the task is no longer assigned.
     fn wind_down(&mut self, now: Timestamp, effects: &mut Effects) {
         if matches!(self.container, Container::Preparing | Container::Starting | Container::Up) {
             self.container = Container::Stopping;
@@ -358,7 +359,7 @@ impl TaskController {
         self.status.err.clear();
     }
 
-    /// Ends the task; the message goes on saying how far it had come, as Docker's does.
+    /// Fails the task. As in Docker, the message is left unchanged to show how far the task got.
     fn fail(&mut self, now: Timestamp, state: TaskState, err: String) {
         if state < self.status.state {
             return;

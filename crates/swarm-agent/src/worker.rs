@@ -1,4 +1,4 @@
-//! What the node has: its tasks and what they need, kept in step with the sets that the dispatcher sends.
+//! The node's tasks and their dependencies, kept in sync with the dispatcher's assignments.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,9 +16,9 @@ pub(crate) struct Worker {
     networks: BTreeMap<NetworkId, Arc<Network>>,
     secrets: BTreeMap<SecretId, Arc<Secret>>,
     configs: BTreeMap<ConfigId, Arc<Config>>,
-    /// A complete set was seen since the start: what is missing now will not come.
+    /// Whether a complete set has arrived since startup. After that, a missing dependency is an error.
     complete_seen: bool,
-    /// The number of the set that the node has, within the session.
+    /// The sequence number of the last set applied in this session.
     sequence: Option<u64>,
 }
 
@@ -35,17 +35,17 @@ impl Worker {
         self.tasks.is_empty()
     }
 
-    /// The tasks with what was observed of them.
+    /// Returns the tasks with their observed statuses.
     pub fn observed(&self) -> impl Iterator<Item = Task> {
         self.tasks.values().map(TaskController::observed)
     }
 
-    /// A new session numbers its sets anew.
+    /// Resets the sequence number, because each session starts its own numbering.
     pub fn session_lost(&mut self) {
         self.sequence = None;
     }
 
-    /// Takes a set in. An error means that a set was lost in between: the session is of no more use.
+    /// Applies a set of assignments. Fails if an earlier set was missed, in which case the session must be reopened.
     pub fn assign(
         &mut self,
         now: Timestamp,
@@ -83,7 +83,7 @@ impl Worker {
             self.drive(now, task, Change::Assignment, reporter, outputs);
         }
         if complete {
-            // Tasks from disk that waited for what they need.
+            // Restored tasks may have been waiting for their dependencies.
             let waiting: Vec<TaskId> = self.tasks.keys().copied().collect();
             for task in waiting {
                 self.drive(now, task, Change::None, reporter, outputs);
@@ -107,7 +107,7 @@ impl Worker {
                 match controller {
                     std::collections::btree_map::Entry::Occupied(mut entry) => {
                         let known = entry.get_mut();
-                        // The managers may lag behind, after a change of leader even by far.
+                        // Report the status again if the managers' copy is behind, as it can be after a leader change.
                         if task.status.state < known.status().state {
                             reporter.observe(id, known.status().clone());
                         }
@@ -116,7 +116,7 @@ impl Worker {
                     std::collections::btree_map::Entry::Vacant(entry) => {
                         let controller = entry.insert(TaskController::assigned(task));
                         outputs.extend(controller.recovery().map(Output::Runtime));
-                        if full && controller.reject(now, &format!("node has its {MAX_TASKS} tasks already")) {
+                        if full && controller.reject(now, &format!("node has reached the limit of {MAX_TASKS} tasks")) {
                             reporter.observe(id, controller.status().clone());
                         }
                     }
@@ -157,7 +157,7 @@ impl Worker {
         self.configs.retain(|id, _| named.contains(&ObjectId::Config(*id)));
     }
 
-    /// The node leaves: nothing is assigned any more.
+    /// Unassigns all tasks because the node is leaving the swarm.
     pub fn unassign_all(&mut self, now: Timestamp, reporter: &mut Reporter, outputs: &mut Vec<Output>) {
         let mut touched = BTreeSet::new();
         self.keep_only(&BTreeSet::new(), reporter, &mut touched);
@@ -166,7 +166,7 @@ impl Worker {
         }
     }
 
-    /// The runtime reported on a task.
+    /// Handles a runtime event for a task.
     pub fn runtime_event(
         &mut self,
         now: Timestamp,
@@ -206,13 +206,13 @@ impl Worker {
             reporter.observe(id, controller.status().clone());
         }
         if effects.changed || change != Change::None {
-            // Before the commands: a daemon that dies in between must find the task again.
+            // Persist before issuing commands, so that the daemon finds the task again if it crashes in between.
             outputs.push(Output::Persist(Box::new(StoredTask { task: controller.observed(), assigned })));
         }
         outputs.extend(effects.commands.into_iter().map(Output::Runtime));
     }
 
-    /// Reports every task's status anew: a new leader may not have the last ones.
+    /// Reports every task's status again, because a new leader may not have the latest ones.
     pub fn report_all(&self, reporter: &mut Reporter) {
         for (id, task) in &self.tasks {
             if task.is_assigned() && task.status().state > TaskState::Assigned {
@@ -222,20 +222,20 @@ impl Worker {
     }
 }
 
-/// What changed of a task before it is driven on.
+/// The change that prompted a call to `drive`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Change {
-    /// Nothing: perhaps something that it waits for is there now.
+    /// The task didn't change, but a dependency may have arrived.
     None,
-    /// What the managers want.
+    /// The task's assignment changed.
     Assignment,
-    /// What was observed, which they want to know.
+    /// The task's observed status changed and must be reported.
     Status,
 }
 
-/// A change that does not apply to the set that the node has.
+/// The error returned when incremental assignments don't follow the set that the node has.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("assignments apply to set {applies_to}, but this node has {have:?}")]
+#[error("assignments are out of sequence: they apply to set {applies_to}, but this node has {have:?}")]
 pub(crate) struct OutOfStep {
     have: Option<u64>,
     applies_to: u64,
@@ -251,7 +251,7 @@ fn updated_object(change: &AssignmentChange) -> Option<ObjectId> {
     }
 }
 
-/// What a task needs, or what of it the node does not have.
+/// Collects a task's dependencies, or returns an error that names the first missing one.
 fn gather(
     task: &Task,
     networks: &BTreeMap<NetworkId, Arc<Network>>,

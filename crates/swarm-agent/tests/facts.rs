@@ -1,4 +1,4 @@
-//! Facts about the agent, told as what goes in and what comes out.
+//! Black-box tests that feed inputs to the agent and check its outputs.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -51,7 +51,7 @@ impl Node {
         (node, said)
     }
 
-    /// A node in session.
+    /// Creates a node with an open session.
     fn new() -> Self {
         let (mut node, _) = Self::restored(Vec::new());
         node.open();
@@ -90,7 +90,7 @@ impl Node {
         said
     }
 
-    /// All outputs in short; what goes to disk is left out.
+    /// Drains and summarizes the outputs, omitting disk writes.
     fn said(&mut self) -> Vec<String> {
         let mut said = Vec::new();
         while let Some(output) = self.agent.poll_output() {
@@ -192,7 +192,11 @@ fn the_networks_are_told_before_what_needs_them_and_only_when_they_change() {
     };
     let said = set(AssignmentsKind::Complete, 1, changes);
     assert_eq!(said, ["networks 8 9", "prepare 1 with 0 secrets", "1 preparing [preparing]"]);
-    assert_eq!(set(AssignmentsKind::Incremental { applies_to: 1 }, 2, vec![network(9)]), [""; 0], "nothing new");
+    assert_eq!(
+        set(AssignmentsKind::Incremental { applies_to: 1 }, 2, vec![network(9)]),
+        [""; 0],
+        "the networks didn't change"
+    );
     let gone = vec![AssignmentChange::Remove(ObjectId::Network(NetworkId::from_bits(8)))];
     assert_eq!(set(AssignmentsKind::Incremental { applies_to: 2 }, 3, gone), ["networks 9"]);
 }
@@ -243,7 +247,7 @@ fn a_shutdown_stops_the_container_and_keeps_it_until_the_task_goes() {
     node.run(1);
     let next = AssignmentsKind::Incremental { applies_to: 1 };
     let said = node.assign(next, 2, vec![wanted(1, DesiredState::Shutdown)]);
-    assert_eq!(said, ["stop 1 in 10s", "1 running [started]"], "the managers' copy lags behind: told once more");
+    assert_eq!(said, ["stop 1 in 10s", "1 running [started]"], "a stale copy makes the agent resend its status");
     assert_eq!(node.runtime(1, exited(143)), ["1 shutdown [shutdown]"]);
     assert_eq!(node.complete(vec![]), ["remove 1"]);
     assert_eq!(node.runtime(1, RuntimeEvent::Removed), ["forget 1"]);
@@ -280,7 +284,7 @@ fn statuses_are_repeated_until_they_are_stored() {
     ack(&mut node);
     let tasks = vec![(TaskId::from_bits(1), TaskState::Starting)];
     node.feed(Input::Message(DispatcherMessage::StatusesStored { tasks }));
-    assert_eq!(repeated(node.after(11)), ["1 running [started]"], "an older state says nothing");
+    assert_eq!(repeated(node.after(11)), ["1 running [started]"], "acknowledging an older state has no effect");
     let tasks = vec![(TaskId::from_bits(1), TaskState::Running)];
     node.feed(Input::Message(DispatcherMessage::StatusesStored { tasks }));
     assert_eq!(repeated(node.after(11)), [""; 0]);
@@ -294,8 +298,8 @@ fn tasks_outlive_their_session() {
     let said = node.after(1);
     assert!(said[0].starts_with("connect 10.77.0."), "{said:?}");
     assert_eq!(node.feed(Input::Connected), ["send session true"]);
-    assert_eq!(node.open(), ["1 running [started]"], "a new leader may not know");
-    assert_eq!(node.complete(vec![task(1)]), ["1 running [started]"], "the managers lag behind: told once more");
+    assert_eq!(node.open(), ["1 running [started]"], "a new session resends all statuses");
+    assert_eq!(node.complete(vec![task(1)]), ["1 running [started]"], "a stale copy makes the agent resend its status");
 }
 
 #[test]
@@ -318,7 +322,7 @@ fn one_living_manager_among_dead_ones_is_asked_in_every_round() {
             now: Timestamp::from_secs(1_000),
         };
         let mut said = node.feed(Input::Restored(Vec::new()));
-        // the others do not answer, and this one has no leader yet
+        // No manager opens a session, so the agent keeps cycling through all of them.
         said.extend(node.after(600));
         let asked: Vec<&String> = said.iter().filter(|line| line.starts_with("connect")).collect();
         assert!(asked.len() > 50, "{asked:?}");
@@ -398,7 +402,7 @@ fn any_event() -> impl Strategy<Value = RuntimeEvent> {
 }
 
 proptest! {
-    /// Whatever the runtime says in whatever order, what is reported of a task only advances.
+    /// A task's reported state only advances, whatever events the runtime sends and in whatever order.
     #[test]
     fn reported_states_only_advance(
         steps in proptest::collection::vec((any_event(), 0u8..8), 1..40)

@@ -1,9 +1,9 @@
-//! How long the scheduler takes to place tasks, at sizes from 1k nodes and 1k tasks to 100k nodes and 1M tasks.
+//! Measures how long the scheduler takes to place tasks, from 1k nodes and 1k tasks up to 100k nodes and 1M tasks.
 //!
-//! `cargo bench -p swarm-manager --bench scheduler` prints a table for people, then one JSON object a line. Only the
-//! placing is timed, not the making of nodes and tasks, nor the raft log that placements go through in a cluster.
+//! `cargo bench -p swarm-manager --bench scheduler` prints a table followed by one JSON object per line. Only placement
+//! is timed. Creating the nodes and tasks is excluded, as is the Raft log that placements go through in a real cluster.
 
-// A benchmark reads the clock; the crate that it measures does not.
+// The crate itself must not read the clock, but a benchmark has to.
 #![allow(clippy::disallowed_methods)]
 
 use std::io::Write;
@@ -13,11 +13,11 @@ use std::time::Instant;
 use swarm_manager::scheduler::{Group, NodeSet, place};
 use swarm_types::*;
 
-/// One size.
+/// The size of one benchmark case.
 struct Case {
     nodes: u64,
     tasks: u64,
-    /// The tasks need a volume plugin that every third node has.
+    /// Whether the tasks need a volume plugin that only every third node has.
     plugin: bool,
 }
 
@@ -35,11 +35,11 @@ const CASES: [Case; 7] = [
     case(100_000, 1_000_000),
 ];
 
-/// Each case runs so often; the fastest counts, as the others only add what else the machine did.
+/// The number of runs per case. The fastest is reported, because slower runs only add noise from other load.
 const RUNS: usize = 3;
 
 fn main() -> std::io::Result<()> {
-    // `cargo test` runs benches once in debug with `--test`: nothing to measure there.
+    // `cargo test` runs benchmarks once in debug mode with `--test`, which isn't worth measuring.
     if std::env::args().any(|arg| arg == "--test") {
         return Ok(());
     }
@@ -74,7 +74,7 @@ fn measure(case: &Case) -> f64 {
     let placed = place(&mut nodes, std::slice::from_ref(&group), Timestamp::from_secs(1));
     let seconds = start.elapsed().as_secs_f64();
     let count: usize = placed.iter().map(|placed| placed.placements.len()).sum();
-    assert_eq!(count as u64, case.tasks, "every task finds a node");
+    assert_eq!(count as u64, case.tasks, "every task should be placed");
     seconds
 }
 

@@ -1,10 +1,10 @@
-//! How long a manager takes from the request for a service to all of its tasks having a node, in the store and on disk.
+//! Measures the time from a service creation request until all of its tasks are assigned and committed.
 //!
-//! `cargo bench -p swarm-manager --bench service`, or with `-- NODES TASKS` for one case. Everything that a cluster of one
-//! manager does is in it, raft's log and the store included, but for the disk, which answers at once. Waits that the manager
-//! asks for are added to the time.
+//! Run `cargo bench -p swarm-manager --bench service`, adding `-- NODES TASKS` for a single case. The benchmark covers
+//! everything that a single-manager cluster does, including the Raft log and the store, except that disk writes
+//! complete instantly. Delays that the manager requests are added to the time.
 
-// A benchmark reads the clock; the crate that it measures does not.
+// The crate itself must not read the clock, but a benchmark has to.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
@@ -14,13 +14,13 @@ use swarm_manager::manager::{Manager, ManagerConfig, Output};
 use swarm_manager::store::StoreAction;
 use swarm_types::*;
 
-/// Nodes and tasks. The goals for the last two are 1 s and 15 s.
+/// The (nodes, tasks) cases. The targets for the last two are 1 s and 15 s.
 const CASES: [(u64, u64); 4] = [(1_000, 1_000), (1_000, 10_000), (1_000, 100_000), (100_000, 1_000_000)];
-/// Nodes that are written at a time.
+/// The number of nodes created per write.
 const AT_ONCE: u64 = 1_000;
 
 fn main() {
-    // `cargo test` runs benches once in debug with `--test`: nothing to measure there.
+    // `cargo test` runs benchmarks once in debug mode with `--test`, which isn't worth measuring.
     if std::env::args().any(|arg| arg == "--test") {
         return;
     }
@@ -39,7 +39,7 @@ struct Driven {
 }
 
 impl Driven {
-    /// Does all that the manager has to do right now.
+    /// Processes all of the manager's pending output.
     fn settle(&mut self) {
         while let Some(output) = self.manager.poll_output() {
             if let Output::Persist(persist) = output {
@@ -85,7 +85,11 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
             return (began.elapsed(), driven.now.since(now));
         }
         driven.now = driven.manager.poll_timeout();
-        assert!(driven.now.since(now) < Duration::from_secs(60), "{} tasks, and no end", all.len());
+        assert!(
+            driven.now.since(now) < Duration::from_secs(60),
+            "scheduling did not finish ({} tasks exist)",
+            all.len()
+        );
         driven.manager.tick(driven.now).unwrap();
     }
 }

@@ -1,4 +1,4 @@
-//! Where the subnets of the swarm's networks come from.
+//! The address pools that the subnets of swarm networks are allocated from.
 
 use std::net::Ipv6Addr;
 
@@ -7,14 +7,14 @@ use swarm_types::Cidr;
 use crate::store::Store;
 use crate::subnet::free_part;
 
-/// The length of IPv6 subnets, whatever the swarm's setting for IPv4 ones is.
+/// The prefix length of IPv6 subnets, regardless of the swarm's IPv4 setting.
 pub(crate) const IPV6_PREFIX: u8 = 64;
 
-/// More would leave a network no addresses beside those that the swarm itself needs.
+/// The longest allowed prefix. A smaller subnet would only have room for the addresses that the swarm itself needs.
 const MAX_SUBNET_SIZE: u32 = 29;
 
-/// Checks what `docker swarm init` is given as `--default-addr-pool` and `--default-addr-pool-mask-length` (0: the
-/// default), in Docker's words.
+/// Validates the `--default-addr-pool` and `--default-addr-pool-mask-length` options of `docker swarm init`, using
+/// Docker's error messages. A `size` of 0 selects the default.
 pub fn check(pools: &[String], size: u32) -> Result<(), String> {
     if pools.is_empty() {
         return Ok(());
@@ -34,7 +34,8 @@ pub fn check(pools: &[String], size: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks what `docker swarm init` is given as `--data-path-port` (0: the default), in Docker's words.
+/// Validates the `--data-path-port` option of `docker swarm init`, using Docker's error message. Port 0 selects the
+/// default.
 pub fn check_data_path_port(port: u32) -> Result<(), String> {
     if port == 0 || (1024..=49151).contains(&port) {
         return Ok(());
@@ -42,7 +43,7 @@ pub fn check_data_path_port(port: u32) -> Result<(), String> {
     Err(format!("Datapath port number is not in valid range (1024-49151) : {port}"))
 }
 
-/// The pools that IPv4 subnets are taken from, in order, and their length.
+/// Returns the sorted IPv4 pools and the prefix length of the subnets allocated from them.
 pub(crate) fn ipv4(store: &Store) -> (Vec<Cidr>, u8) {
     let mut pools: Vec<Cidr> = configured(store).filter(|pool| !pool.is_ipv6()).collect();
     if pools.is_empty() {
@@ -52,11 +53,11 @@ pub(crate) fn ipv4(store: &Store) -> (Vec<Cidr>, u8) {
     (pools, u8::try_from(store.cluster().map_or(24, |c| c.subnet_size)).unwrap_or(24).clamp(8, 30))
 }
 
-/// The pools that IPv6 subnets are taken from: the swarm's, else a unique local prefix that follows from the swarm's id.
+/// Returns the configured IPv6 pools or, if there are none, a unique local prefix derived from the cluster ID.
 pub(crate) fn ipv6(store: &Store) -> Vec<Cidr> {
     let mut pools: Vec<Cidr> = configured(store).filter(|pool| pool.is_ipv6() && pool.prefix <= IPV6_PREFIX).collect();
     if pools.is_empty() {
-        // RFC 4193: fd, then 40 random bits, which the id's first ones are.
+        // RFC 4193 requires `fd` followed by 40 random bits. Use the first 40 bits of the cluster ID.
         let id = store.cluster().map_or(0, |cluster| cluster.id.bits());
         let address = Ipv6Addr::from_bits(0xfd << 120 | (id >> 88) << 80);
         pools.extend(Cidr::new(address, 48));
@@ -65,18 +66,18 @@ pub(crate) fn ipv6(store: &Store) -> Vec<Cidr> {
     pools
 }
 
-/// The first free IPv4 subnet.
+/// Returns the first free IPv4 subnet.
 pub(crate) fn free_ipv4(store: &Store, used: &[Cidr]) -> Option<Cidr> {
     let (pools, size) = ipv4(store);
     pools.iter().find_map(|pool| free_part(*pool, size, used))
 }
 
-/// The first free IPv6 subnet.
+/// Returns the first free IPv6 subnet.
 pub(crate) fn free_ipv6(store: &Store, used: &[Cidr]) -> Option<Cidr> {
     ipv6(store).iter().find_map(|pool| free_part(*pool, IPV6_PREFIX, used))
 }
 
-/// The subnets of all networks, those included that users asked for and that are not allocated yet.
+/// Returns the subnets of all networks, including requested subnets that aren't allocated yet.
 pub(crate) fn in_use(store: &Store) -> Vec<Cidr> {
     let configs = store.networks().iter().flat_map(|network| {
         let ipam = network.ipam.as_ref().or(network.spec.ipam.as_ref());

@@ -1,45 +1,48 @@
-//! The one shape that all components of the control plane have.
+//! The interface shared by all control plane components.
 
 use swarm_types::Timestamp;
 
 use crate::store::{Event, Store, StoreAction};
 
-/// A part of the control plane that runs on the leader: it watches the store and proposes changes to it.
+/// A control plane component that runs on the leader, watches the store and proposes changes to it.
 ///
-/// Calls come in this order: [`start`](Self::start) on gaining leadership, then [`handle`](Self::handle) for every
-/// applied event, [`tick`](Self::tick) whenever [`poll_timeout`](Self::poll_timeout) is reached, and
-/// [`poll_actions`](Self::poll_actions) after any of these, but only while no earlier proposal of this component is
-/// in flight. `handle` should just note what is affected; `poll_actions` decides by reading the store. An action that
-/// is refused as stale (see [`StoreAction`]) shows up in the store by its absence: the event that made it stale marks
-/// the object again.
+/// The manager calls [`start`](Self::start) when it becomes the leader, [`handle`](Self::handle) for every applied
+/// event, and [`tick`](Self::tick) whenever the deadline from [`poll_timeout`](Self::poll_timeout) passes. It calls
+/// [`poll_actions`](Self::poll_actions) after any of these, unless the component already has a proposal in flight.
+///
+/// `handle` should only mark the affected objects, and `poll_actions` should decide by reading the store. A component
+/// isn't notified when an action is rejected as stale (see [`StoreAction`]). Instead, the event that made the action
+/// stale marks the object again.
 pub trait Component {
-    /// A short name for logs: `scheduler`.
+    /// Returns a short name for logs, such as `scheduler`.
     fn name(&self) -> &'static str;
 
-    /// This manager now leads: forget everything and make one full pass over the store.
+    /// Resets all state and scans the whole store. Called when this manager becomes the leader.
     fn start(&mut self, now: Timestamp, store: &Store);
 
-    /// One change was applied; `store` already contains it.
+    /// Handles an event that has already been applied to `store`.
     fn handle(&mut self, now: Timestamp, event: &Event, store: &Store);
 
-    /// `poll_timeout` was reached.
+    /// Called when the deadline from `poll_timeout` has passed.
     fn tick(&mut self, now: Timestamp, store: &Store);
 
-    /// The changes to propose now, computed from `store` as it is. Proposed as one batch in which every action stands
-    /// on its own (one that is refused does not hold up the others).
+    /// Returns the changes to propose, based on the current `store`. They are proposed as one non-atomic batch, so a
+    /// rejected action doesn't affect the others.
     fn poll_actions(&mut self, now: Timestamp, store: &Store) -> Vec<StoreAction>;
 
-    /// When to call `tick` next, if ever.
+    /// Returns when to call `tick` next, if at all.
     fn poll_timeout(&self) -> Option<Timestamp>;
 
-    /// The clock was set `by` so many nanoseconds: what this waits for is as far away as before. Components that wait for
-    /// nothing have nothing to do.
+    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds. The default implementation does
+    /// nothing, which suits components without timers.
     fn clock_set(&mut self, by: i64) {
         let _ = by;
     }
 }
 
-/// At most so many actions in one proposal: a component that has more returns the first ones, and is asked again after they
-/// were applied. Swarmkit has 200 changes in a transaction, each of which carries a whole task. Ours are small in the log as
-/// long as they say the same of many tasks, and each proposal costs a look at all nodes and a write to the disk.
+/// The maximum number of actions in one proposal.
+///
+/// A component with more actions returns the first batch and is polled again after it is applied. SwarmKit allows 200
+/// changes per transaction, each carrying a whole task. Our limit is higher because actions that share data are compact
+/// in the log, and each proposal costs a scan of all nodes and a disk write.
 pub const MAX_ACTIONS: usize = 4_000;

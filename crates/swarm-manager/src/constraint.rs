@@ -1,9 +1,8 @@
-//! Placement constraints: `node.role == manager` and the like, parsed and matched against nodes.
+//! Parses placement constraints such as `node.role == manager` and matches them against nodes.
 //!
-//! Shared by the control API (which refuses what does not parse), the scheduler (which filters nodes) and the
-//! orchestrators (which take tasks off nodes that no longer match). It knows nodes and nothing else. All comparisons
-//! ignore ASCII case and want the whole value; a key that no node has compares as the empty text, so `==` fails and
-//! `!=` holds. A key that is not known at all matches no node.
+//! The control API uses this module to reject invalid constraints, the scheduler to filter nodes, and the orchestrators
+//! to evict tasks from nodes that no longer match. Comparisons ignore ASCII case and match the whole value. A value
+//! that a node lacks compares as the empty string, so `==` fails and `!=` succeeds. An unknown key matches no node.
 
 use std::net::IpAddr;
 
@@ -17,7 +16,7 @@ pub struct Constraint {
     value: String,
 }
 
-/// What a constraint looks at.
+/// The node attribute that a constraint tests.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Key {
     Id,
@@ -31,16 +30,16 @@ enum Key {
     Unknown,
 }
 
-/// An expression that is no constraint; the messages are swarmkit's.
+/// The error returned for an invalid constraint. The messages match SwarmKit's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConstraintError {
-    /// Neither `==` nor `!=`.
+    /// The expression contains neither `==` nor `!=`.
     #[error("constraint expected one operator from ==, !=")]
     NoOperator,
-    /// The left side.
+    /// The key is invalid.
     #[error("key '{0}' is invalid")]
     Key(String),
-    /// The right side.
+    /// The value is invalid.
     #[error("value '{0}' is invalid")]
     Value(String),
 }
@@ -48,7 +47,7 @@ pub enum ConstraintError {
 impl Constraint {
     /// Parses one expression.
     pub fn parse(expression: &str) -> Result<Self, ConstraintError> {
-        // As swarmkit: `==` is looked for first, wherever it stands.
+        // Like SwarmKit, prefer `==` over `!=` regardless of which appears first.
         let (negated, parts) = match (expression.split_once("=="), expression.split_once("!=")) {
             (Some(parts), _) => (false, parts),
             (None, Some(parts)) => (true, parts),
@@ -64,7 +63,7 @@ impl Constraint {
         Ok(Self { key: Key::parse(key), negated, value: value.to_owned() })
     }
 
-    /// Whether a node satisfies the constraint.
+    /// Returns whether a node satisfies the constraint.
     pub fn matches(&self, node: &Node) -> bool {
         let description = node.description.as_ref();
         match &self.key {
@@ -101,12 +100,12 @@ impl Constraint {
     }
 }
 
-/// Parses a list of expressions; the first that is wrong is the error.
+/// Parses a list of expressions, stopping at the first error.
 pub fn parse_all(expressions: &[String]) -> Result<Vec<Constraint>, ConstraintError> {
     expressions.iter().map(|expression| Constraint::parse(expression)).collect()
 }
 
-/// Whether a node satisfies all of them.
+/// Returns whether a node satisfies all of the constraints.
 pub fn all_match(constraints: &[Constraint], node: &Node) -> bool {
     constraints.iter().all(|constraint| constraint.matches(node))
 }
@@ -114,7 +113,7 @@ pub fn all_match(constraints: &[Constraint], node: &Node) -> bool {
 impl Key {
     fn parse(text: &str) -> Self {
         let lower = text.to_ascii_lowercase();
-        // Label names keep their case: only the prefix ignores it.
+        // The prefix is case-insensitive, but the label name isn't.
         let label = |prefix: &str| lower.starts_with(prefix).then(|| text[prefix.len()..].to_owned());
         match lower.as_str() {
             "node.id" => Self::Id,

@@ -1,13 +1,13 @@
-//! The control plane: decides what should run where.
+//! The control plane, which decides what should run where.
 //!
-//! Pure and sans-IO: time, randomness, messages and disk results are inputs, messages and disk writes outputs.
-//! Components meet only through the [`store::Store`]; they never import each other. Every change of the store is a
-//! [`store::StoreAction`] that went through the raft log, so that all managers' stores agree at the same index.
+//! This crate is pure and sans-I/O. Time, randomness, messages and disk results are inputs, and messages and disk
+//! writes are outputs. Components communicate only through the [`store::Store`] and never import each other. Every
+//! change to the store is a [`store::StoreAction`] that goes through the Raft log, so all managers' stores agree at the
+//! same index.
 //!
-//! The shape of every component is [`component::Component`]: events mark what to look at again, and
-//! `poll_actions` computes from the store as it is then. `manager::Manager` drives them: it asks a
-//! component for actions only when that component's last proposal was applied or dropped, so a component never sees
-//! a store that lacks what it proposed itself.
+//! Every component implements [`component::Component`]: events mark objects as dirty, and `poll_actions` computes
+//! changes from the current store. `manager::Manager` drives the components. It polls a component only after that
+//! component's last proposal was applied or dropped, so a component always sees its own changes.
 
 pub mod address_pools;
 pub mod allocator;

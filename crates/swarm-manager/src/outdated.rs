@@ -1,5 +1,5 @@
-//! Whether a task is as its service wants it now: the orchestrator replaces those that are not, and clients that watch an
-//! update ask for those that are.
+//! Determines whether a task matches its service's current spec. The orchestrator replaces tasks that don't, and
+//! clients that watch an update list those that do.
 
 use std::sync::Arc;
 
@@ -8,17 +8,17 @@ use swarm_types::*;
 use crate::constraint;
 use crate::store::Store;
 
-/// A service's placement constraints. They parsed when the service was stored; one that does not (written by another
-/// version) matches no node.
+/// Returns whether a node satisfies a spec's placement constraints. Constraints are validated when stored, but one that
+/// doesn't parse (written by another version) matches no node.
 pub(crate) fn matches_constraints(spec: &TaskSpec, node: &Node) -> bool {
     let Some(placement) = &spec.placement else { return true };
     constraint::parse_all(&placement.constraints).is_ok_and(|all| constraint::all_match(&all, node))
 }
 
-/// Whether a task has to be replaced to be as its service's spec wants it.
+/// Returns whether a task must be replaced to match its service's spec.
 ///
-/// A changed version alone is no reason: labels of the service or its number of replicas change nothing in a task.
-/// Neither is a changed placement, as long as the task's node satisfies it.
+/// A new spec version isn't enough, because changing a service's labels or replica count doesn't affect its tasks.
+/// Neither does changing the placement, as long as the task's node still satisfies it.
 pub(crate) fn is_dirty(service: &Service, task: &Task, store: &Store) -> bool {
     if task.spec_version == service.spec_version {
         return false;

@@ -1,11 +1,11 @@
-//! What the allocator computes with a network's range: the addresses that hosts can have, and parts that are free.
+//! Subnet arithmetic for the allocator: host address ranges and free subnets.
 
 use std::net::IpAddr;
 
 use swarm_types::Cidr;
 
-/// The addresses that hosts can have, as numbers: in larger subnets not the first (the network's, or IPv6's any-router
-/// address) and for IPv4 not the last (broadcast).
+/// Returns the first and last host addresses as integers. Except in the smallest subnets, this excludes the first
+/// address (the network address, or IPv6's subnet-router anycast address) and IPv4's broadcast address.
 pub(crate) fn hosts(subnet: Cidr) -> (u128, u128) {
     let (first, last) = numbers(subnet);
     match (subnet.is_ipv6(), last - first) {
@@ -15,20 +15,20 @@ pub(crate) fn hosts(subnet: Cidr) -> (u128, u128) {
     }
 }
 
-/// First and last address, as numbers.
+/// Returns the first and last addresses as integers.
 pub(crate) fn numbers(subnet: Cidr) -> (u128, u128) {
     let (first, last) = subnet.range();
     (Cidr::number(first), Cidr::number(last))
 }
 
-/// The first subnet of length `size` within `pool` that overlaps none of those in use.
+/// Returns the first subnet in `pool` with prefix length `size` that doesn't overlap any in `used`.
 pub(crate) fn free_part(pool: Cidr, size: u8, used: &[Cidr]) -> Option<Cidr> {
     if size < pool.prefix {
         return None;
     }
     let mut candidate = Cidr::new(pool.network().address, size)?;
     while let Some(blocker) = used.iter().find(|used| used.overlaps(candidate)) {
-        // Behind the larger of the two: one of them contains the other.
+        // One of the two subnets contains the other, so skip past the larger one.
         let next = numbers(candidate).1.max(numbers(*blocker).1).checked_add(1)?;
         if next > numbers(pool).1 {
             return None;
@@ -38,7 +38,7 @@ pub(crate) fn free_part(pool: Cidr, size: u8, used: &[Cidr]) -> Option<Cidr> {
     Some(candidate)
 }
 
-/// The address before a `/`, or the whole text.
+/// Parses an IP address, ignoring any `/prefix` suffix.
 pub(crate) fn address_of(text: &str) -> Option<IpAddr> {
     text.split_once('/').map_or(text, |(address, _)| address).parse().ok()
 }

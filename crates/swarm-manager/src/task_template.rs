@@ -1,6 +1,8 @@
-//! Templates that are filled in for each task: in a service's environment, host name and mounts (`{{.Node.Hostname}}`
-//! and the like), and in the content of secrets and configs made with `--template-driver golang`. The managers fill them
-//! in for a task that does not exist, to refuse what no task could fill in; nodes fill them in for theirs.
+//! Expands per-task templates such as `{{.Node.Hostname}}`.
+//!
+//! Templates can appear in a service's environment, hostname and mounts, and in secrets and configs created with
+//! `--template-driver golang`. Managers validate them by expanding them for a sample task, and nodes expand them for
+//! their real tasks.
 
 use std::sync::Arc;
 
@@ -8,24 +10,24 @@ use go_template::{Absent, Language, expand};
 use serde_json::{Value, json};
 use swarm_types::{Annotations, Config, ContainerSpec, Driver, Secret, Task};
 
-/// Docker's name for its templates in errors.
+/// The template name that appears in Docker's error messages.
 const NAME: &str = "expansion";
-/// The only driver that Docker has.
+/// The only template driver that Docker supports.
 const DRIVER: &str = "golang";
-/// Largest content that a template may make: what a config may hold.
+/// The maximum size of a template's output, equal to the size limit for a config.
 const MAX_CONTENT: usize = 1000 * 1024;
 
-/// What templates can say of a task.
+/// The data about a task that templates can access.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TaskContext {
     data: Value,
 }
 
 impl TaskContext {
-    /// The context of a task; `hostname` and `architecture` are the node's.
+    /// Creates the context for a task. `hostname` and `architecture` describe its node.
     pub fn of(task: &Task, hostname: &str, architecture: &str) -> Self {
         let node = task.node_id.map(|id| id.to_string()).unwrap_or_default();
-        // tasks of global services have no slot: the node stands for it, in names too
+        // Tasks of global services have no slot, so the node ID takes its place, as it does in task names.
         let slot = if task.slot == 0 { node.clone() } else { task.slot.to_string() };
         let data = json!({
             "Service": {
@@ -43,7 +45,7 @@ impl TaskContext {
         Self { data }
     }
 
-    /// A task that a service could have.
+    /// Creates the context for a sample task of a service, for use in validation.
     pub fn imagined(service: &Annotations) -> Self {
         let data = json!({
             "Service": {"ID": "serviceid", "Name": service.name, "Labels": service.labels},
@@ -57,17 +59,17 @@ impl TaskContext {
         Self { data }
     }
 
-    /// The slot as templates show it.
+    /// Returns the value of `.Task.Slot`.
     pub fn slot(&self) -> &str {
         self.data["Task"]["Slot"].as_str().unwrap_or_default()
     }
 
-    /// Replaces all templates in a text of the service's spec.
+    /// Expands the templates in a string from a service spec.
     ///
     /// # Errors
-    /// What cannot be filled in, in Docker's words.
+    /// Returns Docker's error message if a template can't be expanded.
     pub fn expand(&self, text: &str) -> Result<String, String> {
-        // most texts are none, and the parser need not see them
+        // Most strings contain no template, so skip the parser.
         if !text.contains("{{") {
             return Ok(text.to_owned());
         }
@@ -76,10 +78,10 @@ impl TaskContext {
         expand(text, &self.data, Absent::Fails(absent_in_spec), &language)
     }
 
-    /// Replaces the templates in the value of a variable, `NAME=VALUE`; names have none.
+    /// Expands the templates in the value of a `NAME=VALUE` environment variable. The name isn't expanded.
     ///
     /// # Errors
-    /// As [`expand`](Self::expand); columns are counted in the value.
+    /// Fails like [`expand`](Self::expand). Column numbers are relative to the value.
     pub fn expand_variable(&self, entry: &str) -> Result<String, String> {
         match entry.split_once('=') {
             Some((name, value)) => Ok(format!("{name}={}", self.expand(value)?)),
@@ -87,11 +89,12 @@ impl TaskContext {
         }
     }
 
-    /// A secret's or config's content for this task, where it is a template: with `env`, `secret` and `config` to look
-    /// into what else the task has, by the names under which the task sees it.
+    /// Expands a templated secret or config for this task. The `env`, `secret` and `config` functions read the task's
+    /// variables, secrets and configs by the names that the task sees.
     ///
     /// # Errors
-    /// What cannot be filled in, in Docker's words; content that is not UTF-8, or larger than 1000 KiB when filled in.
+    /// Returns Docker's error message if a template can't be expanded. Also fails if the content isn't UTF-8 or expands
+    /// to more than 1000 KiB.
     pub fn content(
         &self,
         content: &[u8],
@@ -117,21 +120,21 @@ impl TaskContext {
         };
         let out = expand(text, &self.data, Absent::Fails(absent_in_content), &language)?;
         match out.len() > MAX_CONTENT {
-            true => Err(format!("the template makes more than {MAX_CONTENT} bytes")),
+            true => Err(format!("the template expands to more than {MAX_CONTENT} bytes")),
             false => Ok(out.into_bytes()),
         }
     }
 }
 
-/// `join SEPARATOR TEXT...`
+/// Implements the template function `join SEPARATOR TEXT...`.
 fn join(texts: &[&str]) -> Result<String, String> {
     match texts {
         [separator, rest @ ..] => Ok(rest.join(separator)),
-        [] => Err("a separator is missing".into()),
+        [] => Err("missing separator argument".into()),
     }
 }
 
-/// A variable of the service's; one that is not there is empty, as Docker has it.
+/// Returns an environment variable from the spec. As in Docker, a missing variable is empty.
 fn variable(spec: &ContainerSpec, name: &str) -> String {
     let mut pairs = spec.env.iter().filter_map(|entry| entry.split_once('='));
     pairs.find(|(key, _)| *key == name).map_or("", |(_, value)| value).to_owned()
@@ -166,7 +169,7 @@ fn absent_in_content(parent: Option<&str>, field: &str) -> String {
     absent(parent.unwrap_or("*template.PayloadContext"), field)
 }
 
-/// Why there is no such field, as Docker says it, with the types of its context.
+/// Returns Docker's error message for a missing field, which includes the Go type of its parent.
 fn absent(parent: &str, field: &str) -> String {
     let kind = match parent {
         "Labels" => return format!("map has no entry for key {field:?}"),

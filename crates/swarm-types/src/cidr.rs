@@ -1,5 +1,4 @@
-//! An address with the length of its network's prefix, as in `10.0.1.7/24`: a network's range, or an interface's address.
-//! Leaves out who gets which address.
+//! IP addresses in CIDR notation, such as `10.0.1.7/24`. Address allocation is out of scope.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -7,70 +6,72 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// An address with its prefix length. The host bits are kept: `172.17.0.1/16` is an interface's address. Written as text
-/// everywhere, the raft log included.
+/// An IP address with a prefix length: either a subnet or an interface address.
+///
+/// Host bits are preserved, so `172.17.0.1/16` stays an interface address. Always serialized as text, including in the
+/// Raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Cidr {
     /// The address.
     pub address: IpAddr,
-    /// Length of the network part: 0 to 32 for IPv4, 0 to 128 for IPv6.
+    /// The prefix length: 0 to 32 for IPv4, 0 to 128 for IPv6.
     pub prefix: u8,
 }
 
-/// A text that is no address with a prefix length.
+/// The error returned when a string is not valid CIDR notation.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is not a network: expected a form like 172.17.0.0/16 or fd00::/64")]
+#[error("{0:?} is not a valid subnet: expected CIDR notation such as 172.17.0.0/16 or fd00::/64")]
 pub struct InvalidCidr(String);
 
 impl Cidr {
-    /// All of IPv4: the destination of its default route.
+    /// `0.0.0.0/0`, the destination of the IPv4 default route.
     pub const ALL_IPV4: Self = Self { address: IpAddr::V4(Ipv4Addr::UNSPECIFIED), prefix: 0 };
-    /// All of IPv6.
+    /// `::/0`, the destination of the IPv6 default route.
     pub const ALL_IPV6: Self = Self { address: IpAddr::V6(Ipv6Addr::UNSPECIFIED), prefix: 0 };
 
-    /// An address with its prefix length; `None` when the length exceeds that of the address.
+    /// Creates a `Cidr`, or returns `None` if the prefix is longer than the address.
     pub fn new(address: impl Into<IpAddr>, prefix: u8) -> Option<Self> {
         let address = address.into();
         (prefix <= width(address)).then_some(Self { address, prefix })
     }
 
-    /// One address alone: `/32` or `/128`.
+    /// Creates a single-address network: `/32` or `/128`.
     pub fn host(address: impl Into<IpAddr>) -> Self {
         let address = address.into();
         Self { address, prefix: width(address) }
     }
 
-    /// The same with the host bits cleared.
+    /// Returns a copy with the host bits cleared.
     pub fn network(self) -> Self {
         Self { address: self.range().0, ..self }
     }
 
-    /// First and last address of the network.
+    /// Returns the first and last addresses of the network.
     pub fn range(self) -> (IpAddr, IpAddr) {
         let host = u128::MAX.checked_shr(128 - u32::from(width(self.address) - self.prefix)).unwrap_or(0);
         let own = Self::number(self.address);
         (self.numbered(own & !host), self.numbered(own | host))
     }
 
-    /// Whether the address lies in this network. One of the other family never does.
+    /// Returns whether the network contains `ip`. Always `false` if the address families differ.
     pub fn contains(self, ip: impl Into<IpAddr>) -> bool {
         let ip = ip.into();
         let (first, last) = self.range();
         ip.is_ipv4() == first.is_ipv4() && first <= ip && ip <= last
     }
 
-    /// Whether the two networks have an address in common.
+    /// Returns whether the two networks overlap.
     pub fn overlaps(self, other: Self) -> bool {
         self.contains(other.range().0) || other.contains(self.range().0)
     }
 
-    /// Whether it is an IPv6 network.
+    /// Returns whether this is an IPv6 network.
     pub fn is_ipv6(self) -> bool {
         self.address.is_ipv6()
     }
 
-    /// An address as a number, to count with.
+    /// Converts an address to an integer.
     pub fn number(address: IpAddr) -> u128 {
         match address {
             IpAddr::V4(address) => address.to_bits().into(),
@@ -78,7 +79,7 @@ impl Cidr {
         }
     }
 
-    /// The address of this network's family that has the number.
+    /// Converts an integer to an address of this network's family.
     pub fn numbered(self, number: u128) -> IpAddr {
         match self.address {
             #[allow(clippy::cast_possible_truncation)]
@@ -88,7 +89,7 @@ impl Cidr {
     }
 }
 
-/// Bits of an address of this family.
+/// Returns the size of the address in bits.
 fn width(address: IpAddr) -> u8 {
     if address.is_ipv4() { 32 } else { 128 }
 }
@@ -105,7 +106,7 @@ impl FromStr for Cidr {
     fn from_str(text: &str) -> Result<Self, InvalidCidr> {
         let read = || {
             let (address, prefix) = text.split_once('/')?;
-            // as Go reads it: digits only, and no zero in front
+            // Match Go's parser, which accepts only digits and no leading zeros.
             let plain = prefix.bytes().all(|b| b.is_ascii_digit()) && (prefix == "0" || !prefix.starts_with('0'));
             Self::new(address.parse::<IpAddr>().ok()?, prefix.parse().ok().filter(|_| plain)?)
         };

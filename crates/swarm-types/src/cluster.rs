@@ -1,4 +1,4 @@
-//! The swarm itself: settings, certificate authority, join tokens.
+//! The cluster object: settings, certificate authority and join tokens.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,63 +7,63 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// What the operator sets for the swarm (`docker swarm update`).
+/// The cluster settings that the operator controls with `docker swarm update`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterSpec {
     /// Name (`default`) and labels.
     pub annotations: Annotations,
-    /// How many old tasks to keep for each slot; Docker's default is 5. Negative: all.
+    /// The number of old tasks to keep per slot. Docker's default is 5, and a negative value keeps all of them.
     pub task_history_retention_limit: i64,
     /// Raft settings.
     pub raft: RaftSpec,
     /// How often agents send heartbeats; default 5 s.
     pub heartbeat_period: Duration,
-    /// How long node certificates last; default 90 days, at least 1 hour.
+    /// The validity period of node certificates; default 90 days, minimum 1 hour.
     pub node_cert_expiry: Duration,
-    /// Raised to force a new root.
+    /// A counter that is incremented to force a root CA rotation.
     #[serde(default)]
     pub ca_force_rotate: u64,
-    /// Certificate authorities that sign instead of the managers.
+    /// External CAs that sign certificates instead of the managers.
     #[serde(default)]
     pub external_cas: Vec<ExternalCa>,
-    /// The log driver of tasks that name none.
+    /// The log driver for tasks that don't specify one.
     pub default_log_driver: Option<Driver>,
-    /// Managers need the unlock key after a restart.
+    /// Whether managers need the unlock key after a restart.
     pub auto_lock_managers: bool,
 }
 
-/// A certificate authority outside the swarm that speaks cfssl's protocol.
+/// An external certificate authority that speaks the CFSSL protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ExternalCa {
-    /// Where requests for certificates go: `https://...`.
+    /// The HTTPS URL that signing requests are sent to.
     pub url: String,
-    /// Whatever else was said of it; nothing reads that.
+    /// Additional options. They are stored but never used.
     pub options: BTreeMap<String, String>,
-    /// The root that it signs for, in PEM; empty: the swarm's present one.
+    /// The root certificate that this CA signs for, in PEM. If empty, the swarm's current root is assumed.
     pub certificate: String,
 }
 
-/// A root certificate that the operator gives the swarm.
+/// A root CA certificate supplied by the operator.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct GivenRoot {
     /// The certificate in PEM.
     pub certificate: String,
-    /// Its private key in PEM; empty where an external authority has it.
+    /// The private key in PEM, or empty if an external CA holds it.
     pub key: SecretString,
 }
 
 /// Raft settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RaftSpec {
-    /// Log entries between snapshots; default 10 000.
+    /// The number of log entries between snapshots; default 10,000.
     pub snapshot_interval: u64,
-    /// Old snapshots kept beyond the current one; default 0.
+    /// The number of snapshots to keep in addition to the current one; default 0.
     pub keep_old_snapshots: u64,
-    /// Log entries kept behind a snapshot for slow followers; default 500.
+    /// The number of log entries to keep after compaction so that slow followers can catch up; default 500.
     pub log_entries_for_slow_followers: u64,
-    /// Ticks between heartbeats of the leader; default 1. One tick is one second.
+    /// The number of ticks between leader heartbeats; default 1. One tick is one second.
     pub heartbeat_tick: u32,
-    /// Ticks without the leader before an election; default 10.
+    /// The number of ticks without a leader heartbeat before an election starts; default 10.
     pub election_tick: u32,
 }
 
@@ -95,93 +95,94 @@ impl Default for ClusterSpec {
     }
 }
 
-/// Join tokens, `SWMTKN-1-<digest of the root>-<secret>`.
+/// The join tokens, in the form `SWMTKN-1-<root digest>-<secret>`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct JoinTokens {
-    /// For workers.
+    /// The token for joining as a worker.
     pub worker: SecretString,
-    /// For managers.
+    /// The token for joining as a manager.
     pub manager: SecretString,
 }
 
 /// The swarm's certificate authority.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RootCa {
-    /// The private key in PEM; empty where an external authority has it.
+    /// The private key in PEM, or empty if an external CA holds it.
     pub key: SecretString,
     /// The root certificate in PEM.
     pub certificate: String,
-    /// `sha256:` and the digest of the certificate.
+    /// The certificate's digest, in the form `sha256:<hex>`.
     pub digest: String,
-    /// The tokens.
+    /// The join tokens.
     pub join_tokens: JoinTokens,
-    /// The root that is about to take over.
+    /// The root rotation in progress, if any.
     #[serde(default)]
     pub rotation: Option<RootRotation>,
 }
 
-/// A new root. It signs the nodes' certificates, and takes the old one's place when every node has one of these.
+/// A new root CA that is being rotated in. It replaces the old root once it has issued every node's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RootRotation {
-    /// Its certificate in PEM.
+    /// The new root certificate in PEM.
     pub certificate: String,
-    /// Its private key in PEM; empty where an external authority has it.
+    /// The private key in PEM, or empty if an external CA holds it.
     pub key: SecretString,
-    /// The same name and key, signed by the old root: with this beside it, a node's new certificate is accepted by those that
-    /// trust the old root only. In PEM.
+    /// The new root cross-signed by the old one, in PEM. With this intermediate, peers that trust only the old root
+    /// accept newly issued certificates.
     pub cross_signed: String,
-    /// `sha256:` and the digest of the certificate.
+    /// The certificate's digest, in the form `sha256:<hex>`.
     pub digest: String,
-    /// Its public key in DER, as nodes report who issued their certificates.
+    /// The public key in DER, which is how nodes report their certificate's issuer.
     pub public_key: Vec<u8>,
     /// The digest of the old root.
     pub replaces: String,
-    /// The tokens from the end of the rotation on. Their secrets are new: a token's other part is the root's digest, which is public.
+    /// The join tokens that take effect when the rotation completes. They need new secrets, because the rest of a token
+    /// is the root's digest, which is public.
     #[serde(default)]
     pub join_tokens: JoinTokens,
 }
 
-/// A key that seals the managers' state at rest or the nodes' gossip, by purpose.
+/// A key that encrypts manager state at rest or traffic between nodes, depending on its subsystem.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EncryptionKey {
-    /// `networking:gossip`, `networking:ipsec`, `unlock`.
+    /// The key's purpose: `networking:gossip`, `networking:ipsec` or `unlock`.
     pub subsystem: String,
     /// The key.
     pub key: SecretBytes,
-    /// Which generation.
+    /// The key's generation number.
     pub lamport_time: u64,
 }
 
-/// The swarm.
+/// The cluster object, which holds swarm-wide state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cluster {
-    /// Its id.
+    /// The cluster ID.
     pub id: ClusterId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the operator sets.
+    /// The operator's settings.
     pub spec: ClusterSpec,
     /// The certificate authority.
     pub root_ca: RootCa,
-    /// Keys that the nodes' networks use.
+    /// The encryption keys for overlay networking.
     #[serde(default)]
     pub network_keys: Vec<EncryptionKey>,
-    /// The unlock key, when managers are locked.
+    /// The unlock key, if autolock is enabled.
     #[serde(default)]
     pub unlock_key: Option<EncryptionKey>,
-    /// Pools that network subnets are taken from, in CIDR form; default `10.0.0.0/8`.
+    /// The pools that subnets are allocated from, in CIDR notation; default `10.0.0.0/8`.
     pub default_address_pool: Vec<String>,
-    /// Prefix length of a subnet; default 24.
+    /// The prefix length of allocated subnets; default 24.
     pub subnet_size: u32,
     /// The VXLAN port; default 4789.
     pub data_path_port: u32,
-    /// Ids of nodes removed for good, with the end of their certificates: theirs are refused until then.
+    /// Removed nodes and the expiry times of their certificates. Each certificate is rejected until it expires.
     #[serde(default)]
     pub revoked_nodes: Vec<(NodeId, Timestamp)>,
 }
 
 impl Cluster {
-    /// One with Docker's settings, and without keys and certificates.
+    /// Creates a cluster with Docker's default settings and no keys or certificates.
     pub fn new(id: ClusterId) -> Self {
         Self {
             id,

@@ -1,9 +1,9 @@
-//! What agents and the leader's dispatcher say to each other, over a connection that mutual TLS has authenticated.
+//! The protocol between agents and the leader's dispatcher, which runs over mutual TLS.
 //!
-//! An agent opens a session by describing its node. From then on it receives what it should run, first all of it
-//! ([`AssignmentsKind::Complete`]), then changes; it sends heartbeats and the statuses of its tasks. A message that
-//! names another session than the current one is answered by [`DispatcherMessage::SessionInvalid`]: the agent then
-//! opens a new one. What is not here: framing, encoding and retries.
+//! An agent opens a session by describing its node. It then receives its full set of assignments
+//! ([`AssignmentsKind::Complete`]) followed by incremental changes, and it sends heartbeats and task statuses. The
+//! dispatcher answers a message for any session but the current one with [`DispatcherMessage::SessionInvalid`], and the
+//! agent opens a new session. Framing, encoding and retries are handled elsewhere.
 
 use std::time::Duration;
 
@@ -11,123 +11,123 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// From an agent to the dispatcher.
+/// A message from an agent to the dispatcher.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum AgentMessage {
-    /// Opens a session (or describes the node anew within one).
+    /// Opens a session, or updates the node description in an existing session.
     Session {
-        /// The session to go on with, if any.
+        /// The session to resume, if any.
         session: Option<SessionId>,
-        /// The node as it is.
+        /// The node's current description.
         description: Box<NodeDescription>,
     },
-    /// The node lives.
+    /// Signals that the node is alive.
     Heartbeat {
         /// The session.
         session: SessionId,
     },
-    /// What was observed of tasks.
+    /// Reports observed task statuses.
     TaskStatuses {
         /// The session.
         session: SessionId,
-        /// The latest status of each.
+        /// The latest status of each task.
         statuses: Vec<(TaskId, TaskStatus)>,
     },
-    /// The node leaves for good.
+    /// Announces that the node is leaving the swarm.
     Leave {
         /// The session.
         session: SessionId,
     },
 }
 
-/// From the dispatcher to an agent.
+/// A message from the dispatcher to an agent.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum DispatcherMessage {
-    /// The session is open, or one of these facts changed.
+    /// Sent when the session opens and whenever one of these fields changes.
     Session {
         /// The session.
         session: SessionId,
-        /// The node as the managers have it (its desired role, availability, labels).
+        /// The managers' record of the node, including its desired role, availability and labels.
         node: Box<Node>,
-        /// The managers to turn to, with their addresses.
+        /// The managers that the node can connect to.
         managers: Vec<ManagerPeer>,
-        /// Keys of the nodes' networks.
+        /// The encryption keys for overlay networking.
         network_keys: Vec<EncryptionKey>,
-        /// The UDP port of the swarm's VXLAN packets; 0: the default, 4789.
+        /// The UDP port for VXLAN traffic, or 0 for the default of 4789.
         #[serde(default)]
         data_path_port: u32,
-        /// Send a heartbeat at least this often; the node counts as down after three periods of silence.
+        /// The maximum time between heartbeats. The node is marked down after three periods without one.
         heartbeat_period: Duration,
         /// The root certificate to trust, in PEM.
         trust_root: String,
-        /// While the root is being replaced: the public key (DER) of the new one. A node whose certificate another one issued
-        /// asks for a new certificate.
+        /// During a root rotation, the new root's public key in DER. A node whose certificate has a different issuer
+        /// must renew it.
         #[serde(default)]
         issuer: Option<Vec<u8>>,
     },
-    /// A heartbeat was heard; the period may have changed.
+    /// Acknowledges a heartbeat.
     HeartbeatAck {
-        /// As in `Session`.
+        /// The current heartbeat period, which may have changed.
         heartbeat_period: Duration,
     },
-    /// Task statuses up to here are in the store.
+    /// Confirms that task statuses were written to the store.
     StatusesStored {
         /// The tasks and states that were stored.
         tasks: Vec<(TaskId, TaskState)>,
     },
-    /// What to run.
+    /// Updates the node's assignments.
     Assignments(Assignments),
-    /// Not the current session, or not the leader: begin anew.
+    /// The session is stale or this manager isn't the leader, so the agent must open a new session.
     SessionInvalid {
-        /// Why, for people.
+        /// A human-readable reason.
         reason: String,
         /// The leader, if known.
         leader: Option<ManagerPeer>,
     },
 }
 
-/// A manager that nodes can turn to.
+/// A manager that nodes can connect to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ManagerPeer {
-    /// Its node.
+    /// The manager's node ID.
     pub node_id: NodeId,
-    /// Its address, `ip:2377`.
+    /// The manager's address, as `ip:2377`.
     pub addr: String,
 }
 
-/// Whether a set of assignments is all or a change.
+/// Whether an assignments message is complete or incremental.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AssignmentsKind {
-    /// All that the node has: what is not in it goes.
+    /// The full set of assignments. The node removes anything that isn't listed.
     Complete,
-    /// Changes against the set numbered `applies_to`.
+    /// Changes relative to an earlier set.
     Incremental {
-        /// That number.
+        /// The sequence number of the set that the changes apply to.
         applies_to: u64,
     },
 }
 
-/// What a node should run, with what its tasks need, and only that.
+/// The tasks that a node should run and their dependencies. A node receives nothing that it doesn't need.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Assignments {
-    /// All or a change.
+    /// Whether this message is complete or incremental.
     pub kind: AssignmentsKind,
-    /// The number of the set that results; starts anew with each session.
+    /// The sequence number of the resulting set. Numbering restarts with each session.
     pub results_in: u64,
-    /// The changes: dependencies before the tasks that need them, tasks removed before what they needed.
+    /// The changes. Dependencies are added before the tasks that need them and removed after those tasks.
     pub changes: Vec<AssignmentChange>,
 }
 
-/// One change to what a node has.
+/// A change to a node's assignments.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum AssignmentChange {
-    /// New or changed.
+    /// Adds or updates an assignment.
     Update(Assignment),
-    /// No longer needed.
+    /// Removes an assignment that is no longer needed.
     Remove(ObjectId),
 }
 
-/// Something that a node has.
+/// An object assigned to a node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Assignment {
     /// A task to drive to its desired state.

@@ -1,7 +1,7 @@
-//! What nodes tell each other of the endpoints on the swarm's networks: containers, and the nodes' own load balancers.
+//! Records that nodes exchange about endpoints on swarm networks: containers and each node's load balancer.
 //!
-//! Each node is the only writer of the records of its own endpoints; how they reach the others is `swarm-gossip`'s
-//! business, what name servers and data plane make of them `overlay-network`'s. Managers are not needed for any of it.
+//! Each node is the only writer of its own endpoint records. `swarm-gossip` distributes them, and `overlay-network`
+//! uses them for DNS and the data plane. None of this depends on the managers.
 
 use std::net::IpAddr;
 
@@ -9,102 +9,105 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// A node as others reach it over the swarm's networks.
+/// A node's identity and addresses for overlay networking.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NetworkPeer {
-    /// Which node.
+    /// The node ID.
     pub id: NodeId,
-    /// Its host name, for people.
+    /// The hostname, for display.
     pub name: String,
-    /// Where it gossips: 7946, UDP and TCP.
+    /// The gossip address (port 7946, UDP and TCP).
     pub addr: std::net::SocketAddr,
-    /// The address that it sends and receives VXLAN packets at (`--data-path-addr`; else that of `addr`).
+    /// The address for VXLAN traffic: `--data-path-addr` if set, otherwise the IP address of `addr`.
     pub data_path: IpAddr,
 }
 
-/// What kind of thing has an address on a network.
+/// The kind of an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum EndpointKind {
     /// A task's container.
     Task,
     /// A container that `docker run --network` or `docker network connect` attached.
     Container,
-    /// A node's load balancer: the source address of connections to virtual addresses.
+    /// A node's load balancer, which is the source address of connections to virtual IPs.
     LoadBalancer,
 }
 
-/// An address on a network of the swarm, and what it is known as.
+/// An endpoint on a swarm network, with its addresses and names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointRecord {
     /// The network.
     pub network: NetworkId,
-    /// Unique on that network: a container's id (64 hexadecimal digits), or `lb-` and a node's id.
+    /// An ID that is unique within the network: a container ID (64 hex digits), or `lb-` followed by a node ID.
     pub id: String,
-    /// What it is.
+    /// The kind of endpoint.
     pub kind: EndpointKind,
     /// The container's name (`web.1.<task id>`).
     pub name: String,
-    /// Its addresses: the IPv4 one first.
+    /// The endpoint's addresses, IPv4 first.
     pub addresses: Vec<IpAddr>,
-    /// Further names of this one container on the network.
+    /// The container's DNS aliases on this network.
     pub aliases: Vec<String>,
-    /// The service that it belongs to.
+    /// The service that the endpoint belongs to.
     pub service: Option<ServiceBinding>,
-    /// Whether it takes connections to the service: healthy, and not about to stop.
+    /// Whether the endpoint accepts service traffic, meaning that it is healthy and not about to stop.
     pub serving: bool,
 }
 
-/// The service of an endpoint, as that endpoint's network knows it.
+/// An endpoint's service, as seen from the endpoint's network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceBinding {
-    /// Which service.
+    /// The service ID.
     pub id: ServiceId,
-    /// Its name.
+    /// The service name.
     pub name: String,
-    /// Its virtual addresses on this network; empty: the name stands for the tasks' addresses in turn.
+    /// The service's virtual IPs on this network. If empty, the name resolves to the tasks' addresses (DNS round
+    /// robin).
     pub virtual_ips: Vec<IpAddr>,
-    /// Further names of the service on the network.
+    /// The service's DNS aliases on this network.
     pub aliases: Vec<String>,
-    /// On the ingress network: the ports that are published through the mesh, assigned ones filled in.
+    /// The ports published through the routing mesh, including dynamically assigned ones. Set only on the ingress
+    /// network.
     pub ports: Vec<PortConfig>,
 }
 
-/// A container's attachment to one network of the swarm, with all that its node says of it to the others.
+/// A container's attachment to a swarm network, with everything that its node advertises about it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwarmAttachment {
     /// The network.
     pub network: NetworkId,
-    /// Its name.
+    /// The network name.
     pub name: String,
-    /// The container's addresses there, with prefix lengths, the IPv4 one first.
+    /// The container's addresses on the network, with prefix lengths, IPv4 first.
     pub addresses: Vec<Cidr>,
-    /// Further names of the container.
+    /// The container's DNS aliases.
     #[serde(default)]
     pub aliases: Vec<String>,
-    /// The service that it belongs to.
+    /// The service that the container belongs to.
     #[serde(default)]
     pub service: Option<ServiceBinding>,
-    /// The network has no way out.
+    /// Whether the network is internal (has no external connectivity).
     #[serde(default)]
     pub internal: bool,
-    /// The routing mesh's network: nobody looks up names there.
+    /// Whether this is the ingress network, which has no DNS lookups.
     #[serde(default)]
     pub ingress: bool,
 }
 
-/// A container that is to be plugged into its networks of the swarm.
+/// A container that is about to be connected to its swarm networks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoiningContainer {
-    /// Its id, 64 hexadecimal digits.
+    /// The container ID, 64 hex digits.
     pub container: String,
-    /// Its name.
+    /// The container name.
     pub name: String,
-    /// A process in its network namespace.
+    /// The PID of a process in the container's network namespace.
     pub pid: u32,
-    /// A task's, or one that was attached by hand.
+    /// Whether the container belongs to a task or was attached manually.
     pub kind: EndpointKind,
-    /// Its networks, in the order of its interfaces.
+    /// The container's networks, in interface order.
     pub attachments: Vec<(SwarmAttachment, String)>,
-    /// Whether it takes connections from the start: without a task to wait for, or found again when it did already.
+    /// Whether the container accepts traffic immediately. True if it has no task to wait for, or if it was already
+    /// serving when it was rediscovered.
     pub serving: bool,
 }

@@ -1,6 +1,6 @@
-//! Typed identifiers: 128 random bits that print as 25 base-36 digits, as swarmkit's do.
+//! Typed identifiers: 128 random bits that print as 25 base-36 digits, like SwarmKit's.
 //!
-//! Drawing the bits is the caller's business ([`IdSource`]), so that a simulation draws the same ones again.
+//! The caller supplies the randomness through [`IdSource`], so that simulations are reproducible.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -10,28 +10,28 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// How many digits an id prints as: `36^25 > 2^128`.
+/// The number of digits in a printed ID (`36^25 > 2^128`).
 pub const ID_DIGITS: usize = 25;
 
-/// Digits that are computed together, in 64 bits: dividing 128 bits for each of them is ten times slower.
+/// The number of digits converted at a time using 64-bit arithmetic. A 128-bit division per digit is ten times slower.
 const GROUP: usize = 12;
 const GROUP_VALUES: u128 = 36u128.pow(GROUP as u32);
 
-/// An id of the kind of object `K`. Copyable, 16 bytes, ordered by value, which is also the order of its text.
+/// The ID of an object of kind `K`. It takes 16 bytes, and its numeric order matches the order of its text form.
 pub struct Id<K> {
     bits: u128,
     kind: PhantomData<fn() -> K>,
 }
 
-/// Names what an [`Id`] identifies, for messages.
+/// A kind of object that an [`Id`] can identify.
 pub trait IdKind {
-    /// The object's name in messages: `node`, `service`, `task`.
+    /// The name of the kind in messages, such as `node`, `service` or `task`.
     const NAME: &'static str;
 }
 
 macro_rules! ids {
     ($($(#[$doc:meta])* $alias:ident, $kind:ident, $name:literal;)*) => {$(
-        #[doc = concat!("Marks an [`Id`] as a ", $name, "'s.")]
+        #[doc = concat!("The [`Id`] marker type for a ", $name, ".")]
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum $kind {}
         impl IdKind for $kind { const NAME: &'static str = $name; }
@@ -41,39 +41,39 @@ macro_rules! ids {
 }
 
 ids! {
-    /// A node's id, also its certificate's common name.
+    /// A node ID, which is also the common name of the node's certificate.
     NodeId, NodeKind, "node";
-    /// A service's id.
+    /// A service ID.
     ServiceId, ServiceKind, "service";
-    /// A task's id.
+    /// A task ID.
     TaskId, TaskKind, "task";
-    /// A swarm-scoped network's id.
+    /// The ID of a swarm-scoped network.
     NetworkId, NetworkKind, "network";
-    /// A secret's id.
+    /// A secret ID.
     SecretId, SecretKind, "secret";
-    /// A config's id.
+    /// A config ID.
     ConfigId, ConfigKind, "config";
-    /// The swarm's own id, also its certificates' organisation.
+    /// The cluster ID, which is also the organization in the swarm's certificates.
     ClusterId, ClusterKind, "cluster";
-    /// Names one dispatcher session of an agent.
+    /// The ID of an agent's dispatcher session.
     SessionId, SessionKind, "session";
 }
 
 impl<K> Id<K> {
-    /// An id of exactly these bits.
+    /// Creates an ID from its 128 bits.
     #[inline]
     pub const fn from_bits(bits: u128) -> Self {
         Self { bits, kind: PhantomData }
     }
 
-    /// The id's 128 bits.
+    /// Returns the ID's 128 bits.
     #[inline]
     pub const fn bits(self) -> u128 {
         self.bits
     }
 }
 
-// Ids are compared at every step through the store's tables: `inline` lets other crates do that without a call.
+// Every store lookup compares IDs, so these methods are `#[inline]` to avoid a cross-crate call.
 impl<K> Clone for Id<K> {
     #[inline]
     fn clone(&self) -> Self {
@@ -128,13 +128,13 @@ impl<K> fmt::Debug for Id<K> {
     }
 }
 
-/// A text that is no id.
+/// The error returned when a string is not a valid ID.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{text}' is not a {kind} id: expected 25 digits of 0-9 and a-z")]
+#[error("'{text}' is not a valid {kind} ID: expected 25 characters from 0-9 and a-z")]
 pub struct InvalidId {
-    /// The text that was given, cut to 64 characters.
+    /// The input, truncated to 64 characters.
     pub text: String,
-    /// What it should have identified.
+    /// The kind of ID that was expected.
     pub kind: &'static str,
 }
 
@@ -177,22 +177,22 @@ impl<'de, K: IdKind> Deserialize<'de> for Id<K> {
     }
 }
 
-/// Draws ids and other random choices: an input of the pure core.
+/// A deterministic source of IDs and other random choices for the pure core.
 ///
-/// A xoshiro-like generator (splitmix64) that is seeded from the system's entropy in a node and from the run's
-/// seed in a simulation. Not for secrets: tokens and keys come from a cryptographic source at the edge.
+/// The generator is splitmix64. A real node seeds it from system entropy, and a simulation from the run's seed. Don't
+/// use it for secrets: tokens and keys come from a cryptographic source in the I/O layer.
 #[derive(Debug, Clone)]
 pub struct IdSource {
     state: u64,
 }
 
 impl IdSource {
-    /// A source whose draws follow from `seed` alone.
+    /// Creates a source whose output depends only on `seed`.
     pub const fn from_seed(seed: u64) -> Self {
         Self { state: seed }
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
         // splitmix64 (Steele, Lea, Flood 2014): one addition and a finaliser, full period.
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
@@ -202,12 +202,12 @@ impl IdSource {
         z ^ (z >> 31)
     }
 
-    /// A number in `0..bound`; 0 where `bound` is 0. The bias of the remainder is below 2^-32 for small bounds.
+    /// Returns a number in `0..bound`, or 0 if `bound` is 0. The modulo bias is below 2^-32 for small bounds.
     pub fn below(&mut self, bound: u64) -> u64 {
         if bound == 0 { 0 } else { self.next_u64() % bound }
     }
 
-    /// A new id of any kind.
+    /// Generates a new ID of any kind.
     pub fn id<K>(&mut self) -> Id<K> {
         Id::from_bits((u128::from(self.next_u64()) << 64) | u128::from(self.next_u64()))
     }

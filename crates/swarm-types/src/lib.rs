@@ -1,12 +1,12 @@
 //! The objects of a swarm as plain data.
 //!
-//! Everything that the managers agree on and the agents act on is described here: nodes, services, tasks,
-//! networks, secrets, configs and the cluster itself, with typed ids, states and time. There is no behaviour
-//! beyond what keeps a value valid (states only advance, ids print as 25 base-36 digits), no IO, and no wire
-//! format of the Docker API: `engine-api` converts.
+//! This crate defines everything that managers agree on and agents act on: nodes, services, tasks, networks, secrets,
+//! configs and the cluster itself, along with typed IDs, states and time. Its only behaviour is to keep values valid
+//! (states only advance, IDs print as 25 base-36 digits). It does no I/O, and `engine-api` handles conversion to the
+//! Docker API's wire format.
 //!
-//! A `Spec` belongs to the user and the system never edits it. What the system decides stands beside it
-//! (desired state, endpoint, assignment), and what an agent observes in a `Status`.
+//! A `Spec` belongs to the user, and the system never edits it. The system's decisions (desired state, endpoint,
+//! assignment) are stored in separate fields, and an agent's observations go in a `Status`.
 
 mod cidr;
 mod cluster;

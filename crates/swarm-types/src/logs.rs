@@ -1,37 +1,38 @@
-//! The output of tasks: which of it somebody wants, and its lines.
+//! Requests for task logs, and the log lines returned.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// Which tasks' logs: of these tasks and of all tasks of these services, ones to come included when following.
+/// A request for the logs of specific tasks and services. When following, it also covers tasks that those services
+/// create later.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogRequest {
-    /// Tasks.
+    /// The tasks to read logs from.
     pub tasks: Vec<TaskId>,
-    /// Services.
+    /// The services to read logs from.
     pub services: Vec<ServiceId>,
-    /// Which part.
+    /// Options that select the lines.
     pub options: LogOptions,
 }
 
-/// Which part of an output.
+/// Options that select which log lines to return.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogOptions {
-    /// Go on with what comes.
+    /// Whether to keep streaming new lines.
     pub follow: bool,
-    /// Nothing older.
+    /// Omits lines older than this time.
     pub since: Option<Timestamp>,
-    /// Just so many of the last lines; `None`: all.
+    /// The number of lines to return from the end of the log, or `None` for all.
     pub tail: Option<u64>,
-    /// Standard output.
+    /// Whether to include standard output.
     pub stdout: bool,
-    /// Standard error.
+    /// Whether to include standard error.
     pub stderr: bool,
 }
 
-/// Which stream a line came from.
+/// The stream that a log line came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LogSource {
     /// Standard output.
@@ -43,16 +44,16 @@ pub enum LogSource {
 /// One line of a task's output.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogMessage {
-    /// Where the task runs.
+    /// The node that runs the task.
     pub node: NodeId,
-    /// Which task.
+    /// The task ID.
     pub task: TaskId,
-    /// Its service.
+    /// The task's service.
     pub service: ServiceId,
-    /// Which stream.
+    /// The stream that the line came from.
     pub source: LogSource,
     /// When the line was written.
     pub timestamp: Timestamp,
-    /// The line, with its end if it had one.
+    /// The line, including its trailing newline if it had one.
     pub data: Bytes,
 }

@@ -1,38 +1,37 @@
-//! A node's part in a swarm: what a user asks for it (`docker swarm init`, `join`), and what the node says of it
-//! (`docker info`).
+//! A node's swarm membership: the options of `docker swarm init` and `join`, and the state shown by `docker info`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::*;
 
-/// `docker swarm init`.
+/// The options of `docker swarm init`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct InitOptions {
-    /// `ip`, `ip:port`, `interface` or `interface:port`; empty: found out.
+    /// The address to advertise: `ip`, `ip:port`, `interface` or `interface:port`. Autodetected if empty.
     pub advertise_addr: String,
-    /// As above; empty: `0.0.0.0:2377`.
+    /// The address to listen on, in the same format as `advertise_addr`. Defaults to `0.0.0.0:2377` if empty.
     pub listen_addr: String,
-    /// Make this node's state the swarm's, with this node as its only manager.
+    /// Whether to create a new cluster from this node's state, with this node as its only manager.
     pub force_new_cluster: bool,
     /// The swarm's settings.
     pub spec: ClusterSpec,
-    /// Whether tasks may run here.
+    /// Whether tasks may run on this node.
     pub availability: NodeAvailability,
-    /// Pools for networks' subnets in CIDR form; empty: `10.0.0.0/8`.
+    /// The pools that subnets are allocated from, in CIDR notation. Defaults to `10.0.0.0/8` if empty.
     pub default_addr_pool: Vec<String>,
-    /// Prefix length of networks' subnets; 0: 24.
+    /// The prefix length of allocated subnets, or 0 for the default of 24.
     pub subnet_size: u32,
-    /// The VXLAN port; 0: 4789.
+    /// The VXLAN port, or 0 for the default of 4789.
     pub data_path_port: u32,
-    /// `ip` or `interface` for the networks' packets; empty: the advertised address.
+    /// The IP address or interface for overlay traffic. Defaults to the advertised address if empty.
     pub data_path_addr: String,
 }
 
-/// `docker swarm join`.
+/// The options of `docker swarm join`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinOptions {
-    /// Managers to turn to, as `ip` or `ip:port`.
+    /// The managers to contact, as `ip` or `ip:port`.
     pub remote_addrs: Vec<String>,
     /// The join token.
     pub token: SecretString,
@@ -42,28 +41,28 @@ pub struct JoinOptions {
     pub listen_addr: String,
     /// As in [`InitOptions`].
     pub data_path_addr: String,
-    /// Whether tasks may run here.
+    /// Whether tasks may run on this node.
     pub availability: NodeAvailability,
 }
 
-/// Where a node stands with its swarm.
+/// The state of the local node's swarm membership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum LocalNodeState {
-    /// In no swarm.
+    /// The node isn't part of a swarm.
     #[default]
     Inactive,
-    /// Joining.
+    /// The node is joining a swarm.
     Pending,
-    /// A member.
+    /// The node is a member of a swarm.
     Active,
-    /// A member that cannot work; `error` says why.
+    /// The node is a member but can't operate. [`SwarmInfo::error`] gives the reason.
     Error,
-    /// A manager that waits for the unlock key.
+    /// The node is a manager that is waiting for the unlock key.
     Locked,
 }
 
 impl LocalNodeState {
-    /// The state as the Docker API writes it.
+    /// Returns the state's name in the Docker API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Inactive => "inactive",
@@ -75,44 +74,44 @@ impl LocalNodeState {
     }
 }
 
-/// The swarm's section of `docker info`.
+/// The `Swarm` section of `docker info`.
 #[derive(Debug, Clone, Default)]
 pub struct SwarmInfo {
-    /// Where the node stands.
+    /// The node's membership state.
     pub state: LocalNodeState,
-    /// The node's id.
+    /// The node ID.
     pub node_id: Option<NodeId>,
-    /// The address that other nodes reach it at.
+    /// The address that other nodes use to reach this node.
     pub node_addr: String,
-    /// Whether it is a manager.
+    /// Whether this node is a manager.
     pub control_available: bool,
-    /// Why `state` is `Error`, or why the managers cannot work.
+    /// The reason that `state` is `Error`, or that the managers are unavailable.
     pub error: String,
-    /// The managers that it knows.
+    /// The managers that this node knows about.
     pub remote_managers: Vec<ManagerPeer>,
-    /// How many nodes; managers only.
+    /// The number of nodes. Set only on managers.
     pub nodes: u64,
-    /// How many managers; managers only.
+    /// The number of managers. Set only on managers.
     pub managers: u64,
-    /// The swarm; managers only. Holds keys and tokens: not to be shown as it is.
+    /// The cluster object. Set only on managers. It contains keys and tokens, so redact it before display.
     pub cluster: Option<Arc<Cluster>>,
 }
 
-/// How much there is in the swarm.
+/// The number of objects of each kind in the swarm.
 #[derive(Debug, Clone, Default)]
 pub struct SwarmCounts {
-    /// Whether this manager leads.
+    /// Whether this manager is the leader.
     pub leads: bool,
-    /// Nodes by their state, all states included.
+    /// The number of nodes in each state. Every state has an entry.
     pub nodes: BTreeMap<NodeState, u64>,
-    /// Tasks by their state, all states included.
+    /// The number of tasks in each state. Every state has an entry.
     pub tasks: BTreeMap<TaskState, u64>,
-    /// Services.
+    /// The number of services.
     pub services: u64,
-    /// The swarm's networks.
+    /// The number of swarm networks.
     pub networks: u64,
-    /// Secrets.
+    /// The number of secrets.
     pub secrets: u64,
-    /// Configs.
+    /// The number of configs.
     pub configs: u64,
 }

@@ -4,32 +4,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// The label of networks that stand for those which every node has of its own; users cannot set it, and are shown none
-/// of them.
+/// The label that marks a swarm network as a placeholder for a predefined node-local network. Users can't set it, and
+/// these networks are hidden from them.
 pub const PREDEFINED_LABEL: &str = "com.docker.swarm.predefined";
 
-/// What a user gives for a network.
+/// The user's specification of a network.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NetworkSpec {
     /// Name and labels.
     pub annotations: Annotations,
     /// The network driver; default `overlay`.
     pub driver: Option<Driver>,
-    /// IPv6 addresses as well.
+    /// Whether the network also has IPv6 addresses.
     pub ipv6: bool,
-    /// No way out of the swarm.
+    /// Whether the network is internal (has no external connectivity).
     pub internal: bool,
-    /// `docker run` may attach containers.
+    /// Whether `docker run` may attach standalone containers.
     pub attachable: bool,
-    /// The routing mesh's network; there is at most one.
+    /// Whether this is the routing mesh's ingress network. A swarm has at most one.
     pub ingress: bool,
-    /// Address management.
+    /// IP address management (IPAM) options.
     pub ipam: Option<IpamOptions>,
-    /// `swarm` or `local`; empty is `swarm`.
+    /// The scope: `swarm` or `local`. Empty means `swarm`.
     pub scope: String,
 }
 
-/// Address management of a network.
+/// A network's IP address management (IPAM) options.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct IpamOptions {
     /// The driver.
@@ -41,13 +41,13 @@ pub struct IpamOptions {
 /// One subnet of a network.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct IpamConfig {
-    /// The subnet in CIDR form; empty: to be allocated.
+    /// The subnet in CIDR notation. Allocated automatically if empty.
     pub subnet: String,
-    /// The part of it that addresses are taken from, in CIDR form; empty: all.
+    /// The range within the subnet to allocate addresses from, in CIDR notation. Empty means the whole subnet.
     pub range: String,
-    /// The gateway's address; empty: the first one.
+    /// The gateway address. Defaults to the first address if empty.
     pub gateway: String,
-    /// Addresses set aside, by name.
+    /// Reserved (auxiliary) addresses, by name.
     #[serde(default, skip_serializing_if = "std::collections::BTreeMap::is_empty")]
     pub reserved: std::collections::BTreeMap<String, String>,
 }
@@ -55,43 +55,43 @@ pub struct IpamConfig {
 /// A swarm-scoped network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Network {
-    /// Its id.
+    /// The network ID.
     pub id: NetworkId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the user gave.
+    /// The user's specification.
     pub spec: NetworkSpec,
-    /// The driver with the options decided for it (VXLAN ids), once allocated.
+    /// The driver and its allocated options (VXLAN IDs). `None` until the network is allocated.
     pub driver_state: Option<Driver>,
-    /// The subnets decided for it, once allocated.
+    /// The allocated subnets. `None` until the network is allocated.
     pub ipam: Option<IpamOptions>,
-    /// Removal was asked for while tasks still used it.
+    /// Whether removal was requested while tasks were still using the network.
     #[serde(default)]
     pub pending_delete: bool,
 }
 
 impl Network {
-    /// The driver's name.
+    /// Returns the name of the network driver.
     pub fn driver_name(&self) -> &str {
         let driver = self.driver_state.as_ref().or(self.spec.driver.as_ref());
         driver.map(|driver| driver.name.as_str()).filter(|name| !name.is_empty()).unwrap_or("overlay")
     }
 
-    /// Whether it stands for a network that every node has of its own (`host`, `bridge`).
+    /// Returns whether this is a placeholder for a node-local network (`host`, `bridge`).
     pub fn is_predefined(&self) -> bool {
         self.spec.annotations.labels.get(PREDEFINED_LABEL).is_some_and(|value| value == "true")
     }
 }
 
-/// How a service wants to be attached to a network.
+/// A service's request to be attached to a network.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NetworkAttachmentConfig {
-    /// The network's id or name, as the user gave it (control API resolves names to ids).
+    /// The network's ID or name, as the user gave it. The control API resolves names to IDs.
     pub target: String,
-    /// Further names in the network's DNS.
+    /// DNS aliases on the network.
     #[serde(default)]
     pub aliases: Vec<String>,
-    /// Addresses asked for.
+    /// Specific addresses to request.
     #[serde(default)]
     pub addresses: Vec<String>,
     /// Driver options.
@@ -102,11 +102,11 @@ pub struct NetworkAttachmentConfig {
 /// A task's or node's attachment to a network, with its addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NetworkAttachment {
-    /// Which network.
+    /// The network ID.
     pub network_id: NetworkId,
-    /// One of each family that the network has, with the length of its subnet.
+    /// One address for each IP family that the network has, with the subnet's prefix length.
     pub addresses: Vec<Cidr>,
-    /// Further names in the network's DNS.
+    /// DNS aliases on the network.
     #[serde(default)]
     pub aliases: Vec<String>,
 }
@@ -126,63 +126,63 @@ pub enum PortProtocol {
 /// How a port is published.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub enum PublishMode {
-    /// On every node, through the routing mesh.
+    /// Published on every node through the routing mesh.
     #[default]
     Ingress,
-    /// On the nodes that run a task, straight to it.
+    /// Published directly on the nodes that run a task.
     Host,
 }
 
-/// A port to publish, or published.
+/// A published port, either requested or allocated.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct PortConfig {
-    /// A name, for people.
+    /// An optional name, for display.
     pub name: String,
     /// The protocol.
     pub protocol: PortProtocol,
     /// The port inside the container.
     pub target_port: u16,
-    /// The port outside; 0: to be assigned (30000 to 32767).
+    /// The published port, or 0 to have one assigned from 30000 to 32767.
     pub published_port: u16,
-    /// How.
+    /// How the port is published.
     pub publish_mode: PublishMode,
 }
 
-/// How a service is found.
+/// The service discovery mode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum EndpointMode {
-    /// One virtual address in each network.
+    /// The service has a virtual IP on each network.
     #[default]
     Vip,
-    /// The tasks' addresses in turn, by DNS.
+    /// DNS returns the tasks' addresses in round-robin order.
     DnsRoundRobin,
 }
 
-/// What a user asks of a service's endpoint.
+/// The user's specification of a service's endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EndpointSpec {
-    /// How the service is found.
+    /// The service discovery mode.
     pub mode: EndpointMode,
     /// Ports to publish.
     pub ports: Vec<PortConfig>,
 }
 
-/// A service's virtual address in one network.
+/// A service's virtual IP on one network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VirtualIp {
-    /// Which network.
+    /// The network ID.
     pub network_id: NetworkId,
-    /// The address with the length of its subnet.
+    /// The address, with the subnet's prefix length.
     pub address: Cidr,
 }
 
-/// What was decided for a service's endpoint.
+/// The ports and virtual IPs allocated to a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ServiceEndpoint {
-    /// The spec it was decided for.
+    /// The spec that this allocation was made for.
     pub spec: EndpointSpec,
-    /// The ports, with the assigned ones filled in.
+    /// The published ports, including dynamically assigned ones.
     pub ports: Vec<PortConfig>,
-    /// The virtual addresses.
+    /// The virtual IPs.
     pub virtual_ips: Vec<VirtualIp>,
 }

@@ -1,4 +1,4 @@
-//! Nodes: what the operator wants of one, what it says of itself, and what the managers observe.
+//! Nodes: the operator's spec, the node's own description, and the status that managers observe.
 
 use std::collections::BTreeMap;
 
@@ -12,56 +12,56 @@ pub enum NodeRole {
     /// Runs tasks.
     #[default]
     Worker,
-    /// Runs tasks and is a voter of the managers' raft group.
+    /// Runs tasks and is a voting member of the Raft group.
     Manager,
 }
 
 /// Whether the operator lets tasks run on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum NodeAvailability {
-    /// Takes new tasks.
+    /// The node accepts new tasks.
     #[default]
     Active,
-    /// Keeps its tasks, takes no new ones.
+    /// The node keeps its tasks but accepts no new ones.
     Pause,
-    /// Its tasks move elsewhere, takes no new ones.
+    /// The node accepts no new tasks, and its existing tasks are rescheduled elsewhere.
     Drain,
 }
 
-/// Whether a node belongs.
+/// Whether a node has been admitted to the swarm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum NodeMembership {
-    /// Waiting for the operator.
+    /// The node is waiting for the operator's approval.
     Pending,
-    /// A member.
+    /// The node is a member.
     #[default]
     Accepted,
 }
 
-/// What the operator wants of a node.
+/// The operator's specification of a node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeSpec {
-    /// Name (usually empty: the hostname serves) and labels.
+    /// The name and labels. The name is usually empty, and the hostname is used instead.
     pub annotations: Annotations,
-    /// The role it should have.
+    /// The role that the node should have.
     pub desired_role: NodeRole,
-    /// Whether it belongs.
+    /// Whether the node has been admitted to the swarm.
     pub membership: NodeMembership,
-    /// Whether tasks may run there.
+    /// Whether tasks may run on the node.
     pub availability: NodeAvailability,
 }
 
-/// Whether the managers hear from a node.
+/// A node's liveness, as seen by the managers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub enum NodeState {
-    /// Not heard from since this leader began.
+    /// The current leader hasn't heard from the node yet.
     #[default]
     Unknown,
-    /// Its heartbeats stopped.
+    /// The node has stopped sending heartbeats.
     Down,
-    /// It has a session and sends heartbeats.
+    /// The node has a session and is sending heartbeats.
     Ready,
-    /// It left for good.
+    /// The node has left the swarm.
     Disconnected,
 }
 
@@ -69,7 +69,7 @@ impl NodeState {
     /// All states.
     pub const ALL: [Self; 4] = [Self::Unknown, Self::Down, Self::Ready, Self::Disconnected];
 
-    /// The state as the Docker API writes it.
+    /// Returns the state's name in the Docker API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Unknown => "unknown",
@@ -80,42 +80,42 @@ impl NodeState {
     }
 }
 
-/// What the managers observe of a node.
+/// A node's status, as observed by the managers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// Whether they hear from it.
+    /// The node's liveness.
     pub state: NodeState,
-    /// Why, for people.
+    /// A human-readable reason for the state.
     pub message: String,
-    /// The address that it is reached at.
+    /// The node's IP address.
     pub addr: String,
 }
 
-/// What a node says of itself.
+/// The properties that a node reports about itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeDescription {
-    /// Its host name.
+    /// The hostname.
     pub hostname: String,
-    /// `linux`.
+    /// The operating system, such as `linux`.
     pub os: String,
-    /// `x86_64`, `aarch64`.
+    /// The CPU architecture, such as `x86_64` or `aarch64`.
     pub architecture: String,
-    /// What it offers.
+    /// The node's total resources.
     pub resources: Resources,
     /// The engine's version.
     pub engine_version: String,
     /// The engine's labels.
     pub engine_labels: Labels,
-    /// Plugins as (kind, name): `("Network", "overlay")`.
+    /// The installed plugins as (kind, name) pairs, such as `("Network", "overlay")`.
     pub plugins: Vec<(String, String)>,
-    /// The root certificate that it trusts, and its certificate's issuer.
+    /// The root certificate that the node trusts, and the issuer of its own certificate.
     pub tls: NodeTlsInfo,
 }
 
 /// The certificates that a node uses.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeTlsInfo {
-    /// The root in PEM.
+    /// The trusted root certificate in PEM.
     pub trust_root: String,
     /// The issuer's subject in DER.
     pub cert_issuer_subject: Vec<u8>,
@@ -123,38 +123,40 @@ pub struct NodeTlsInfo {
     pub cert_issuer_public_key: Vec<u8>,
 }
 
-/// Whether the other managers reach a manager.
+/// Whether a manager is reachable from the other managers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum Reachability {
-    /// Not known.
+    /// Reachability is unknown.
     #[default]
     Unknown,
-    /// No.
+    /// The manager is unreachable.
     Unreachable,
-    /// Yes.
+    /// The manager is reachable.
     Reachable,
 }
 
-/// A manager as a member of the raft group. `raft_id` and `addr` are stored; `leader` and
-/// `reachability` are observed by the leader and filled in when a node is read.
+/// A manager's status in the Raft group.
+///
+/// `raft_id` and `addr` are stored. The leader observes `leader` and `reachability` and fills them in when a node is
+/// read.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ManagerStatus {
-    /// Its id in the raft group.
+    /// The manager's Raft ID.
     pub raft_id: u64,
-    /// Its address for other nodes, `ip:2377`.
+    /// The address that other nodes connect to, as `ip:2377`.
     pub addr: String,
-    /// Whether it leads.
+    /// Whether the manager is the leader.
     pub leader: bool,
-    /// Whether it is reached.
+    /// Whether the manager is reachable.
     pub reachability: Reachability,
 }
 
-/// A node's certificate as the managers know it.
+/// The managers' record of a node's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeCertificate {
-    /// The role it was issued for.
+    /// The role that the certificate was issued for.
     pub role: NodeRole,
-    /// When it ends.
+    /// The expiry time.
     pub not_after: Timestamp,
     /// SHA-256 of the node's public key, in hex.
     pub public_key_digest: String,
@@ -163,30 +165,30 @@ pub struct NodeCertificate {
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Its id, also its certificate's common name.
+    /// The node ID, which is also the common name of the node's certificate.
     pub id: NodeId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the operator wants.
+    /// The operator's specification.
     pub spec: NodeSpec,
-    /// The role that it really has; follows `spec.desired_role` with its next certificate.
+    /// The node's actual role. It changes to `spec.desired_role` with the node's next certificate.
     pub role: NodeRole,
-    /// What it says of itself, once it has had a session.
+    /// The node's own description. `None` until its first session.
     pub description: Option<NodeDescription>,
-    /// What the managers observe.
+    /// The status observed by the managers.
     pub status: NodeStatus,
-    /// Its membership of the raft group, for managers.
+    /// The node's Raft membership, if it is a manager.
     pub manager_status: Option<ManagerStatus>,
-    /// Its certificate.
+    /// The node's certificate.
     pub certificate: NodeCertificate,
-    /// Its own attachments: an address on the ingress network and on each overlay network that a task of the node is
-    /// attached to, from which connections to virtual addresses go on to their tasks.
+    /// The node's load balancer addresses: one on the ingress network and one on each overlay network that its tasks
+    /// use. Connections to virtual IPs are forwarded to tasks from these addresses.
     #[serde(default)]
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
 }
 
 impl Node {
-    /// One that has just been let in.
+    /// Creates a newly admitted node.
     pub fn new(id: NodeId, role: NodeRole) -> Self {
         Self {
             id,
@@ -201,7 +203,7 @@ impl Node {
         }
     }
 
-    /// The name that people see: the spec's, else the host name, else the id.
+    /// Returns the name to display: the spec's name, falling back to the hostname and then the ID.
     pub fn display_name(&self) -> String {
         if !self.spec.annotations.name.is_empty() {
             return self.spec.annotations.name.clone();

@@ -1,4 +1,4 @@
-//! What all objects have in common: metadata, names and labels, and the reference to any one of them.
+//! Types shared by all objects: metadata, names and labels, and references to an object of any kind.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,31 +8,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// Labels in the order of their keys.
+/// Labels, sorted by key.
 pub type Labels = BTreeMap<String, String>;
 
-/// The raft index at which an object was last changed. A client sends back the one that it read, and an update
-/// that read an older one is refused.
+/// The Raft index at which an object last changed. Clients send back the version that they read, and an update with a
+/// stale version is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Version(pub u64);
 
-/// Set by the store alone: when an object came to be and last changed.
+/// An object's creation and modification metadata. Only the store sets it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Meta {
     /// The index of the last change.
     pub version: Version,
-    /// The index at which the object was created; 0 for one that a store of before has. Tells ages also where a clock was set back.
+    /// The index at which the object was created, or 0 if it was stored without one. Unlike `created_at`, it orders
+    /// objects by age even if the clock was set back.
     #[serde(default)]
     pub created: Version,
     /// When the object was created.
     pub created_at: Timestamp,
-    /// When it was last changed.
+    /// When the object last changed.
     pub updated_at: Timestamp,
 }
 
 impl Meta {
-    /// The same object's after the change that `stamp` stands for.
+    /// Returns this metadata with the version and update time taken from `stamp`.
     #[must_use]
     pub const fn changed(self, stamp: Self) -> Self {
         Self { created: self.created, created_at: self.created_at, ..stamp }
@@ -42,7 +43,7 @@ impl Meta {
 /// A name and labels, given by the user.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Annotations {
-    /// The name; empty where an object needs none.
+    /// The name, or empty if the object doesn't need one.
     pub name: String,
     /// The labels.
     #[serde(default, skip_serializing_if = "Labels::is_empty")]
@@ -50,7 +51,7 @@ pub struct Annotations {
 }
 
 impl Annotations {
-    /// Annotations with a name and no labels.
+    /// Creates annotations with a name and no labels.
     pub fn named(name: impl Into<String>) -> Self {
         Self { name: name.into(), labels: Labels::new() }
     }
@@ -61,12 +62,12 @@ impl Annotations {
 pub struct Driver {
     /// The driver's name; empty means the default.
     pub name: String,
-    /// Its options.
+    /// The driver options.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub options: BTreeMap<String, String>,
 }
 
-/// Any object of the store. Shared, so that handing one to a watcher copies nothing.
+/// Any object in the store. Objects are reference-counted, so passing one to a watcher doesn't copy it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Object {
     /// The swarm itself.
@@ -85,7 +86,7 @@ pub enum Object {
     Config(Arc<Config>),
 }
 
-/// Which object.
+/// The ID of an object of any kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ObjectId {
     /// The swarm itself.
@@ -105,7 +106,7 @@ pub enum ObjectId {
 }
 
 impl Object {
-    /// The object's id.
+    /// Returns the object's ID.
     pub fn id(&self) -> ObjectId {
         match self {
             Self::Cluster(o) => ObjectId::Cluster(o.id),
@@ -118,7 +119,7 @@ impl Object {
         }
     }
 
-    /// The object's metadata.
+    /// Returns the object's metadata.
     pub fn meta(&self) -> &Meta {
         match self {
             Self::Cluster(o) => &o.meta,

@@ -1,43 +1,43 @@
-//! What tasks ask for and nodes offer: processor time, memory, generic resources.
+//! Resources that tasks request and nodes provide: CPU, memory and generic resources.
 
 use serde::{Deserialize, Serialize};
 
-/// An amount of processor time, memory and generic resources.
+/// An amount of CPU, memory and generic resources.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Resources {
-    /// Processor time in billionths of a core.
+    /// CPU in billionths of a core.
     pub nano_cpus: i64,
     /// Memory in bytes.
     pub memory_bytes: i64,
-    /// Processes; 0 means no limit. Used in limits only.
+    /// The maximum number of processes, or 0 for no limit. Used only in limits.
     #[serde(default)]
     pub pids: i64,
-    /// Generic resources (GPUs and the like), named or counted.
+    /// Generic resources such as GPUs, either named or counted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub generic: Vec<GenericResource>,
 }
 
-/// A resource that only has a name for the swarm.
+/// A user-defined resource that the swarm tracks only by name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GenericResource {
-    /// One thing with a name of its own: `gpu=UUID1`.
+    /// A single named unit, such as `gpu=UUID1`.
     Named {
         /// The kind of resource.
         kind: String,
-        /// Which one.
+        /// The name of the unit.
         value: String,
     },
-    /// A number of things alike: `ssd=3`.
+    /// A number of interchangeable units, such as `ssd=3`.
     Discrete {
         /// The kind of resource.
         kind: String,
-        /// How many.
+        /// The number of units.
         value: i64,
     },
 }
 
 impl GenericResource {
-    /// The kind of resource.
+    /// Returns the kind of resource.
     pub fn kind(&self) -> &str {
         match self {
             Self::Named { kind, .. } | Self::Discrete { kind, .. } => kind,
@@ -45,14 +45,14 @@ impl GenericResource {
     }
 }
 
-/// What a task may use at most, and what a node must have left for it.
+/// A task's resource limits and reservations.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ResourceRequirements {
-    /// The most that the task may use.
+    /// The maximum that the task may use.
     pub limits: Option<Resources>,
-    /// What is set aside for it on its node.
+    /// The resources reserved for the task on its node.
     pub reservations: Option<Resources>,
-    /// Swap in bytes beyond memory (-1 no limit).
+    /// The swap allowed in addition to memory, in bytes, or -1 for no limit.
     #[serde(default)]
     pub swap_bytes: Option<i64>,
     /// Swappiness, 0 to 100.

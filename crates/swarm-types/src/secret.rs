@@ -17,7 +17,7 @@ impl fmt::Debug for SecretBytes {
     }
 }
 
-/// Text that must not show up in logs or messages: keys in PEM, join tokens.
+/// Text that must not show up in logs or messages, such as PEM keys and join tokens.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct SecretString(pub String);
@@ -28,7 +28,7 @@ impl fmt::Debug for SecretString {
     }
 }
 
-/// What a user gives for a secret.
+/// The user's specification of a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SecretSpec {
     /// Name and labels.
@@ -37,22 +37,22 @@ pub struct SecretSpec {
     pub data: SecretBytes,
     /// Template driver, if the value is a template.
     pub templating: Option<Driver>,
-    /// An external secret driver, in place of data.
+    /// An external secret driver, used instead of `data`.
     pub driver: Option<Driver>,
 }
 
 /// A secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Secret {
-    /// Its id.
+    /// The secret ID.
     pub id: SecretId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the user gave.
+    /// The user's specification.
     pub spec: SecretSpec,
 }
 
-/// What a user gives for a config.
+/// The user's specification of a config.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ConfigSpec {
     /// Name and labels.
@@ -66,45 +66,45 @@ pub struct ConfigSpec {
 /// A config.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Config {
-    /// Its id.
+    /// The config ID.
     pub id: ConfigId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the user gave.
+    /// The user's specification.
     pub spec: ConfigSpec,
 }
 
 /// Where a secret or config appears in a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct FileTarget {
-    /// File name, relative to `/run/secrets` for secrets, to `/` for configs.
+    /// The file name, relative to `/run/secrets` for secrets and to `/` for configs.
     pub name: String,
-    /// Owner, a number as text.
+    /// The owner's numeric user ID, as a string.
     pub uid: String,
-    /// Group, a number as text.
+    /// The numeric group ID, as a string.
     pub gid: String,
     /// Mode bits.
     pub mode: u32,
 }
 
-/// A task's use of a secret.
+/// A task's reference to a secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretReference {
-    /// Which one.
+    /// The secret ID.
     pub secret_id: SecretId,
-    /// Its name when the reference was made.
+    /// The secret's name when the reference was created.
     pub secret_name: String,
-    /// Where it appears.
+    /// Where the secret appears in the container.
     pub target: FileTarget,
 }
 
-/// A task's use of a config.
+/// A task's reference to a config.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigReference {
-    /// Which one.
+    /// The config ID.
     pub config_id: ConfigId,
-    /// Its name when the reference was made.
+    /// The config's name when the reference was created.
     pub config_name: String,
-    /// Where it appears; `None` for one that only the runtime uses (credential specs).
+    /// Where the config appears in the container, or `None` if only the runtime uses it (credential specs).
     pub target: Option<FileTarget>,
 }

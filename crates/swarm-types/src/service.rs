@@ -1,4 +1,4 @@
-//! Services: what a user asks to run.
+//! Services: the workloads that users ask the swarm to run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,29 +7,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// How many tasks a service has.
+/// The mode of a service, which determines how many tasks it has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceMode {
-    /// A number of tasks that run for ever.
+    /// Keeps a fixed number of tasks running.
     Replicated {
-        /// How many.
+        /// The number of tasks.
         replicas: u64,
     },
-    /// One on every eligible node, for ever.
+    /// Keeps one task running on every eligible node.
     Global,
-    /// Tasks that run until a number of them completed.
+    /// Runs tasks until a given number of them have completed.
     ReplicatedJob {
-        /// At most so many at once.
+        /// The maximum number of tasks that run concurrently.
         max_concurrent: u64,
-        /// Until so many completed.
+        /// The number of tasks that must complete.
         total_completions: u64,
     },
-    /// One on every eligible node, until completed.
+    /// Runs one task to completion on every eligible node.
     GlobalJob,
 }
 
 impl ServiceMode {
-    /// Whether tasks run to completion.
+    /// Returns whether the service's tasks run to completion.
     pub const fn is_job(&self) -> bool {
         matches!(self, Self::ReplicatedJob { .. } | Self::GlobalJob)
     }
@@ -41,36 +41,36 @@ pub enum FailureAction {
     /// Stop updating.
     #[default]
     Pause,
-    /// Go on.
+    /// Continue updating.
     Continue,
-    /// Go back to the previous spec.
+    /// Roll back to the previous spec.
     Rollback,
 }
 
-/// Which comes first when a task is replaced.
+/// The order of operations when a task is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum UpdateOrder {
-    /// The old one stops first.
+    /// The old task stops before the new one starts.
     #[default]
     StopFirst,
-    /// The new one starts first.
+    /// The new task starts before the old one stops.
     StartFirst,
 }
 
-/// How tasks are replaced.
+/// The settings for a rolling update or rollback.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct UpdateConfig {
-    /// At most so many at once; 0: all.
+    /// The maximum number of tasks to update at a time, or 0 for all.
     pub parallelism: u64,
-    /// Wait between groups.
+    /// The delay between batches of tasks.
     pub delay: Duration,
     /// What to do on failure.
     pub failure_action: FailureAction,
-    /// How long after its start a task's failure counts as the update's.
+    /// How long to monitor a task after it starts. A failure in this period counts against the update.
     pub monitor: Option<Duration>,
-    /// Share of failed tasks that is borne, 0 to 1.
+    /// The fraction of tasks that may fail, from 0 to 1.
     pub max_failure_ratio: f32,
-    /// Which comes first.
+    /// Whether the old task stops before or after the new one starts.
     pub order: UpdateOrder,
 }
 
@@ -87,81 +87,81 @@ impl Default for UpdateConfig {
     }
 }
 
-/// Where an update stands.
+/// The state of a service update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum UpdateState {
-    /// Under way.
+    /// The update is in progress.
     Updating,
-    /// Stopped by failures.
+    /// The update was paused because tasks failed.
     Paused,
-    /// Done.
+    /// The update has completed.
     Completed,
-    /// Going back.
+    /// A rollback is in progress.
     RollbackStarted,
-    /// Going back was stopped by failures.
+    /// The rollback was paused because tasks failed.
     RollbackPaused,
-    /// Went back.
+    /// The rollback has completed.
     RollbackCompleted,
 }
 
-/// The last update of a service.
+/// The status of a service's most recent update.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateStatus {
-    /// Where it stands.
+    /// The state of the update.
     pub state: UpdateState,
-    /// When it began.
+    /// When the update started.
     pub started_at: Option<Timestamp>,
-    /// When it ended.
+    /// When the update completed.
     pub completed_at: Option<Timestamp>,
-    /// For people.
+    /// A human-readable description of the state.
     pub message: String,
 }
 
-/// What a user asks of a service.
+/// The user's specification of a service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ServiceSpec {
     /// Name and labels.
     pub annotations: Annotations,
-    /// What each task runs.
+    /// The template for the service's tasks.
     pub task: Arc<TaskSpec>,
-    /// How many tasks.
+    /// The service mode, which determines the number of tasks.
     pub mode: ServiceMode,
     /// How tasks are replaced on an update.
     pub update: Option<UpdateConfig>,
-    /// And on a rollback.
+    /// How tasks are replaced on a rollback.
     pub rollback: Option<UpdateConfig>,
-    /// How the service is found and published.
+    /// The service discovery mode and published ports.
     pub endpoint: Option<EndpointSpec>,
 }
 
 /// A service.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Service {
-    /// Its id.
+    /// The service ID.
     pub id: ServiceId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// What the user asks.
+    /// The user's specification.
     pub spec: ServiceSpec,
-    /// Rises when the spec changes: tasks carry the one that they were made from.
+    /// Incremented whenever the spec changes. Each task records the version that it was created from.
     pub spec_version: Version,
     /// The spec before the last update, which a rollback returns to.
     pub previous_spec: Option<Box<ServiceSpec>>,
-    /// The version of that spec.
+    /// The version of `previous_spec`.
     pub previous_spec_version: Option<Version>,
-    /// What was decided for its endpoint.
+    /// The allocated ports and virtual IPs.
     pub endpoint: Option<ServiceEndpoint>,
-    /// Its last update.
+    /// The status of the most recent update.
     pub update_status: Option<UpdateStatus>,
-    /// For jobs: how often it was started over, and when last.
+    /// The current run, if the service is a job.
     pub job_status: Option<JobStatus>,
 }
 
 /// The current run of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct JobStatus {
-    /// Rises with each run.
+    /// The run number, incremented for each run.
     pub iteration: Version,
-    /// When this run began.
+    /// When this run started.
     pub last_execution: Timestamp,
 }

@@ -1,7 +1,7 @@
 //! Tasks: one container on one node, from creation to removal.
 //!
-//! Two fields say where a task stands. `desired_state` is the managers' wish, `status.state` what was observed:
-//! by the managers up to ASSIGNED, by the node's agent from there on. Both only advance.
+//! A task has two states. `desired_state` is set by the managers. `status.state` is the observed state, reported by the
+//! managers up to `ASSIGNED` and by the node's agent after that. Both only advance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,38 +11,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// What was observed of a task. The order is the order in which a task may pass through the states; the numbers
-/// are swarmkit's.
+/// The observed state of a task. Variants are in lifecycle order, and the numeric values match SwarmKit's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub enum TaskState {
-    /// Made, nothing decided.
+    /// The task was created, and nothing is allocated yet.
     #[default]
     New = 0,
-    /// Waits for a node; its resources are allocated.
+    /// The task's network resources are allocated, and it is waiting to be scheduled.
     Pending = 64,
-    /// Has a node.
+    /// The task was assigned to a node.
     Assigned = 192,
-    /// The agent took it.
+    /// The agent has accepted the task.
     Accepted = 256,
-    /// Image, mounts and network are being made.
+    /// The agent is preparing the image, mounts and networks.
     Preparing = 320,
-    /// Can start at once.
+    /// The task is ready to start.
     Ready = 384,
-    /// The container starts; with a health check: until first healthy.
+    /// The container is starting. With a health check, this state lasts until the container is first healthy.
     Starting = 448,
-    /// Runs.
+    /// The container is running.
     Running = 512,
-    /// Ended with exit code 0.
+    /// The container exited with code 0.
     Complete = 576,
-    /// Was told to stop, and did.
+    /// The task was stopped on request.
     Shutdown = 640,
-    /// Ended otherwise.
+    /// The task terminated with an error.
     Failed = 704,
-    /// The agent could not make it.
+    /// The agent couldn't set up the task.
     Rejected = 768,
-    /// Its service is gone, and it will be.
+    /// The task's service was removed, and the task will be too.
     Remove = 800,
-    /// Its node has not been heard of for a day.
+    /// The task's node has been unreachable for a day.
     Orphaned = 832,
 }
 
@@ -65,7 +64,7 @@ impl TaskState {
         Self::Orphaned,
     ];
 
-    /// The state as the Docker API writes it.
+    /// Returns the state's name in the Docker API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::New => "new",
@@ -85,29 +84,29 @@ impl TaskState {
         }
     }
 
-    /// Whether the task will never run again.
+    /// Returns whether the task will never run again.
     pub fn is_terminal(self) -> bool {
         self > Self::Running
     }
 }
 
-/// What the managers want of a task. Only advances.
+/// The state that the managers want a task to reach. It only advances.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DesiredState {
-    /// Be ready to start, but wait (a restart delay, an update's turn).
+    /// Prepare the task but don't start it, because it is waiting for a restart delay or its turn in an update.
     Ready,
-    /// Run.
+    /// Run the task.
     Running,
-    /// Run until completed (jobs).
+    /// Run the task to completion (jobs).
     Complete,
-    /// Stop; the task stays as history.
+    /// Stop the task and keep it in the task history.
     Shutdown,
-    /// Stop and be forgotten.
+    /// Stop the task and delete it.
     Remove,
 }
 
 impl DesiredState {
-    /// The state as the Docker API writes it.
+    /// Returns the state's name in the Docker API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ready => "ready",
@@ -119,77 +118,77 @@ impl DesiredState {
     }
 }
 
-/// What the agent knows of a task's container.
+/// The status of a task's container, as reported by the agent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ContainerStatus {
-    /// The container's id, 64 hex digits.
+    /// The container ID, 64 hex digits.
     pub container_id: String,
-    /// Its first process as the node sees it; 0 when it does not run.
+    /// The PID of the container's main process on the node, or 0 if it isn't running.
     pub pid: i32,
-    /// Its exit code, once ended.
+    /// The exit code, once the container has exited.
     pub exit_code: i32,
 }
 
-/// What was observed of a task.
+/// The observed status of a task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct TaskStatus {
-    /// When.
+    /// When the status was observed.
     pub timestamp: Timestamp,
     /// The state.
     pub state: TaskState,
-    /// For people: `started`, `pending task scheduling`.
+    /// A human-readable message, such as `started` or `pending task scheduling`.
     pub message: String,
-    /// Why it failed or waits; empty when all is well.
+    /// The reason that the task failed or is blocked, or empty if there is no error.
     pub err: String,
-    /// The container, once there is one.
+    /// The container's status, once the container exists.
     pub container: Option<ContainerStatus>,
     /// Ports published on the node itself.
     #[serde(default)]
     pub host_ports: Vec<PortConfig>,
 }
 
-/// A file system that a task sees.
+/// A filesystem mount in a task's container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Mount {
-    /// The kind.
+    /// The mount type.
     pub kind: MountKind,
     /// Volume name, or a path on the node; empty for anonymous volumes and tmpfs.
     pub source: String,
     /// Path in the container.
     pub target: String,
-    /// No writing.
+    /// Whether the mount is read-only.
     pub read_only: bool,
-    /// `default`, `consistent`, `cached`, `delegated`.
+    /// The consistency mode: `default`, `consistent`, `cached` or `delegated`.
     pub consistency: String,
-    /// Propagation of bind mounts; empty is `rprivate`.
+    /// The propagation mode of a bind mount. Empty means `rprivate`.
     pub bind_propagation: String,
-    /// Leave out nested mounts of a bind mount.
+    /// Whether a bind mount excludes submounts.
     pub bind_non_recursive: bool,
-    /// Make the path on the node if it is not there.
+    /// Whether to create the source path on the node if it doesn't exist.
     pub bind_create_mountpoint: bool,
-    /// Do not fill a new volume from the image.
+    /// Whether to skip copying the image's files into a new volume.
     pub volume_no_copy: bool,
     /// Labels for a new volume.
     pub volume_labels: Labels,
     /// Driver for a new volume.
     pub volume_driver: Option<Driver>,
-    /// A path inside the volume.
+    /// The path inside the volume to mount.
     pub volume_subpath: String,
-    /// Size of a tmpfs in bytes; 0: no limit.
+    /// The size of a tmpfs in bytes, or 0 for no limit.
     pub tmpfs_size_bytes: i64,
-    /// Mode of a tmpfs; 0: 1777.
+    /// The file mode of a tmpfs, or 0 for the default of 1777.
     pub tmpfs_mode: u32,
 }
 
 /// The kind of a mount.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum MountKind {
-    /// A path of the node.
+    /// A bind mount of a path on the node.
     Bind,
     /// A volume.
     #[default]
     Volume,
-    /// Memory.
+    /// An in-memory filesystem.
     Tmpfs,
     /// A named pipe (Windows).
     NamedPipe,
@@ -199,27 +198,28 @@ pub enum MountKind {
     Image,
 }
 
-/// How to tell whether a container is well.
+/// A container's health check configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct HealthConfig {
-    /// `[]` inherit, `["NONE"]` none, `["CMD", ...]`, `["CMD-SHELL", ...]`.
+    /// The check to run: `["CMD", ...]`, `["CMD-SHELL", ...]`, `["NONE"]` to disable it, or `[]` to inherit the
+    /// image's.
     pub test: Vec<String>,
-    /// Between checks; zero: inherit.
+    /// The time between checks, or zero to inherit the image's setting.
     pub interval: Duration,
-    /// For one check; zero: inherit.
+    /// The timeout for one check, or zero to inherit the image's setting.
     pub timeout: Duration,
-    /// Failures in a row that make it unhealthy; 0: inherit.
+    /// The number of consecutive failures that make the container unhealthy, or 0 to inherit the image's setting.
     pub retries: u64,
-    /// Failures in this time after the start do not count.
+    /// The grace period after startup during which failures don't count.
     pub start_period: Duration,
-    /// Between checks in the start period.
+    /// The time between checks during the start period.
     pub start_interval: Duration,
 }
 
-/// A process limit.
+/// A per-process resource limit (ulimit).
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Ulimit {
-    /// `nofile`, `nproc` ...
+    /// The name of the limit, such as `nofile` or `nproc`.
     pub name: String,
     /// Soft limit.
     pub soft: i64,
@@ -227,23 +227,23 @@ pub struct Ulimit {
     pub hard: i64,
 }
 
-/// Name servers of a container.
+/// A container's DNS configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DnsConfig {
-    /// Addresses.
+    /// The addresses of the DNS servers.
     pub nameservers: Vec<String>,
     /// Search domains.
     pub search: Vec<String>,
-    /// Options.
+    /// Resolver options.
     pub options: Vec<String>,
 }
 
-/// What a container runs.
+/// The specification of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ContainerSpec {
     /// The image.
     pub image: String,
-    /// What nodes log in to its registry with, as clients send it in `X-Registry-Auth`. Never shown.
+    /// The registry credentials that nodes pull with, as clients send them in `X-Registry-Auth`. Never displayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry_login: Option<SecretString>,
     /// Labels of the container.
@@ -252,103 +252,103 @@ pub struct ContainerSpec {
     pub command: Vec<String>,
     /// Replaces the image's command.
     pub args: Vec<String>,
-    /// Host name, may hold templates.
+    /// The hostname, which may contain templates.
     pub hostname: String,
     /// Environment as `KEY=value`.
     pub env: Vec<String>,
     /// Working directory.
     pub dir: String,
-    /// User, `name`, `uid` or `uid:gid`.
+    /// The user, as `name`, `uid` or `uid:gid`.
     pub user: String,
-    /// Further groups.
+    /// Supplementary groups.
     pub groups: Vec<String>,
-    /// A terminal.
+    /// Whether to allocate a TTY.
     pub tty: bool,
     /// Keep standard input open.
     pub open_stdin: bool,
-    /// The root file system cannot be written.
+    /// Whether the root filesystem is read-only.
     pub read_only: bool,
-    /// File systems.
+    /// Filesystem mounts.
     pub mounts: Vec<Mount>,
-    /// The signal that stops it; empty: the image's, else TERM.
+    /// The signal that stops the container. If empty, the image's setting is used, falling back to `SIGTERM`.
     pub stop_signal: String,
-    /// How long it may take to stop; default 10 s.
+    /// How long to wait for the container to stop before killing it; default 10 s.
     pub stop_grace_period: Option<Duration>,
     /// Health check.
     pub healthcheck: Option<HealthConfig>,
     /// Extra lines for `/etc/hosts`, as `IP name...`.
     pub hosts: Vec<String>,
-    /// Name servers.
+    /// The DNS configuration.
     pub dns: Option<DnsConfig>,
     /// Secrets.
     pub secrets: Vec<SecretReference>,
     /// Configs.
     pub configs: Vec<ConfigReference>,
-    /// `default`, `process`, `hyperv` (Windows).
+    /// The isolation mode: `default`, `process` or `hyperv` (Windows).
     pub isolation: String,
-    /// Run an init process; `None`: the engine's default.
+    /// Whether to run an init process, or `None` for the engine's default.
     pub init: Option<bool>,
-    /// Kernel settings.
+    /// Kernel parameters (sysctls).
     pub sysctls: BTreeMap<String, String>,
     /// Capabilities to add.
     pub capability_add: Vec<String>,
     /// Capabilities to drop.
     pub capability_drop: Vec<String>,
-    /// Process limits.
+    /// Per-process resource limits.
     pub ulimits: Vec<Ulimit>,
-    /// Adjusts who goes first when memory is short.
+    /// The adjustment to the container's OOM killer score.
     pub oom_score_adj: i64,
-    /// `no-new-privileges` and the like, as the Docker API's JSON; checked when given.
+    /// Security options such as `no-new-privileges`, as Docker API JSON. Validated on input.
     pub privileges_json: Option<String>,
 }
 
-/// When a task that ended is replaced.
+/// The condition under which a terminated task is replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum RestartCondition {
-    /// Never.
+    /// Never replace the task.
     None,
-    /// When it failed.
+    /// Replace the task only if it failed.
     OnFailure,
-    /// Always.
+    /// Always replace the task.
     #[default]
     Any,
 }
 
-/// How a task that ended is replaced.
+/// The policy for replacing terminated tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RestartPolicy {
-    /// When.
+    /// The condition for a restart.
     pub condition: RestartCondition,
-    /// After how long; default 5 s.
+    /// The delay before a restart; default 5 s.
     pub delay: Option<Duration>,
-    /// At most so often; 0: no limit.
+    /// The maximum number of restarts, or 0 for no limit.
     pub max_attempts: u64,
-    /// Within this time; zero, or none given: since ever.
+    /// The window in which `max_attempts` is counted. Zero or `None` means unbounded.
     pub window: Option<Duration>,
 }
 
-/// Swarmkit's default restart delay.
+/// SwarmKit's default restart delay.
 pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(5);
 
 /// Where tasks may run.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Placement {
-    /// `node.role==manager`; all must hold.
+    /// Constraints such as `node.role==manager`. A node must satisfy all of them.
     pub constraints: Vec<String>,
-    /// Spread over the values of these, in turn (`node.labels.zone`).
+    /// Labels such as `node.labels.zone` to spread tasks over, in order of precedence.
     pub preferences: Vec<PlacementPreference>,
-    /// Platforms that the image runs on; empty: any.
+    /// The platforms that the image supports. Empty means any platform.
     pub platforms: Vec<Platform>,
-    /// At most so many tasks of the service on one node; 0: no limit.
+    /// The maximum number of the service's tasks per node, or 0 for no limit.
     pub max_replicas: u64,
 }
 
-/// A wish for where tasks run.
+/// A soft preference for where tasks run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PlacementPreference {
     /// Spread evenly over the values of a label.
     Spread {
-        /// `node.labels.zone`, `engine.labels.zone`.
+        /// The label, such as `node.labels.zone` or `engine.labels.zone`.
         descriptor: String,
     },
 }
@@ -356,9 +356,9 @@ pub enum PlacementPreference {
 /// A platform.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Platform {
-    /// `x86_64`; empty: any.
+    /// The CPU architecture, such as `x86_64`. Empty matches any.
     pub architecture: String,
-    /// `linux`; empty: any.
+    /// The operating system, such as `linux`. Empty matches any.
     pub os: String,
 }
 
@@ -367,70 +367,71 @@ pub struct Platform {
 pub struct TaskSpec {
     /// The container.
     pub container: ContainerSpec,
-    /// What it may use and needs.
+    /// Resource limits and reservations.
     pub resources: Option<ResourceRequirements>,
-    /// How it is replaced.
+    /// The restart policy.
     pub restart: Option<RestartPolicy>,
-    /// Where.
+    /// Placement constraints and preferences.
     pub placement: Option<Placement>,
     /// Networks.
     pub networks: Vec<NetworkAttachmentConfig>,
-    /// Where its output goes; `None`: the cluster's default.
+    /// The log driver, or `None` for the cluster's default.
     pub log_driver: Option<Driver>,
-    /// Raised to replace tasks although nothing else changed.
+    /// A counter that is incremented to replace tasks even though nothing else changed.
     pub force_update: u64,
-    /// `container` or empty; other runtimes are refused.
+    /// The runtime: `container` or empty. Other runtimes are rejected.
     #[serde(default)]
     pub runtime: String,
-    /// Instead of running `container`: only holds addresses on `networks` for a container that the node made itself.
+    /// If set, the task doesn't run `container`. It only reserves addresses on `networks` for a standalone container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attachment: Option<AttachmentSpec>,
 }
 
-/// A container that a user of a node attached to a network of the swarm (`docker run --network`, `docker network
-/// connect`): swarmkit's network attachment task.
+/// A standalone container attached to a swarm network with `docker run --network` or `docker network connect`. SwarmKit
+/// calls this a network attachment task.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct AttachmentSpec {
-    /// The container's id on its node, 64 hex digits.
+    /// The container's ID on its node, 64 hex digits.
     pub container_id: String,
 }
 
 /// A task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
-    /// Its id.
+    /// The task ID.
     pub id: TaskId,
-    /// Set by the store.
+    /// Metadata maintained by the store.
     pub meta: Meta,
-    /// Whose task; `None` for attachments ([`TaskSpec::attachment`]), which belong to nobody but their node.
+    /// The service that owns the task, or `None` for a network attachment ([`TaskSpec::attachment`]).
     pub service_id: Option<ServiceId>,
-    /// Which of its replicas, from 1; 0 for global services.
+    /// The replica slot, starting at 1. Always 0 for global services.
     pub slot: u64,
-    /// Where, once assigned; global tasks are made with it.
+    /// The node that the task is assigned to. Tasks of global services have one from creation.
     pub node_id: Option<NodeId>,
-    /// What it runs.
+    /// The task's specification.
     pub spec: Arc<TaskSpec>,
-    /// The service's `spec_version` that it was made from.
+    /// The service's `spec_version` when the task was created.
     pub spec_version: Version,
-    /// The service's name and labels at that time.
+    /// The service's name and labels when the task was created.
     pub service_annotations: Arc<Annotations>,
-    /// What was observed.
+    /// The observed status.
     pub status: TaskStatus,
-    /// What is wanted.
+    /// The state that the managers want the task to reach.
     pub desired_state: DesiredState,
-    /// Its attachments to networks.
+    /// The task's network attachments.
     pub networks: Vec<NetworkAttachment>,
-    /// Its service's endpoint when it was allocated.
+    /// The service's endpoint at the time the task was allocated.
     pub endpoint: Option<Arc<ServiceEndpoint>>,
-    /// Generic resources set aside for it.
+    /// The generic resources reserved for the task.
     #[serde(default)]
     pub assigned_resources: Vec<GenericResource>,
-    /// For jobs: the run that it belongs to.
+    /// The job run that the task belongs to, if its service is a job.
     pub job_iteration: Option<Version>,
 }
 
 impl Task {
-    /// The task's name: `web.1.<id>`, for global services `web.<node>.<id>`; for attachments the container's id.
+    /// Returns the task's name: `web.1.<id>`, `web.<node>.<id>` for a global service, or the container ID for a network
+    /// attachment.
     pub fn name(&self) -> String {
         if let Some(attachment) = &self.spec.attachment {
             return attachment.container_id.clone();

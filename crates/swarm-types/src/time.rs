@@ -1,4 +1,4 @@
-//! Points in time, as the core sees them: nanoseconds since the Unix epoch, handed in, never read from a clock.
+//! Timestamps in nanoseconds since the Unix epoch. The pure core receives them as input and never reads a clock.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,53 +15,53 @@ impl Timestamp {
     /// The epoch, which stands for "never".
     pub const ZERO: Self = Self(0);
 
-    /// From nanoseconds since the epoch.
+    /// Creates a timestamp from nanoseconds since the epoch.
     pub const fn from_nanos(nanos: i64) -> Self {
         Self(nanos)
     }
 
-    /// From whole seconds since the epoch.
+    /// Creates a timestamp from whole seconds since the epoch.
     pub const fn from_secs(secs: i64) -> Self {
         Self(secs.saturating_mul(1_000_000_000))
     }
 
-    /// Nanoseconds since the epoch.
+    /// Returns the number of nanoseconds since the epoch.
     pub const fn as_nanos(self) -> i64 {
         self.0
     }
 
-    /// This point later by `by`, at most the end of time.
+    /// Adds a duration, saturating at the maximum timestamp.
     #[must_use]
     pub fn plus(self, by: Duration) -> Self {
         Self(self.0.saturating_add(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX)))
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }
 
-    /// This point by a clock that was set `by` so many nanoseconds ahead, or back.
+    /// Shifts the timestamp by `by` nanoseconds, forward or backward, to follow a clock adjustment.
     #[must_use]
     pub const fn moved(self, by: i64) -> Self {
         Self(self.0.saturating_add(by))
     }
 
-    /// Whether no time was set.
+    /// Returns whether the timestamp is unset.
     pub const fn is_zero(self) -> bool {
         self.0 == 0
     }
 }
 
 impl fmt::Display for Timestamp {
-    /// RFC 3339 in UTC with nanoseconds, as Docker prints.
+    /// Formats as RFC 3339 in UTC with nanoseconds, like Docker.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stamp = jiff::Timestamp::from_nanosecond(i128::from(self.0)).map_err(|_| fmt::Error)?;
         fmt::Display::fmt(&stamp, f)
     }
 }
 
-/// A text that is no RFC 3339 time.
+/// The error returned when a string is not an RFC 3339 timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("'{0}' is not an RFC 3339 time")]
 pub struct InvalidTimestamp(pub String);

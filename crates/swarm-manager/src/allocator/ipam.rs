@@ -1,4 +1,4 @@
-//! The addresses of one subnet, each with its owner.
+//! Address allocation within one subnet.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,34 +10,34 @@ use crate::subnet::{hosts, numbers};
 /// The owner of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// The gateway, and addresses that the network's spec sets aside.
+    /// The network itself, which owns the gateway and the addresses that its spec reserves.
     Network,
-    /// A service's virtual address.
+    /// A service, which owns its virtual IP.
     Service(ServiceId),
-    /// A task's own.
+    /// A task.
     Task(TaskId),
-    /// The load balancer of a node.
+    /// A node's load balancer.
     Node(NodeId),
 }
 
-/// As far as this addresses are given out beyond the others in large subnets, so that those of IPv6 stay short.
+/// The maximum length of the free run that a new leader picks its starting address from. Keeps IPv6 addresses short.
 const WIDE: u128 = 4096;
 
-/// The addresses of one subnet.
+/// The addresses of one subnet and their owners.
 #[derive(Debug)]
 pub(super) struct Pool {
     pub subnet: Cidr,
-    /// The range of automatic addresses; users may ask for others of the subnet.
+    /// The range for automatic allocation. Users may request other addresses in the subnet.
     first: u128,
     last: u128,
     used: BTreeMap<u128, Owner>,
-    /// Addresses are given out in a circle, so that one that was just freed is not at once another's: connection
-    /// tracking and resolvers remember the old holder for a while.
+    /// The allocation cursor. Addresses are allocated round-robin so that a freed address isn't reused immediately,
+    /// because conntrack and resolvers remember the previous owner for a while.
     next: u128,
 }
 
 impl Pool {
-    /// A pool that gives addresses out of `range`, or of all the subnet.
+    /// Creates a pool that allocates from `range`, or from the whole subnet if `range` is `None`.
     pub fn new(subnet: Cidr, range: Option<Cidr>) -> Self {
         let (mut first, mut last) = hosts(subnet);
         if let Some(range) = range.filter(|range| range.prefix >= subnet.prefix && subnet.contains(range.address)) {
@@ -47,7 +47,7 @@ impl Pool {
         Self { subnet, first, last, used: BTreeMap::new(), next: first }
     }
 
-    /// A free address, not given to anybody yet.
+    /// Returns the next free address without claiming it.
     pub fn free(&self, also_taken: impl Fn(IpAddr) -> bool) -> Option<IpAddr> {
         if self.first > self.last {
             return None;
@@ -58,27 +58,31 @@ impl Pool {
         circle.find(free).map(|number| self.subnet.numbered(number))
     }
 
-    /// Whether an address of the subnet can be given out when it is asked for by name.
+    /// Returns whether a specific address in the subnet is available.
     pub fn is_free(&self, address: IpAddr) -> bool {
         let (first, last) = hosts(self.subnet);
         let number = Cidr::number(address);
         (first..=last).contains(&number) && !self.used.contains_key(&number)
     }
 
-    /// Takes note of an address of the subnet.
+    /// Marks an address as in use.
     pub fn claim(&mut self, address: IpAddr, owner: Owner) {
         self.used.entry(Cidr::number(address)).or_insert(owner);
     }
 
-    /// An address was given out: the circle goes on behind it. (Who is only taken note of anew, as a node is with each
-    /// change of its attachments, must not take the circle back.)
+    /// Moves the cursor past a newly allocated address.
+    ///
+    /// This is separate from `claim` because a node's addresses are claimed again whenever its attachments change, and
+    /// that must not rewind the cursor.
     pub fn pass(&mut self, address: IpAddr) {
         self.next = Cidr::number(address).wrapping_add(1);
     }
 
-    /// Goes on in the middle of the widest run of free addresses, with a new leader: where in the circle the former one was
-    /// is not known, and what that freed last, close to what it gave last, may still be in use on a node. `draw`: for
-    /// another address with each leader, as a short-lived one may have given out and freed addresses there.
+    /// Moves the cursor to near the middle of the longest run of free addresses. Called when a new leader starts.
+    ///
+    /// The previous leader's cursor is unknown, and the addresses that it freed last, which are close to those that it
+    /// allocated last, may still be in use on a node. `draw` varies the position between leaders, because a short-lived
+    /// leader may have allocated and freed addresses in the same run.
     pub fn move_on(&mut self, draw: u64) {
         let size = self.last.saturating_sub(self.first).saturating_add(1);
         let taken: Vec<u128> =
@@ -87,13 +91,13 @@ impl Pool {
         let runs = taken.iter().zip(after).map(|(taken, next)| (next - taken - 1, taken + 1));
         let (free, start) = runs.max_by_key(|(free, _)| *free).unwrap_or((size, 0));
         let free = free.min(WIDE);
-        // By Knuth's multiplicative hashing: neighbouring draws lie far apart.
+        // Knuth's multiplicative hash maps consecutive values of `draw` far apart.
         let draw = u128::from(draw.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
         let middle = free / 4 + draw % (free / 2).max(1);
         self.next = self.first.saturating_add(start.saturating_add(middle) % size);
     }
 
-    /// Frees an address if it is this owner's.
+    /// Frees an address if it belongs to `owner`.
     pub fn release(&mut self, address: IpAddr, owner: Owner) {
         let number = Cidr::number(address);
         if self.used.get(&number) == Some(&owner) {
@@ -101,7 +105,7 @@ impl Pool {
         }
     }
 
-    /// How many addresses are in use.
+    /// Returns the number of addresses in use.
     #[cfg(test)]
     pub fn in_use(&self) -> usize {
         self.used.len()

@@ -1,12 +1,11 @@
-//! Gives services, tasks and nodes what is scarce in the whole swarm: published ports, addresses, subnets, VXLAN ids.
+//! Allocates swarm-wide resources: published ports, IP addresses, subnets and VXLAN IDs.
 //!
-//! A task leaves NEW for PENDING here, once its service's endpoint and its own addresses are set aside. What is in use
-//! follows from the store alone: the allocator keeps an index of it, rebuilt by `start`, so nothing can leak. What is
-//! in proposals under way is tentative, and settled when the next actions are asked for.
+//! The allocator moves a task from `NEW` to `PENDING` once its service's endpoint and its own addresses are allocated.
+//! The store is the only source of truth. The allocator keeps an index of it, which `start` rebuilds, so nothing can
+//! leak. Allocations in an in-flight proposal are tentative until the next call to `poll_actions`.
 //!
-//! Each node has an address of its own on the ingress network and on every network that a task of it is on ([`nodes`]).
-//! Networks have IPv4 addresses, and IPv6 ones beside them where their spec asks for them: then tasks, nodes and services
-//! have one of each.
+//! Each node has an address on the ingress network and on every network that its tasks use ([`nodes`]). Networks always
+//! have IPv4 addresses. If the spec also enables IPv6, then tasks, nodes and services get one address of each family.
 
 mod ipam;
 mod networks;
@@ -28,43 +27,43 @@ use ipam::Owner;
 use networks::{NetworkError, Networks, Proposed, ingress, resolve};
 use ports::{PortError, Ports};
 
-/// The allocator. See the module.
+/// The component that allocates ports, addresses, subnets and VXLAN IDs. See the module documentation.
 #[derive(Debug, Default)]
 pub struct Allocator {
     ports: Ports,
     networks: Networks,
-    /// To be looked at.
+    /// Objects that need to be checked for missing allocations.
     new_networks: BTreeSet<NetworkId>,
     new_services: BTreeSet<ServiceId>,
     new_tasks: BTreeSet<TaskId>,
     new_nodes: BTreeSet<NodeId>,
-    /// Objects that could not be allocated. They are tried again when something is freed or added.
+    /// Objects that couldn't be allocated. They are retried when something is freed or added.
     stuck_networks: BTreeSet<NetworkId>,
     stuck_services: BTreeSet<ServiceId>,
     stuck_tasks: BTreeSet<TaskId>,
     stuck_nodes: BTreeSet<NodeId>,
-    /// What the last proposal was about: looked at again, in case it was dropped on the way. Tasks that came through leave it
-    /// in the order of the proposal.
+    /// The objects in the last proposal, which are checked again in case it was dropped. Tasks are removed in proposal
+    /// order as their allocations are applied.
     in_flight: VecDeque<ObjectId>,
 }
 
-/// Addresses that were set aside for one object.
+/// The addresses newly reserved for one object.
 type Fresh = Vec<(NetworkId, Vec<Cidr>)>;
 
-/// Why something has to wait.
+/// The reason that an allocation is blocked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum Wait {
     #[error(transparent)]
     Port(#[from] PortError),
     #[error(transparent)]
     Network(#[from] NetworkError),
-    /// Its service has no endpoint yet, and that is all.
+    /// The task is only waiting for its service's endpoint to be allocated.
     #[error("waiting for the service's endpoint")]
     Endpoint,
 }
 
 impl Allocator {
-    /// An allocator that leads nothing yet.
+    /// Creates an idle allocator.
     pub fn new() -> Self {
         Self::default()
     }
@@ -85,8 +84,10 @@ impl Allocator {
         }
     }
 
-    /// Frees virtual addresses, but for those that the service still has, or that its tasks stand behind: one of before an
-    /// update, or of a service that was removed, serves under the address that it was made with until it ends.
+    /// Frees the virtual IPs that neither the service nor any of its live tasks still uses.
+    ///
+    /// A task keeps serving on the virtual IP that it was created with until it terminates, even if its service is
+    /// updated or removed.
     fn release_virtual_ips(&mut self, service: ServiceId, endpoint: &ServiceEndpoint, store: &Store) {
         let current = || store.services().get(service).and_then(|service| service.endpoint.as_ref());
         let of_tasks = || store.service_tasks(service).filter(|task| !task.status.state.is_terminal());
@@ -125,7 +126,7 @@ impl Allocator {
         }
     }
 
-    /// Something was freed or added: what had to wait may go on.
+    /// Requeues all blocked objects after something was freed or added.
     fn unstick(&mut self) {
         self.new_networks.append(&mut self.stuck_networks);
         self.new_services.append(&mut self.stuck_services);
@@ -148,7 +149,8 @@ impl Allocator {
     }
 
     fn service_actions(&mut self, store: &Store, actions: &mut Vec<StoreAction>) {
-        // Ports that one proposal gives to two services would clash: the index must know the first before the second.
+        // Allocate ports for only one service per proposal. The index doesn't see them until the proposal is applied,
+        // so a second service could get the same ports.
         let mut ports_given = false;
         for id in std::mem::take(&mut self.new_services) {
             let Some(service) = store.services().get(id).filter(|service| !has_endpoint(service, store)) else {
@@ -170,7 +172,7 @@ impl Allocator {
         }
     }
 
-    /// The endpoint that a service's spec asks for, and the addresses of it that were set aside anew.
+    /// Allocates the endpoint that a service's spec requests. Also returns the newly reserved addresses.
     fn allocate_endpoint(&mut self, service: &Service, store: &Store) -> Result<(ServiceEndpoint, Fresh), Wait> {
         let spec = service.spec.endpoint.clone().unwrap_or_default();
         let before = service.endpoint.as_ref();
@@ -181,7 +183,7 @@ impl Allocator {
             return Ok((ServiceEndpoint { spec, ports, virtual_ips: Vec::new() }, fresh));
         }
         let networks = service_networks(service, store)?;
-        // What there is stays as it is, in the same order.
+        // Keep the existing virtual IPs, in the same order.
         let kept = before.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let mut virtual_ips: Vec<VirtualIp> =
             kept.filter(|vip| networks.iter().any(|network| network.id == vip.network_id)).cloned().collect();
@@ -211,7 +213,7 @@ impl Allocator {
     }
 
     fn task_actions(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
-        // Tasks of one service share its endpoint, which is looked at once.
+        // Cache the endpoints, because all tasks of a service share one.
         let mut endpoints = BTreeMap::new();
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.new_tasks.pop_first() else { break };
@@ -272,7 +274,7 @@ impl Allocator {
                 }
             }
         }
-        // An attachment's container is on its node already: there is nothing to schedule.
+        // An attachment's container is already on its node, so it skips scheduling.
         let (state, message) = match task.spec.attachment {
             Some(_) => (TaskState::Assigned, "attached to networks"),
             None => (TaskState::Pending, "pending task scheduling"),
@@ -288,10 +290,10 @@ impl Allocator {
         Ok(StoreAction::AllocateTask { id: task.id, read: task.meta.version, networks: attachments, endpoint, status })
     }
 
-    /// The endpoint that a service's new tasks stand behind, once it is what the service asks for.
+    /// Returns the endpoint for a service's new tasks, or an error if it doesn't match the service's spec yet.
     fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Wait> {
         if !has_endpoint(service, store) {
-            // Whatever holds the service up is the task's reason, too.
+            // If the service is blocked, report the same reason for the task.
             if self.stuck_services.contains(&service.id) {
                 let (_, fresh) = self.allocate_endpoint(service, store)?;
                 self.roll_back(&fresh);
@@ -447,7 +449,7 @@ impl Allocator {
             }
         }
         if awaits_allocation(new) {
-            // Its own waiting message is no reason to look again.
+            // Don't retry just because the allocator wrote its own error message to the task.
             if old.status.err == new.status.err {
                 self.stuck_tasks.remove(&new.id);
                 self.new_tasks.insert(new.id);
@@ -462,7 +464,7 @@ impl Allocator {
     }
 }
 
-/// What a task's status says while it waits.
+/// Returns the error message for the status of a blocked task.
 fn explain(wait: &Wait, store: &Store) -> String {
     match wait {
         Wait::Port(PortError::Taken { port, holder }) => {
@@ -477,8 +479,10 @@ fn awaits_allocation(task: &Task) -> bool {
     task.status.state == TaskState::New && task.desired_state <= DesiredState::Complete
 }
 
-/// Whether the service's endpoint is what its spec asks for. One that asks for nothing needs none: it is not written again
-/// after its creation, so that who read it just then can update it.
+/// Returns whether the service's endpoint matches its spec.
+///
+/// A service that requests nothing needs no endpoint. That avoids a second write right after creation, which would
+/// invalidate the version that a client has just read.
 fn has_endpoint(service: &Service, store: &Store) -> bool {
     let Some(endpoint) = &service.endpoint else {
         let spec = service.spec.endpoint.as_ref();
@@ -507,7 +511,7 @@ fn uses_mesh(service: &Service) -> bool {
     })
 }
 
-/// The networks that a service has a virtual address on.
+/// Returns the networks on which a service needs a virtual IP.
 fn service_networks<'a>(service: &Service, store: &'a Store) -> Result<Vec<&'a Network>, NetworkError> {
     let mut networks: Vec<&Network> = match uses_mesh(service) {
         true => vec![ingress(store).ok_or(NetworkError::NoIngress)?],

@@ -1,4 +1,4 @@
-//! Networks: their subnets, VXLAN ids and the addresses in use on each.
+//! Allocation of subnets, VXLAN IDs and addresses for each network.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -10,37 +10,37 @@ use crate::address_pools;
 use crate::store::Store;
 use crate::subnet::address_of;
 
-/// The option of a network's driver state that holds its VXLAN ids, one for each IPv4 subnet; the name is the overlay
-/// driver's.
+/// The overlay driver option that lists a network's VXLAN IDs, one per IPv4 subnet.
 pub(super) const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
-/// The first VXLAN id: those below are left to VLANs, as Docker does.
+/// The first VXLAN ID to allocate. Like Docker, we leave lower IDs to VLANs.
 const FIRST_VXLAN_ID: u32 = 4096;
-/// VXLAN ids have 24 bits.
+/// The last VXLAN ID. IDs have 24 bits.
 const LAST_VXLAN_ID: u32 = (1 << 24) - 1;
 
-/// Limits a network's own list of subnets.
+/// The maximum number of subnets in a network's spec.
 const MAX_SUBNETS: usize = 16;
 
-/// What is in use on the swarm's networks.
+/// An index of the subnets, addresses and VXLAN IDs in use.
 #[derive(Debug, Default)]
 pub(super) struct Networks {
     pools: BTreeMap<NetworkId, Vec<Pool>>,
     vxlan_ids: BTreeMap<u32, NetworkId>,
-    /// Where to look for the next VXLAN id: a network that was just removed may still be on some nodes.
+    /// The next VXLAN ID to try. IDs aren't reused immediately, because a removed network may still exist on some
+    /// nodes.
     next_vxlan_id: u32,
-    /// Addresses in proposals under way.
+    /// The addresses reserved by in-flight proposals.
     tentative: BTreeSet<(NetworkId, IpAddr)>,
 }
 
-/// What the networks of one proposal take. The index learns of it when the proposal is applied.
+/// The subnets and VXLAN IDs reserved by one proposal. They enter the index when the proposal is applied.
 #[derive(Debug, Default)]
 pub(super) struct Proposed {
     subnets: Vec<Cidr>,
     vxlan_ids: BTreeSet<u32>,
 }
 
-/// Why a network cannot be had.
+/// The reason that a network or an address can't be allocated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NetworkError {
     #[error("network {0} not found")]
@@ -61,16 +61,16 @@ pub(super) enum NetworkError {
     Overlap,
     #[error("{0}")]
     Subnet(#[from] InvalidCidr),
-    #[error("a network has at most {MAX_SUBNETS} subnets")]
+    #[error("a network can have at most {MAX_SUBNETS} subnets")]
     TooManySubnets,
-    #[error("no free VXLAN id is left")]
+    #[error("all VXLAN IDs are in use")]
     NoVxlanId,
-    #[error("VXLAN id {0} is in use or out of range")]
+    #[error("VXLAN ID {0} is in use or out of range")]
     VxlanIdTaken(String),
 }
 
 impl Networks {
-    /// Takes note of an allocated network.
+    /// Adds an allocated network to the index.
     pub fn claim_network(&mut self, network: &Network) {
         let Some(ipam) = &network.ipam else { return };
         self.pools.entry(network.id).or_insert_with(|| ipam.configs.iter().filter_map(pool).collect());
@@ -91,7 +91,7 @@ impl Networks {
         self.tentative.retain(|(of, _)| *of != network);
     }
 
-    /// With a new leader, once all that is in use was claimed; see [`Pool::move_on`].
+    /// Repositions every pool's cursor. A new leader calls this after claiming all addresses; see [`Pool::move_on`].
     pub fn move_on(&mut self, draw: u64) {
         self.pools.values_mut().flatten().for_each(|pool| pool.move_on(draw));
     }
@@ -116,20 +116,22 @@ impl Networks {
         self.pools.get_mut(&network)?.iter_mut().find(|pool| pool.subnet.contains(address))
     }
 
-    /// The last proposal was applied or dropped: what of it is in the store was claimed by its event.
+    /// Clears the tentative addresses after the last proposal was applied or dropped. Store events have already claimed
+    /// the ones that were applied.
     pub fn settle(&mut self) {
         self.tentative.clear();
     }
 
-    /// Takes back what was set aside for an object of which the rest could not be allocated.
+    /// Releases the tentative addresses of an object whose allocation failed partway.
     pub fn roll_back(&mut self, network: NetworkId, addresses: &[Cidr]) {
         for cidr in addresses {
             self.tentative.remove(&(network, cidr.address));
         }
     }
 
-    /// Sets addresses aside, with prefix lengths: an IPv4 one, and an IPv6 one where the network has these. None where
-    /// the network is each node's own (`host`). `asked`: addresses to have rather than any.
+    /// Tentatively reserves an IPv4 address, and an IPv6 address if the network supports it.
+    ///
+    /// Returns no addresses for a node-local network such as `host`. `asked` lists specific addresses to use.
     pub fn allocate(&mut self, network: &Network, asked: &[String]) -> Result<Vec<Cidr>, NetworkError> {
         let name = || network.spec.annotations.name.clone();
         let pools = self.pools.get(&network.id).ok_or_else(|| NetworkError::NotAllocated(name()))?;
@@ -161,7 +163,7 @@ impl Networks {
         Ok(addresses)
     }
 
-    /// A network with its subnets, gateways and VXLAN ids.
+    /// Returns a copy of the network with its subnets, gateways and VXLAN IDs allocated.
     pub fn allocate_network(
         &self,
         network: &Network,
@@ -170,7 +172,7 @@ impl Networks {
     ) -> Result<Network, NetworkError> {
         let mut allocated = network.clone();
         if !is_overlay(network) {
-            // `host`, `bridge` and the like belong to each node.
+            // Networks such as `host` and `bridge` are node-local and need no allocation.
             allocated.ipam = Some(IpamOptions::default());
             allocated.driver_state = network.spec.driver.clone();
             return Ok(allocated);
@@ -180,7 +182,7 @@ impl Networks {
             return Err(NetworkError::TooManySubnets);
         }
         if ipam.configs.iter().all(is_ipv6) {
-            // An IPv6 subnet alone still leaves the IPv4 one to us.
+            // The network needs an IPv4 subnet even if the user only specified IPv6.
             ipam.configs.insert(0, IpamConfig::default());
         }
         if network.spec.ipv6 && !ipam.configs.iter().any(is_ipv6) {
@@ -213,7 +215,7 @@ impl Networks {
         known.chain(proposed.subnets.iter().copied())
     }
 
-    /// One for each IPv4 subnet: those that the network's options ask for, then the first free ones.
+    /// Chooses one VXLAN ID per IPv4 subnet: first those requested in the driver options, then the next free ones.
     fn choose_vxlan_ids(&self, network: &Network, count: usize, proposed: &Proposed) -> Result<Vec<u32>, NetworkError> {
         let mut ids: Vec<u32> = Vec::new();
         let free = |id: u32| !self.vxlan_ids.contains_key(&id) && !proposed.vxlan_ids.contains(&id);
@@ -229,13 +231,13 @@ impl Networks {
         if ids.len() < count { Err(NetworkError::NoVxlanId) } else { Ok(ids) }
     }
 
-    /// Whether nothing is set aside that nobody has.
+    /// Returns whether no tentative addresses remain.
     #[cfg(test)]
     pub fn is_settled(&self) -> bool {
         self.tentative.is_empty()
     }
 
-    /// How many addresses are in use on a network, the gateway included.
+    /// Returns the number of addresses in use on a network, including the gateway.
     #[cfg(test)]
     pub fn in_use(&self, network: NetworkId) -> usize {
         self.pools.get(&network).into_iter().flatten().map(Pool::in_use).sum()
@@ -246,7 +248,7 @@ fn is_ipv6(config: &IpamConfig) -> bool {
     config.subnet.contains(':')
 }
 
-/// The addresses of an allocated subnet, with those set aside that are the network's own.
+/// Creates the pool for an allocated subnet, with the gateway and reserved addresses already claimed.
 fn pool(config: &IpamConfig) -> Option<Pool> {
     let mut pool = Pool::new(config.subnet.parse::<Cidr>().ok()?.network(), config.range.parse().ok());
     let own = std::iter::once(&config.gateway).chain(config.reserved.values());
@@ -258,7 +260,7 @@ fn pool(config: &IpamConfig) -> Option<Pool> {
     Some(pool)
 }
 
-/// Chooses what a subnet's config leaves open, and says what it takes.
+/// Fills in a config's missing subnet and gateway, and returns the subnet.
 fn complete(config: &mut IpamConfig, used: &[Cidr], store: &Store) -> Result<Cidr, NetworkError> {
     let subnet = if config.subnet.is_empty() {
         address_pools::free_ipv4(store, used).ok_or(NetworkError::NoSubnet)?
@@ -271,32 +273,33 @@ fn complete(config: &mut IpamConfig, used: &[Cidr], store: &Store) -> Result<Cid
     };
     config.subnet = subnet.to_string();
     if config.gateway.is_empty() {
-        // Docker takes the first address of the range where there is one, be it the last one but a few.
+        // If a range is given, Docker uses its first address as the gateway, even if that is near the end of the
+        // subnet.
         let gateway = pool(config).and_then(|pool| pool.free(|_| false));
         config.gateway = gateway.ok_or_else(|| NetworkError::NoAddress(config.subnet.clone()))?.to_string();
     }
     Ok(subnet)
 }
 
-/// The VXLAN ids that a driver's options list.
+/// Returns the VXLAN IDs listed in a driver's options.
 fn vxlan_ids(driver: Option<&Driver>) -> impl Iterator<Item = &str> {
     let list = driver.and_then(|driver| driver.options.get(VXLAN_OPTION));
     list.into_iter().flat_map(|list| list.split(',')).map(str::trim).filter(|text| !text.is_empty())
 }
 
-/// The network that an attachment names, by id or name.
+/// Looks up an attachment's target network by ID or name.
 pub(super) fn resolve<'a>(store: &'a Store, target: &str) -> Result<&'a Network, NetworkError> {
     let by_id = target.parse::<NetworkId>().ok().and_then(|id| store.networks().get(id));
     let network = by_id.or_else(|| store.networks().by_name(target));
     network.map(|n| n.as_ref()).ok_or_else(|| NetworkError::NotFound(target.chars().take(64).collect()))
 }
 
-/// Whether a network spans nodes, as opposed to one that each node has of its own (`host`, `bridge`).
+/// Returns whether a network spans nodes, unlike the node-local `host` and `bridge` networks.
 pub(super) fn is_overlay(network: &Network) -> bool {
     network.driver_name() == "overlay"
 }
 
-/// The routing mesh's own network, where there is one.
+/// Returns the ingress network, if there is one.
 pub(super) fn ingress(store: &Store) -> Option<&Network> {
     store.networks().iter().find(|network| network.spec.ingress && !network.pending_delete).map(|n| n.as_ref())
 }

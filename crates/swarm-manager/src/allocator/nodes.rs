@@ -1,6 +1,7 @@
-//! The nodes' own addresses: on the ingress network, and on each overlay network that a task of the node is on.
+//! Allocates each node's load balancer addresses: one on the ingress network and one on each overlay network that its
+//! tasks use.
 //!
-//! A node sends connections to virtual addresses on from there, so that the answers come back through it.
+//! A node forwards connections to virtual IPs from these addresses, so that replies return through it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +30,7 @@ impl Allocator {
         }
     }
 
-    /// Brings nodes' attachments in line with the tasks that they have.
+    /// Reconciles each node's attachments with the networks that its tasks use.
     pub(super) fn node_actions(&mut self, store: &Store, actions: &mut Vec<StoreAction>) {
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.new_nodes.pop_first() else { break };
@@ -40,7 +41,7 @@ impl Allocator {
                     Some(kept) => kept.clone(),
                     None => match self.networks.allocate(network, &[]) {
                         Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
-                        // Its tasks run all the same; without an address they reach no virtual ones from here.
+                        // The node's tasks still run, but they can't reach virtual IPs until it has an address.
                         Err(_) => {
                             self.stuck_nodes.insert(id);
                             continue;
@@ -57,8 +58,8 @@ impl Allocator {
     }
 }
 
-/// The networks on which a node has an address: allocated overlays of tasks that have not ended, and the ingress
-/// network. (A task of a global service counts before it is assigned: it has its node from the beginning.)
+/// Returns the networks on which a node needs an address: the ingress network and the allocated overlays of its live
+/// tasks. Global tasks count even before they are assigned, because they are created with a node.
 fn wanted(node: NodeId, store: &Store) -> Vec<&Network> {
     let tasks = store.node_tasks(node).filter(|task| !task.status.state.is_terminal());
     let of_tasks: BTreeSet<NetworkId> = tasks.flat_map(|task| task.networks.iter().map(|a| a.network_id)).collect();

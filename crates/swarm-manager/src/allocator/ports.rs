@@ -1,10 +1,10 @@
-//! Published ports of the routing mesh: one service each, over the whole swarm.
+//! Allocation of routing mesh ports. Each port belongs to one service across the whole swarm.
 
 use std::collections::BTreeMap;
 
 use swarm_types::*;
 
-/// Where ports are taken from that a service leaves open: swarmkit's range, below the ephemeral ports of Linux.
+/// The range for dynamically assigned ports. It matches SwarmKit's and is below Linux's ephemeral ports.
 const DYNAMIC: std::ops::RangeInclusive<u16> = 30_000..=32_767;
 
 /// The service that holds each published port.
@@ -13,24 +13,24 @@ pub(super) struct Ports {
     used: BTreeMap<(PortProtocol, u16), ServiceId>,
 }
 
-/// A port that cannot be had.
+/// The reason that a port can't be allocated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum PortError {
     #[error("port '{port}' is already in use by service {holder} as an ingress port")]
     Taken { port: u16, holder: ServiceId },
-    #[error("no published port is free between {} and {}", DYNAMIC.start(), DYNAMIC.end())]
+    #[error("cannot assign a published port: all ports from {} to {} are in use", DYNAMIC.start(), DYNAMIC.end())]
     Exhausted,
 }
 
 impl Ports {
-    /// Takes note of what a service has.
+    /// Marks a service's ports as in use.
     pub fn claim(&mut self, service: ServiceId, endpoint: &ServiceEndpoint) {
         for port in mesh_ports(&endpoint.ports) {
             self.used.entry((port.protocol, port.published_port)).or_insert(service);
         }
     }
 
-    /// Frees what a service has.
+    /// Frees a service's ports.
     pub fn release(&mut self, service: ServiceId, endpoint: &ServiceEndpoint) {
         for port in mesh_ports(&endpoint.ports) {
             let key = (port.protocol, port.published_port);
@@ -40,13 +40,13 @@ impl Ports {
         }
     }
 
-    /// How many ports are held.
+    /// Returns the number of ports in use.
     #[cfg(test)]
     pub fn in_use(&self) -> usize {
         self.used.len()
     }
 
-    /// The ports that a service gets for what its spec asks. Numbers that it was given before stay its own.
+    /// Allocates the ports that a service's spec requests. Previously assigned ports keep their numbers.
     pub fn allocate(
         &self,
         service: ServiceId,
@@ -111,7 +111,7 @@ mod tests {
         assert_eq!(first, [port(80, 30_000), port(443, 30_001)]);
         ports.claim(WEB, &endpoint(first.clone()));
         assert_eq!(ports.allocate(DB, &[port(80, 0)], &[]).unwrap(), [port(80, 30_002)]);
-        // After the first was given up, the second keeps its number.
+        // The second port keeps its number after the first is removed.
         assert_eq!(ports.allocate(WEB, &[port(443, 0)], &first).unwrap(), [port(443, 30_001)]);
     }
 

@@ -1,4 +1,4 @@
-//! Facts about the allocator: a store, and the allocator's proposals applied to it.
+//! Tests that run the allocator against a store and apply its proposals.
 #![allow(clippy::unwrap_used)]
 
 mod leaks;
@@ -104,20 +104,20 @@ impl Swarm {
             }
             self.apply(actions);
         }
-        panic!("the allocator never comes to rest");
+        panic!("the allocator did not converge");
     }
 
     fn task(&self, bits: u128) -> &Task {
         self.store.tasks().get(TaskId::from_bits(bits)).unwrap()
     }
 
-    /// A node's own addresses.
+    /// Returns a node's load balancer addresses.
     fn addresses(&self, bits: u128) -> Vec<String> {
         let node = self.store.nodes().get(NodeId::from_bits(bits)).unwrap();
         node.attachments.values().flat_map(|attachment| &attachment.addresses).map(Cidr::to_string).collect()
     }
 
-    /// The scheduler's part.
+    /// Assigns a task to a node, as the scheduler would.
     fn place(&mut self, task: u128, node: u128) {
         let current = self.task(task);
         let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
@@ -219,7 +219,7 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24", "10.0.1.4/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
 
-    // A new leader leaves everything as it is.
+    // A new leader changes nothing.
     swarm.allocator.start(Timestamp::ZERO, &swarm.store);
     let index = swarm.index;
     swarm.settle();
@@ -297,7 +297,8 @@ fn a_new_leader_knows_what_is_in_use() {
     assert_eq!(swarm.endpoint(3).ports[0].published_port, 30_001);
 }
 
-/// Seeds 910143, 910371 and 911037 of the simulator: the node whose task had the address still used it.
+/// Regression test for simulator seeds 910143, 910371 and 911037, where an address was reallocated while the old task's
+/// node was still using it.
 #[test]
 fn a_new_leader_gives_out_no_address_that_was_just_freed() {
     let web = service(1, "web", Vec::new(), &["front"]);
@@ -310,7 +311,7 @@ fn a_new_leader_gives_out_no_address_that_was_just_freed() {
         swarm.settle();
         let given = tasks.map(|bits| swarm.task(bits).networks[0].addresses[0]);
         assert!(given.iter().all(|address| !freed.contains(address)), "{given:?} of {freed:?}");
-        // The newest ones go, so that nothing in the store tells of their addresses.
+        // Remove the newest tasks so that the store has no record of their addresses.
         swarm.apply(
             tasks[1..].iter().map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(*bits)))).collect(),
         );
@@ -320,7 +321,7 @@ fn a_new_leader_gives_out_no_address_that_was_just_freed() {
     }
 }
 
-/// A node is taken note of anew with each change of its attachments: its old address is no news.
+/// A node's addresses are claimed again whenever its attachments change. That must not rewind the allocation cursor.
 #[test]
 fn addresses_go_on_in_their_circle_when_a_node_changes() {
     let (front, back) = (network(2, "front"), network(3, "back"));
@@ -342,11 +343,11 @@ fn addresses_go_on_in_their_circle_when_a_node_changes() {
     assert_ne!(run(&mut swarm, 4, &web), freed);
 }
 
-/// Seed 215 of the simulator: a task was given the virtual address that others still served under.
+/// Regression test for simulator seed 215, where a task was given a virtual IP that other tasks were still serving on.
 #[test]
 fn a_virtual_address_is_nobody_elses_before_the_last_task_behind_it_has_ended() {
     for removed in [false, true] {
-        // Two addresses beside the gateway's and the task's own.
+        // Use a tiny subnet so that the network fills up.
         let mut front = network(2, "front");
         let configs = vec![IpamConfig { subnet: "10.0.1.0/29".into(), ..IpamConfig::default() }];
         front.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
@@ -370,7 +371,7 @@ fn a_virtual_address_is_nobody_elses_before_the_last_task_behind_it_has_ended() 
             let made = swarm.store.services().get(ServiceId::from_bits(bits)).unwrap();
             made.endpoint.as_ref().map(|endpoint| endpoint.virtual_ips[0].address)
         };
-        // A new leader knows it, too.
+        // A new leader must also keep the virtual IP reserved.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
         let others: Vec<_> = (10..16).filter_map(|bits| given(&mut swarm, bits)).collect();
         assert_eq!(others.len(), 3, "{others:?}: the network is full");
@@ -381,6 +382,10 @@ fn a_virtual_address_is_nobody_elses_before_the_last_task_behind_it_has_ended() 
             .filter_map(|bits| swarm.store.services().get(ServiceId::from_bits(bits))?.endpoint.clone())
             .flat_map(|endpoint| endpoint.virtual_ips.into_iter().map(|vip| vip.address))
             .collect();
-        assert_eq!((addresses.len(), addresses.contains(&vip)), (5, true), "those that waited have it: {addresses:?}");
+        assert_eq!(
+            (addresses.len(), addresses.contains(&vip)),
+            (5, true),
+            "the blocked services should get the freed addresses: {addresses:?}"
+        );
     }
 }

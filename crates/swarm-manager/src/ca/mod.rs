@@ -1,8 +1,8 @@
-//! The pure part of the certificate authority: join tokens and the roles that they give, and how unlock keys are written.
+//! The pure part of the certificate authority: join tokens, the roles that they grant, and the unlock key format.
 //!
-//! A token is `SWMTKN-1-<digest>-<secret>`: the digest pins the root certificate for the joiner, the secret proves to
-//! the managers that the joiner was invited, and says to which role. Drawing secrets and signing certificates happen
-//! at the edge, with a cryptographic source.
+//! A token has the form `SWMTKN-1-<digest>-<secret>`. The digest pins the root certificate for the joining node. The
+//! secret proves to the managers that the node may join, and determines its role. The I/O layer generates secrets and
+//! signs certificates, using a cryptographic random source.
 
 mod rotation;
 
@@ -12,13 +12,13 @@ use swarm_types::{Cluster, NodeRole, SecretBytes, SecretString};
 
 pub use rotation::RootRotator;
 
-/// Digits of the root's digest in a token: 256 bits in base 36.
+/// The length of the root digest in a token: 256 bits in base 36.
 pub const DIGEST_DIGITS: usize = 50;
 
-/// Digits of a token's secret: 128 bits in base 36.
+/// The length of a token's secret: 128 bits in base 36.
 pub const SECRET_DIGITS: usize = 25;
 
-/// A join token, taken apart.
+/// A parsed join token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinToken {
     /// The root certificate's digest, 50 base-36 digits.
@@ -27,13 +27,13 @@ pub struct JoinToken {
     pub secret: SecretString,
 }
 
-/// A text that is no join token. Does not repeat the text: it may be a token with one wrong character.
+/// The error returned for a malformed join token. It omits the input, which may be a real token with a typo.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid join token")]
 pub struct InvalidToken;
 
 impl JoinToken {
-    /// Takes a token apart.
+    /// Parses a join token.
     pub fn parse(text: &str) -> Result<Self, InvalidToken> {
         let mut parts = text.trim().split('-');
         let (Some("SWMTKN"), Some("1"), Some(digest), Some(secret), None) =
@@ -48,35 +48,35 @@ impl JoinToken {
     }
 }
 
-/// The token of this digest and secret.
+/// Formats a join token from its digest and secret.
 pub fn format_token(digest: &str, secret: &SecretString) -> SecretString {
     SecretString(format!("SWMTKN-1-{digest}-{}", secret.0))
 }
 
-/// What an unlock key begins with; the number is the format's.
+/// The prefix of an unlock key, including the format version.
 const UNLOCK_KEY: &str = "SWMKEY-1-";
 
-/// An unlock key as people keep it; empty for none.
+/// Formats an unlock key for display. Returns an empty string if `key` is empty.
 pub fn format_unlock_key(key: &[u8]) -> String {
     if key.is_empty() { String::new() } else { format!("{UNLOCK_KEY}{}", STANDARD_NO_PAD.encode(key)) }
 }
 
-/// The reverse; `None` for a text that is no unlock key.
+/// Parses an unlock key, or returns `None` if it is malformed.
 pub fn parse_unlock_key(text: &str) -> Option<SecretBytes> {
     STANDARD_NO_PAD.decode(text.strip_prefix(UNLOCK_KEY)?).ok().map(SecretBytes)
 }
 
-/// The digest part of the tokens of a root certificate: its SHA-256 as 50 base-36 digits.
+/// Encodes a root certificate's SHA-256 as the digest part of a token (50 base-36 digits).
 pub fn token_digest(sha256: [u8; 32]) -> String {
     base36_digits(&sha256, DIGEST_DIGITS)
 }
 
-/// 16 random bytes as the secret part of a token.
+/// Encodes 16 random bytes as the secret part of a token.
 pub fn token_secret(random: [u8; 16]) -> SecretString {
     SecretString(base36_digits(&random, SECRET_DIGITS))
 }
 
-/// The bytes of a digest that is written `sha256:<hex>`.
+/// Parses a digest of the form `sha256:<hex>`.
 pub(crate) fn sha256_of(digest: &str) -> Option<[u8; 32]> {
     let hex = digest.strip_prefix("sha256:")?;
     if hex.len() != 64 || !hex.is_ascii() {
@@ -89,7 +89,7 @@ pub(crate) fn sha256_of(digest: &str) -> Option<[u8; 32]> {
     Some(bytes)
 }
 
-/// A big-endian number in base 36, padded to `digits`.
+/// Encodes a big-endian number in base 36, zero-padded to `digits`.
 fn base36_digits(bytes: &[u8], digits: usize) -> String {
     let mut number = bytes.to_vec();
     let mut text = vec![b'0'; digits];
@@ -109,7 +109,8 @@ fn base36(text: &str, digits: usize) -> bool {
     text.len() == digits && text.bytes().all(|b| b.is_ascii_digit() || b.is_ascii_lowercase())
 }
 
-/// The role that a token gives in this swarm, if it is one of its tokens. Takes the same time for any wrong token.
+/// Returns the role that a token grants, or `None` if it isn't one of this swarm's tokens. Uses a constant-time
+/// comparison.
 pub fn role_for_token(cluster: &Cluster, token: &str) -> Option<NodeRole> {
     let tokens = &cluster.root_ca.join_tokens;
     let worker = same(token, &tokens.worker.0);

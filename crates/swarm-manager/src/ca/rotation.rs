@@ -1,9 +1,9 @@
-//! The end of a root's rotation (`docker swarm ca --rotate`).
+//! Completes a root CA rotation (`docker swarm ca --rotate`).
 //!
-//! Once there is a new root, it signs all certificates, with a cross-signed copy of itself beside them: so they are good for those
-//! that trust the old root and for those that trust the new one. The dispatcher has every node ask for a new certificate. When all
-//! have one, nobody needs the old root: the new one takes its place here, and the nodes learn to trust it from their sessions.
-//! A node that is down holds that up until it comes back or is removed, as it would be locked out.
+//! During a rotation, the new root signs all certificates and includes a cross-signed copy of itself, so they are valid
+//! under both the old and the new root. The dispatcher asks every node to renew its certificate. Once all nodes have
+//! done so, this component replaces the old root, and nodes receive the new trust root through their sessions. A node
+//! that is down blocks the rotation until it returns or is removed, because it would otherwise be locked out.
 
 use std::sync::Arc;
 
@@ -12,10 +12,10 @@ use swarm_types::*;
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
 
-/// Puts the new root in the old one's place.
+/// The component that replaces the old root CA at the end of a rotation.
 #[derive(Debug, Default)]
 pub struct RootRotator {
-    /// Whether a node or the swarm changed since the last look.
+    /// Whether a node or the cluster has changed since the last check.
     changed: bool,
 }
 
@@ -47,7 +47,7 @@ impl Component for RootRotator {
     }
 }
 
-/// The swarm with its new root alone, if nobody needs the old one any more.
+/// Returns the cluster with the new root installed, or `None` if a node still depends on the old root.
 fn finished(store: &Store) -> Option<Cluster> {
     let cluster = store.cluster()?;
     let new = cluster.root_ca.rotation.as_ref()?;

@@ -1,8 +1,8 @@
-//! A group of one, made from what a member of a larger group has on its disk: for an operator who has lost the majority
-//! for good, and says so.
+//! Creates a single-member Raft group from one member's disk state, to recover from a permanent loss of quorum
+//! (`--force-new-cluster`).
 //!
-//! Everything in the log counts, also what this member does not know to be committed: it may have been acknowledged to a
-//! user, and had this member been elected, it would have committed it.
+//! Every log entry is kept, even if this member doesn't know that it was committed. The entry may have been
+//! acknowledged to a user, and this member would have committed it if it had been elected.
 
 use std::collections::BTreeSet;
 
@@ -11,21 +11,22 @@ use raft::eraftpb::{ConfChange, Entry, EntryType, Snapshot};
 use super::{Consensus, ConsensusError, Member, PersistedState, SnapshotData, decode, parse};
 use crate::store::{Proposal, StoreSnapshot};
 
-/// What a member's disk holds, decoded.
+/// The decoded Raft state from a member's disk.
 #[derive(Debug)]
 pub struct Remains {
     /// The objects as of the snapshot.
     pub store: StoreSnapshot,
-    /// What came after it, with the indexes in the log.
+    /// The proposals after the snapshot, with their log indexes.
     pub proposals: Vec<(u64, Proposal)>,
-    /// All who ever were in the group, as far as the disk tells.
+    /// The Raft IDs of all past and present members recorded on the disk.
     members: BTreeSet<u64>,
     last: u64,
     term: u64,
 }
 
 impl Remains {
-    /// Reads a member's state. One that has not received any is refused: there is nothing to go on with.
+    /// Decodes a member's persisted state. Fails if the member never received a snapshot, because there is nothing to
+    /// recover.
     pub fn read(state: &PersistedState) -> Result<Self, ConsensusError> {
         let Some(persisted) = &state.snapshot else {
             return Err(ConsensusError::Raft("this manager has not received the swarm's state yet".to_owned()));
@@ -55,12 +56,13 @@ impl Remains {
         Ok(remains)
     }
 
-    /// The index in the log that the new group begins with.
+    /// Returns the log index at which the new group starts.
     pub fn next_index(&self) -> u64 {
         self.last + 1
     }
 
-    /// The state of a group of one that holds `store`. Its term is newer than any that this member heard of.
+    /// Returns the persisted state of a single-member group that holds `store`. Its term is higher than any that this
+    /// member has seen.
     pub fn state_of_one(
         self,
         raft_id: u64,

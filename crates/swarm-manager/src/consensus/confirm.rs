@@ -1,8 +1,9 @@
-//! Whether this member still leads, asked of the others.
+//! Confirms with the other members that this member is still the leader.
 //!
-//! A leader that was deposed while it is cut off does not know yet. Where its word must hold without a new entry in the
-//! log, it asks the other members by heartbeats that carry the question's number (the library's read index), and counts
-//! the answers itself: the library wants a majority, which a member that waits for this very answer may be part of.
+//! A partitioned leader doesn't know that it has been deposed. When it must give an authoritative answer without
+//! appending to the log, it sends heartbeats that carry a serial number (the `raft` crate's read index). It counts the
+//! responses itself, because the crate waits for a majority, which may include the very member that is waiting for the
+//! answer.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::{Consensus, ConsensusError};
 
-/// A question, and who answered it in the term in which it was asked.
+/// A pending leadership check and the members that responded in the same term.
 #[derive(Debug)]
 pub(super) struct Confirmation {
     serial: u64,
@@ -19,7 +20,7 @@ pub(super) struct Confirmation {
 }
 
 impl Consensus {
-    /// Asks the others whether this member still leads. `serial` names the question; a new one replaces the former.
+    /// Starts a leadership check identified by `serial`, replacing any pending check.
     pub fn ask_confirmation(&mut self, serial: u64) -> Result<(), ConsensusError> {
         if !self.is_leader() {
             return Err(ConsensusError::NotLeader);
@@ -29,7 +30,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// With every tick: the library stops repeating a question once any majority has answered.
+    /// Resends the pending check. Called on every tick, because the `raft` crate stops resending once any majority has
+    /// responded.
     pub(super) fn repeat_question(&mut self) {
         let term = self.term();
         if let Some(question) = self.confirmation.as_ref().filter(|question| question.term == term) {
@@ -37,16 +39,18 @@ impl Consensus {
         }
     }
 
-    /// Whether nobody else can have been elected before the question of this number was asked, whatever `except` says: a
-    /// member that may have lost its disk, and so forgotten whom it voted for. The question is then done with.
+    /// Returns whether no other leader can have been elected before check `serial` started, and if so, clears the
+    /// check.
+    ///
+    /// Responses from `except` are ignored, because that member may have lost its disk and forgotten its vote.
     pub fn take_confirmation(&mut self, serial: u64, except: u64) -> bool {
         let Some(question) = self.confirmation.as_ref().filter(|question| question.serial == serial) else {
             return false;
         };
         let known = |id: &&u64| **id != except && self.members.contains_key(id);
         let others = question.by.iter().filter(known).count();
-        // Another leader needs a majority of n: at least n / 2 of the others without `except` and without this member.
-        // Of those there are n - 2, so (n - 1) / 2 of them share at least one with each such majority.
+        // Another leader needs a majority of the n members, so at least n / 2 votes from the n - 2 members other than
+        // this one and `except`. Any (n - 1) / 2 of those members overlap with every such majority.
         let enough = others >= (self.members.len().saturating_sub(1)) / 2;
         let confirmed = enough && self.is_leader() && question.term == self.term();
         if confirmed {
@@ -55,7 +59,7 @@ impl Consensus {
         confirmed
     }
 
-    /// Looks whether a message answers the question.
+    /// Records the sender if the message is a response to the pending check.
     pub(super) fn note_confirmation(&mut self, message: &Message) {
         if let Some(question) = &mut self.confirmation
             && message.get_msg_type() == MessageType::MsgHeartbeatResponse

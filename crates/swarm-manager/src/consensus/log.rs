@@ -1,17 +1,17 @@
-//! The raft log in memory: what the `raft` crate reads back. Disk is the edge's business (see [`super::Persist`]).
+//! The in-memory Raft log that the `raft` crate reads from. The I/O layer writes it to disk (see [`super::Persist`]).
 
 use std::collections::VecDeque;
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
-/// Entries after the last snapshot (and some before it, for slow followers), and that snapshot.
+/// The latest snapshot and the entries after it, plus some earlier entries for slow followers.
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub hard_state: HardState,
     pub conf_state: ConfState,
     pub snapshot: Snapshot,
-    /// Index and term just before the first entry.
+    /// The index and term that precede the first entry.
     before: (u64, u64),
     entries: VecDeque<Entry>,
 }
@@ -32,7 +32,7 @@ impl Log {
         self.snapshot = snapshot;
     }
 
-    /// Adds entries; those that stand at the same indexes or later go.
+    /// Appends entries, replacing any existing entries at the same or later indexes.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
         let keep = first.index.saturating_sub(self.before.0 + 1);
@@ -40,7 +40,7 @@ impl Log {
         self.entries.extend(entries.iter().filter(|entry| entry.index > self.before.0).cloned());
     }
 
-    /// Forgets entries up to and with `index`.
+    /// Discards entries up to and including `index`.
     pub fn compact(&mut self, index: u64) {
         while let Some(entry) = self.entries.front()
             && entry.index <= index

@@ -1,9 +1,9 @@
-//! Agreement on the log by the `raft` crate (Ongaro and Ousterhout, "In Search of an Understandable Consensus
-//! Algorithm"), driven sans-IO: time comes in as ticks, messages and disk writes go out as data.
+//! Log replication with the `raft` crate (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm"),
+//! driven sans-I/O: time comes in as ticks, and messages and disk writes go out as data.
 //!
-//! The edge writes each [`Persist`] to disk, in order, and then calls [`Consensus::persisted`]. Only then are the
-//! messages that depend on it sent and the entries counted as this member's. What this leaves out: the meaning of the
-//! entries ([`crate::store`]), encoding on the wire between machines, and disk formats.
+//! The I/O layer writes each [`Persist`] to disk in order and then calls [`Consensus::persisted`]. Only then are
+//! dependent messages sent and the entries counted as stored on this member. This module doesn't interpret entries (see
+//! [`crate::store`]) and doesn't define the wire or disk formats.
 
 mod alone;
 mod confirm;
@@ -22,29 +22,29 @@ pub use alone::Remains;
 use confirm::Confirmation;
 use log::Log;
 
-/// What must be on disk before [`Consensus::persisted`] is called with `number`.
+/// A write that must be on disk before [`Consensus::persisted`] is called with its `number`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Persist {
-    /// Names this write; rising.
+    /// The increasing sequence number of this write.
     pub number: u64,
     /// A snapshot that replaces everything written before it up to its index (see [`PersistedSnapshot::reset`]).
     pub snapshot: Option<PersistedSnapshot>,
-    /// How many snapshots the operator wants kept beside that one.
+    /// The number of older snapshots to keep in addition to this one.
     pub old_snapshots: u64,
-    /// Entries to append; an entry replaces all with the same or a later index.
+    /// The entries to append. An entry replaces all entries with the same or a later index.
     pub entries: Vec<PersistedEntry>,
     /// Term, vote and commit index, if they changed.
     pub hard_state: Option<PersistedHardState>,
-    /// Whether the write must reach the disk (`fsync`) before it counts.
+    /// Whether the write must be flushed with `fsync` before it is reported as persisted.
     pub sync: bool,
 }
 
 /// One entry of the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PersistedEntry {
-    /// Its index in the log.
+    /// The entry's index in the log.
     pub index: u64,
-    /// The term of the leader that made it.
+    /// The term of the leader that created the entry.
     pub term: u64,
     /// The encoded entry.
     #[serde(with = "serde_bytes_compat")]
@@ -56,23 +56,23 @@ pub struct PersistedEntry {
 pub struct PersistedHardState {
     /// The current term.
     pub term: u64,
-    /// The candidate that got this member's vote in it; 0 for none.
+    /// The candidate that this member voted for in the current term, or 0 for none.
     pub vote: u64,
     /// The last index known to be committed.
     pub commit: u64,
 }
 
-/// The state at an index, in place of the log up to there.
+/// A snapshot that replaces the log up to an index.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PersistedSnapshot {
-    /// The last index that it contains.
+    /// The index of the last entry in the snapshot.
     pub index: u64,
     /// The term of that entry.
     pub term: u64,
-    /// True for one received from the leader: all entries on disk are void. False for one made here: entries after
-    /// `keep_after` stay.
+    /// `true` if the snapshot came from the leader, which invalidates all entries on disk. `false` if it was created
+    /// locally, in which case the entries after `keep_after` are kept.
     pub reset: bool,
-    /// Entries up to and with this index may be deleted.
+    /// Entries up to and including this index may be deleted.
     pub keep_after: u64,
     /// The encoded snapshot.
     #[serde(with = "serde_bytes_compat")]
@@ -80,7 +80,7 @@ pub struct PersistedSnapshot {
 }
 
 mod serde_bytes_compat {
-    //! Bytes as bytes, not as a sequence of numbers.
+    //! Serializes a `Vec<u8>` as a byte string instead of a sequence of numbers.
     use serde::{Deserializer, Serializer, de};
 
     pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
@@ -112,96 +112,97 @@ mod serde_bytes_compat {
     }
 }
 
-/// What the disk gave back after a restart.
+/// The Raft state read from disk after a restart.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PersistedState {
     /// The last snapshot, if any.
     pub snapshot: Option<PersistedSnapshot>,
-    /// The entries after it (and perhaps some before).
+    /// The entries after the snapshot, and possibly some before it.
     pub entries: Vec<PersistedEntry>,
     /// The last hard state.
     pub hard_state: PersistedHardState,
 }
 
-/// A member of the raft group.
+/// A member of the Raft group.
 pub type Member = ManagerPeer;
 
-/// What a snapshot contains.
+/// The contents of a snapshot.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct SnapshotData {
-    /// The members by raft id.
+    /// The members by Raft ID.
     pub members: BTreeMap<u64, Member>,
-    /// Raft ids of a group that this one was made from by force, and that are no members any more.
+    /// The Raft IDs of former members that were dropped by `--force-new-cluster`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_behind: BTreeSet<u64>,
     /// The objects.
     pub store: StoreSnapshot,
 }
 
-/// What a group member applies, in the order of the log.
+/// A committed change for a member to apply, in log order.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Committed {
     /// A proposal.
     Proposal {
-        /// Its index in the log.
+        /// The proposal's index in the log.
         index: u64,
         /// The proposal.
         proposal: Box<Proposal>,
     },
-    /// The leader of a new term has nothing more to apply from older ones (its empty entry was committed).
+    /// A new leader's empty entry was committed, so all entries from earlier terms have been applied.
     TermBegan {
         /// The term.
         term: u64,
     },
-    /// The group changed.
+    /// The group's membership changed.
     Members {
-        /// The change's number, as given to [`Consensus::propose_member`].
+        /// The serial number that was passed to [`Consensus::propose_member`].
         serial: u64,
-        /// The member that was added (with its address) or removed.
+        /// The Raft ID of the member that was added or removed.
         raft_id: u64,
-        /// The member; `None`: it was removed.
+        /// The added member, or `None` if it was removed.
         member: Option<Member>,
     },
-    /// Everything before is replaced by the leader's snapshot.
+    /// A snapshot that replaces all earlier state.
     Snapshot(Box<SnapshotData>),
 }
 
-/// Why the raft state cannot be used.
+/// An error from the Raft layer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConsensusError {
-    /// Bytes that are not what they should be.
+    /// Raft data couldn't be decoded.
     #[error(
-        "the raft {what} at index {index} cannot be decoded: {reason}; restore this manager from a backup or remove it and join again"
+        "the Raft {what} at index {index} cannot be decoded: {reason}; restore this manager from a backup, or remove it and rejoin the swarm"
     )]
     Decode {
-        /// What.
+        /// The kind of data, such as `snapshot` or `entry`.
         what: &'static str,
-        /// Where.
+        /// The log index of the data.
         index: u64,
-        /// Why.
+        /// The decoder's error message.
         reason: String,
     },
-    /// The disk lacks entries that this member once acknowledged. It must take no further part: it has forgotten its votes too
-    /// (Ongaro and Ousterhout, section 5.2, want both on stable storage).
+    /// The disk is missing entries that this member has acknowledged. The member must stop participating, because it
+    /// has also lost its votes (Ongaro and Ousterhout, section 5.2, require both on stable storage).
     #[error(
-        "this manager's raft log ends at entry {last}, but it once had entry {committed}: its disk is damaged, or an older \
-         copy. Use \"docker node demote\" and then \"docker node promote\" on another manager to give it a new log"
+        "this manager's Raft log ends at entry {last}, but it previously acknowledged entry {committed}: its disk is \
+         damaged or was restored from an older copy. Run \"docker node demote\" and then \"docker node promote\" \
+         on another manager to rebuild the log"
     )]
     Forgotten {
-        /// The last entry that it has.
+        /// The index of the last entry in this member's log.
         last: u64,
-        /// One that the leader knows it to have had.
+        /// An index that the leader knows this member once had.
         committed: u64,
     },
-    /// The raft library refused.
+    /// The `raft` crate returned an error.
     #[error("raft: {0}")]
     Raft(String),
-    /// Not the leader: ask it.
+    /// This member isn't the leader, so the request must go to the leader.
     #[error("this manager is not the leader")]
     NotLeader,
 }
 
-/// One member of the raft group.
+/// One member of the Raft group.
 pub struct Consensus {
     raw: RawNode<Log>,
     members: BTreeMap<u64, Member>,
@@ -209,10 +210,11 @@ pub struct Consensus {
     ids: IdSource,
     timeout_of: Option<(u64, StateRole)>,
     timeout: usize,
-    /// For so many ticks it asks for an election without waiting for a leader, see [`Self::ask_early`].
+    /// The remaining ticks in which this member campaigns without waiting for the election timeout. See
+    /// [`Self::ask_early`].
     early: usize,
     applied: (u64, u64),
-    // What this member proposed, by its index in the log, with the term: to apply it, it need not be decoded.
+    // This member's own proposals and their terms, by log index, so that they can be applied without decoding.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
     snapshot_interval: u64,
     old_snapshots: u64,
@@ -220,27 +222,27 @@ pub struct Consensus {
     messages: VecDeque<(u64, Vec<u8>)>,
     committed: VecDeque<Committed>,
     persist: VecDeque<Persist>,
-    // Messages that may go once the write of this number is on disk.
+    // Messages that can be sent once the write with the given number is on disk.
     held: VecDeque<(u64, Vec<Message>)>,
-    // Ticks since a snapshot was sent to a member that has not answered.
+    // For each member with an unacknowledged snapshot, the ticks since it was sent.
     snapshots_sent: BTreeMap<u64, usize>,
-    // The write that holds a received snapshot, until it is on disk.
+    // The number of the pending write that contains a received snapshot.
     snapshot_unwritten: Option<u64>,
-    // A snapshot that was made here and is to be written with the next persist.
+    // A locally created snapshot to include in the next write.
     made: Option<PersistedSnapshot>,
     confirmation: Option<Confirmation>,
 }
 
-/// The most that one raft message carries, and so the size to which entries are batched.
+/// The maximum size of a Raft message, which limits how many entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
 /// For this many ticks after a restart, only the former leader asks for votes.
 const HEAD_START_TICKS: usize = 2;
 
-/// The first index: bootstrap state stands there as a snapshot, so that later members always begin with one.
+/// The first log index. The bootstrap state is stored there as a snapshot, so new members always start from a snapshot.
 pub const FIRST_INDEX: u64 = 1;
 
 impl Consensus {
-    /// State of a group of one, holding `data`: what the first manager begins with.
+    /// Returns the first manager's initial state: a single-member group that holds `data`.
     pub fn bootstrap_state(raft_id: u64, data: &SnapshotData) -> Result<PersistedState, ConsensusError> {
         Self::state_of_one(raft_id, (FIRST_INDEX, 1), data)
     }
@@ -257,8 +259,8 @@ impl Consensus {
         Ok(PersistedState { snapshot: Some(snapshot), entries: Vec::new(), hard_state })
     }
 
-    /// A member with the state that the disk gave back; an empty state makes one that waits to be added by the leader.
-    /// `seed` decides the election timeouts.
+    /// Creates a member from its persisted state. With an empty state, the member waits for the leader to add it.
+    /// `seed` determines the election timeouts.
     pub fn new(raft_id: u64, spec: &RaftSpec, seed: u64, state: PersistedState) -> Result<Self, ConsensusError> {
         let mut log = Log::default();
         log.hard_state.term = state.hard_state.term;
@@ -283,7 +285,7 @@ impl Consensus {
             .collect::<Result<Vec<_>, _>>()?;
         log.append(&entries);
         let last = raft::Storage::last_index(&log).unwrap_or(applied.0);
-        // A commit index beyond the log means that entries were lost after they counted; the log is what there is.
+        // A commit index beyond the end of the log means that committed entries were lost, so clamp it to the log.
         log.hard_state.commit = log.hard_state.commit.min(last);
         let election_tick = usize::try_from(spec.election_tick).unwrap_or(10).max(2);
         let config = Config {
@@ -302,7 +304,7 @@ impl Consensus {
         let voters = raw.store().conf_state.voters.clone();
         let early = if voters.len() > 1 && voters.contains(&raft_id) { election_tick } else { 0 };
         if voters == [raft_id] {
-            // Alone there is nobody to wait for.
+            // A sole voter doesn't need to wait for an election timeout.
             raw.campaign().map_err(raft_error)?;
         }
         let mut consensus = Self {
@@ -331,44 +333,44 @@ impl Consensus {
         Ok(consensus)
     }
 
-    /// New raft settings (`docker swarm update`); the tick counts take effect with the next start.
+    /// Applies new Raft settings from `docker swarm update`. The tick counts take effect at the next restart.
     pub fn configure(&mut self, spec: &RaftSpec) {
         self.snapshot_interval = spec.snapshot_interval.max(1);
         self.old_snapshots = spec.keep_old_snapshots;
         self.keep_entries = spec.log_entries_for_slow_followers;
     }
 
-    /// This member's raft id.
+    /// Returns this member's Raft ID.
     pub fn raft_id(&self) -> u64 {
         self.raw.raft.id
     }
 
-    /// Whether this member leads.
+    /// Returns whether this member is the leader.
     pub fn is_leader(&self) -> bool {
         self.raw.raft.state == StateRole::Leader
     }
 
-    /// The leader's raft id, if one is known.
+    /// Returns the leader's Raft ID, if known.
     pub fn leader(&self) -> Option<u64> {
         (self.raw.raft.leader_id != 0).then_some(self.raw.raft.leader_id)
     }
 
-    /// The current term.
+    /// Returns the current term.
     pub fn term(&self) -> u64 {
         self.raw.raft.term
     }
 
-    /// The members by raft id.
+    /// Returns the members by Raft ID.
     pub fn members(&self) -> &BTreeMap<u64, Member> {
         &self.members
     }
 
-    /// Whether this was a member of the group from which this one was made by force, and is none any more.
+    /// Returns whether `raft_id` is a former member that was dropped by `--force-new-cluster`.
     pub fn has_left_behind(&self, raft_id: u64) -> bool {
         self.left_behind.contains(&raft_id)
     }
 
-    /// On the leader: whether a member answered within the last election timeout. Elsewhere `None`.
+    /// Returns whether a member responded within the last election timeout, or `None` if this member isn't the leader.
     pub fn recently_active(&self, raft_id: u64) -> Option<bool> {
         if !self.is_leader() {
             return None;
@@ -379,7 +381,7 @@ impl Consensus {
         self.raw.raft.prs().get(raft_id).map(|progress| progress.recent_active)
     }
 
-    /// One tick (a second in a node) went by.
+    /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
         self.raw.tick();
         self.ask_early()?;
@@ -388,10 +390,12 @@ impl Consensus {
         self.advance()
     }
 
-    /// A member that comes back has lost no leader, so it need not wait as long as one that has: where all were switched off,
-    /// everybody would wait for nobody. It only asks whether others would vote for it, which disturbs no leader that is there;
-    /// and not at every tick, so that several do not split the votes. One that voted for itself last was most likely the leader. It
-    /// asks at every tick and has a head start, so that a swarm that is switched off and on again keeps its leader.
+    /// Campaigns shortly after a restart instead of waiting for a full election timeout.
+    ///
+    /// If the whole cluster was shut down, there is no leader to wait for. The campaign starts with a pre-vote, so it
+    /// can't disrupt an existing leader, and members skip ticks at random to avoid split votes. A member whose last
+    /// vote was for itself was probably the leader. It gets a head start and campaigns on every tick, so a restarted
+    /// swarm keeps its leader.
     fn ask_early(&mut self) -> Result<(), ConsensusError> {
         if self.early == 0 {
             return Ok(());
@@ -406,14 +410,15 @@ impl Consensus {
         Ok(())
     }
 
-    /// A message from another member. Malformed ones are refused and change nothing.
+    /// Handles a message from another member. A malformed message is rejected and changes nothing.
     pub fn step(&mut self, bytes: &[u8]) -> Result<(), ConsensusError> {
         let message = parse::<Message>("message", 0, bytes)?;
-        // Local messages and proposals never come from outside; the library panics or misbehaves on some.
+        // Local messages must never come from a peer, and the `raft` crate panics or misbehaves on some of them.
         if raft::raw_node::is_local_msg(message.get_msg_type()) || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
         }
-        // A heartbeat commits no further than its receiver has acknowledged; the library panics where that is not there.
+        // A heartbeat's commit index never exceeds what the receiver acknowledged. The `raft` crate panics if that
+        // entry is missing.
         let last = self.raw.raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
         if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
@@ -427,7 +432,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// A message to a member did not arrive: stop pipelining to it, and send a snapshot again if it was one.
+    /// Reports that a message to a member wasn't delivered. Stops pipelining to that member and resends any pending
+    /// snapshot.
     pub fn unreachable(&mut self, raft_id: u64) {
         self.raw.report_unreachable(raft_id);
         if self.snapshots_sent.remove(&raft_id).is_some() {
@@ -435,8 +441,7 @@ impl Consensus {
         }
     }
 
-    /// The library waits for ever for the answer to a snapshot; one that was lost on the way is sent again after an
-    /// election timeout.
+    /// Resends snapshots that go unacknowledged for an election timeout. The `raft` crate would otherwise wait forever.
     fn retry_lost_snapshots(&mut self) {
         let patience = self.raw.raft.election_timeout();
         let raw = &mut self.raw;
@@ -450,19 +455,19 @@ impl Consensus {
         });
     }
 
-    /// Proposes a change of the store. Only the leader may.
+    /// Proposes a change to the store. Fails unless this member is the leader.
     pub fn propose(&mut self, proposal: Proposal) -> Result<(), ConsensusError> {
         if !self.is_leader() {
             return Err(ConsensusError::NotLeader);
         }
         self.raw.propose(Vec::new(), encode(&proposal)?).map_err(raft_error)?;
-        // A leader appends at once. What another one puts there in a later term is told by that term.
+        // The leader appends the entry immediately. Record the term to detect if a later leader overwrites it.
         let index = self.raw.raft.raft_log.last_index();
         self.proposed.insert(index, (self.term(), Box::new(proposal)));
         self.advance()
     }
 
-    /// Proposes to add a member (with its address) or to remove one.
+    /// Proposes adding `member`, or removing `raft_id` if `member` is `None`.
     pub fn propose_member(&mut self, serial: u64, raft_id: u64, member: Option<&Member>) -> Result<(), ConsensusError> {
         if !self.is_leader() {
             return Err(ConsensusError::NotLeader);
@@ -476,13 +481,13 @@ impl Consensus {
         self.advance()
     }
 
-    /// Hands leadership to another member, before this one is removed.
+    /// Transfers leadership to another member. Used before this member is removed.
     pub fn transfer_leader(&mut self, raft_id: u64) -> Result<(), ConsensusError> {
         self.raw.transfer_leader(raft_id);
         self.advance()
     }
 
-    /// The write of this number, and all before it, are on disk.
+    /// Reports that write `number` and all earlier writes are on disk.
     pub fn persisted(&mut self, number: u64) -> Result<(), ConsensusError> {
         self.raw.on_persist_ready(number);
         self.snapshot_unwritten = self.snapshot_unwritten.filter(|waiting| *waiting > number);
@@ -496,31 +501,31 @@ impl Consensus {
         self.advance()
     }
 
-    /// The next write for the disk.
+    /// Returns the next disk write.
     pub fn poll_persist(&mut self) -> Option<Persist> {
         self.persist.pop_front()
     }
 
-    /// The next message, and the raft id that it is for.
+    /// Returns the next outgoing message and its recipient's Raft ID.
     pub fn poll_message(&mut self) -> Option<(u64, Vec<u8>)> {
         self.messages.pop_front()
     }
 
-    /// The next thing to apply.
+    /// Returns the next committed change to apply.
     pub fn poll_committed(&mut self) -> Option<Committed> {
         self.committed.pop_front()
     }
 
-    /// Whether enough was applied since the last snapshot to make one, or a new member needs one.
+    /// Returns whether a snapshot is due, either because enough entries were applied or because a new member needs one.
     pub fn wants_snapshot(&self) -> bool {
         let last = self.raw.store().snapshot.get_metadata();
         let behind = self.applied.0.saturating_sub(last.index) >= self.snapshot_interval;
-        // A follower takes a snapshot only if that names it as a member.
+        // A follower only accepts a snapshot that lists it as a member.
         let newcomer = self.members.keys().any(|id| !last.get_conf_state().voters.contains(id));
         (behind || (newcomer && self.is_leader())) && self.committed.is_empty()
     }
 
-    /// Takes the store as it is after everything that was handed out by `poll_committed`.
+    /// Creates a snapshot from `store`, which must include everything that `poll_committed` has returned.
     pub fn snapshot(&mut self, store: StoreSnapshot) -> Result<(), ConsensusError> {
         let (index, term) = self.applied;
         let data = SnapshotData { members: self.members.clone(), left_behind: self.left_behind.clone(), store };
@@ -534,14 +539,14 @@ impl Consensus {
         self.advance()
     }
 
-    /// Tells the library what was applied. A received snapshot counts only once it is on disk.
+    /// Reports the applied index to the `raft` crate. A received snapshot counts only once it is on disk.
     fn report_applied(&mut self) {
         if self.snapshot_unwritten.is_none() {
             self.raw.advance_apply_to(self.applied.0);
         }
     }
 
-    /// Moves everything that the library has ready into the queues.
+    /// Moves all pending output of the `raft` crate into the queues.
     fn advance(&mut self) -> Result<(), ConsensusError> {
         self.report_applied();
         self.pin_election_timeout();
@@ -579,7 +584,7 @@ impl Consensus {
             }
             let committed = ready.take_committed_entries();
             self.held.push_back((number, ready.take_persisted_messages()));
-            // Even an empty write is reported back, so that `persisted` comes in the order of the numbers.
+            // Queue even an empty write, so that `persisted` is called for every number in order.
             self.persist.push_back(persist);
             self.raw.advance_append_async(ready);
             for entry in committed {
@@ -623,7 +628,7 @@ impl Consensus {
                 self.committed.push_back(Committed::Members { serial: change.id, raft_id: change.node_id, member });
             }
             EntryType::EntryConfChangeV2 => {
-                let reason = "joint changes are never proposed".to_owned();
+                let reason = "joint consensus changes are not supported".to_owned();
                 return Err(ConsensusError::Decode { what: "membership change", index: entry.index, reason });
             }
         }
@@ -632,7 +637,7 @@ impl Consensus {
 
     fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            // Encoding to memory fails only beyond 2 GiB, far above MAX_MESSAGE_BYTES; raft repeats lost messages.
+            // Encoding only fails above 2 GiB, far beyond `MAX_MESSAGE_BYTES`, and Raft resends lost messages.
             if let Ok(bytes) = message.write_to_bytes() {
                 if message.get_msg_type() == MessageType::MsgSnapshot {
                     self.snapshots_sent.insert(message.to, 0);
@@ -642,8 +647,8 @@ impl Consensus {
         }
     }
 
-    /// The library draws election timeouts from the system's entropy. They are replaced by draws from the seed, so
-    /// that a simulation repeats; redrawn whenever term or role changes, as the library does.
+    /// Replaces the `raft` crate's random election timeout with one derived from the seed, so that simulations are
+    /// reproducible. Like the crate, it picks a new timeout whenever the term or role changes.
     fn pin_election_timeout(&mut self) {
         let current = (self.raw.raft.term, self.raw.raft.state);
         if self.timeout_of != Some(current) {

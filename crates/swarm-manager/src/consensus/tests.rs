@@ -1,4 +1,4 @@
-//! The raft group as a black box: members, a lossless network, disks that remember.
+//! Black-box tests of the Raft group, with a lossless network and in-memory disks.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -93,7 +93,7 @@ impl Cluster {
                 return;
             }
         }
-        panic!("the group never comes to rest");
+        panic!("the group did not converge");
     }
 
     fn ticks(&mut self, count: usize) {
@@ -208,7 +208,7 @@ fn who_comes_back_to_a_group_with_a_leader_disturbs_nobody() {
     (2..=3).for_each(|id| cluster.add(id));
     let (leader, term) = (cluster.leader().raft_id(), cluster.leader().term());
     cluster.restart(3);
-    // the leader's heartbeats do not reach it, but it reaches the others
+    // Member 3 can reach the others but doesn't receive the leader's heartbeats.
     for _ in 0..9 {
         cluster.members.get_mut(&3).unwrap().tick().unwrap();
         cluster.settle();
@@ -248,7 +248,7 @@ fn a_malformed_message_changes_nothing() {
 
 #[test]
 fn a_leader_is_sure_to_lead_once_no_majority_can_have_elected_another() {
-    // Of so many members, so many others must have answered for a member that waits.
+    // Each case is the group size and the number of responses needed, not counting the waiting member.
     for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::of_one();
         (2..=members).for_each(|id| cluster.add(id));
@@ -259,10 +259,10 @@ fn a_leader_is_sure_to_lead_once_no_majority_can_have_elected_another() {
         for (index, (id, other)) in away.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
             assert!(!leader.take_confirmation(76, members));
-            // Taken once, it is done with.
+            // A confirmation can only be taken once.
             assert_eq!(leader.take_confirmation(77, members), index == others, "{index} of {members} answered");
             cluster.members.insert(id, other);
-            // The question is repeated with the heartbeats.
+            // The check is resent with each heartbeat.
             cluster.ticks(1);
         }
     }
@@ -306,7 +306,7 @@ fn a_member_that_goes_on_alone_keeps_all_that_it_has_on_disk() {
     (1..=7).for_each(|serial| cluster.propose(serial));
     cluster.members.remove(&2);
     cluster.members.remove(&3);
-    // On its disk, and on no majority's.
+    // This entry reaches member 1's disk but not a majority.
     cluster.propose(8);
     assert_eq!(cluster.applied[&1].last(), Some(&7));
 
@@ -325,7 +325,7 @@ fn a_member_that_goes_on_alone_keeps_all_that_it_has_on_disk() {
     assert_eq!(alone.members(), &BTreeMap::from([(1, member(1))]));
     assert_eq!([1, 2, 3, 4].map(|id| alone.has_left_behind(id)), [false, true, true, false]);
 
-    // A new member knows who has no say here as well.
+    // A new member also learns which members were dropped.
     cluster.add(4);
     assert!(cluster.members[&4].has_left_behind(2));
 }

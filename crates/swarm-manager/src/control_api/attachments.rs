@@ -1,7 +1,7 @@
-//! Containers that a node attaches to a network of the swarm for its own user (`docker run --network`, `docker network
-//! connect`): each becomes a task without a service, which only holds addresses (swarmkit's network attachment task).
+//! Attaches standalone containers to swarm networks (`docker run --network`, `docker network connect`).
 //!
-//! The node asks for itself only; that is checked where its certificate is known.
+//! Each attachment is a task that has no service and only holds addresses, like SwarmKit's network attachment task. A
+//! node may only make these requests for itself, which is enforced by the layer that sees its certificate.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use super::error::{invalid, rpc};
 use super::{ControlError, ControlErrorKind, ControlResponse, Decision, lookup};
 use crate::store::{Store, StoreAction};
 
-/// A node's user does not attach more containers; a node that asks for more is broken.
+/// The maximum number of attachments per node. Only a misbehaving node would request more.
 const MAX_ATTACHMENTS: usize = 4_096;
-/// Addresses that may be asked for at once: an IPv4 and an IPv6 one, with room for networks of several subnets.
+/// The maximum number of addresses in one request: IPv4 and IPv6, with room for networks that have several subnets.
 const MAX_ADDRESSES: usize = 16;
 
 pub(super) fn attach(
@@ -30,7 +30,7 @@ pub(super) fn attach(
         return Err(rpc(ControlErrorKind::NotFound, format!("node {node} not found")));
     }
     if container_id.is_empty() || container_id.len() > 64 || !container_id.bytes().all(|b| b.is_ascii_hexdigit()) {
-        return Err(invalid("a container id has up to 64 hexadecimal digits"));
+        return Err(invalid("invalid container ID: expected 1 to 64 hexadecimal digits"));
     }
     let network = lookup::network(store, target)
         .map_err(|error| rpc(error.kind, error.message.trim_start_matches("rpc error: ")))?;
@@ -39,7 +39,7 @@ pub(super) fn attach(
         return Err(rpc(ControlErrorKind::PermissionDenied, format!("network {name} not manually attachable")));
     }
     if addresses.len() > MAX_ADDRESSES {
-        return Err(invalid(format!("at most {MAX_ADDRESSES} addresses can be asked for")));
+        return Err(invalid(format!("cannot request more than {MAX_ADDRESSES} addresses")));
     }
     for address in addresses {
         let plain = address.split_once('/').map_or(address.as_str(), |(plain, _)| plain);
@@ -49,7 +49,7 @@ pub(super) fn attach(
         }
     }
     let own: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
-    // The answer to an earlier request may have been lost on the way.
+    // The request must be idempotent, because the response to an earlier attempt may have been lost.
     let same = own.iter().find(|task| {
         let of_container = task.spec.attachment.as_ref().is_some_and(|a| a.container_id == container_id);
         let of_network = task.spec.networks.iter().any(|config| config.target == network.id.to_string());
@@ -61,7 +61,7 @@ pub(super) fn attach(
     if own.len() >= MAX_ATTACHMENTS {
         return Err(rpc(
             ControlErrorKind::FailedPrecondition,
-            format!("node {node} has its {MAX_ATTACHMENTS} attached containers already"),
+            format!("node {node} has reached the limit of {MAX_ATTACHMENTS} attached containers"),
         ));
     }
     let config = NetworkAttachmentConfig {

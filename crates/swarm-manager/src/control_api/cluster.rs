@@ -10,16 +10,16 @@ use super::{ControlError, ControlErrorKind, ControlResponse, Decision, FreshSecr
 use crate::ca;
 use crate::store::{Store, StoreAction};
 
-/// Certificates of less would be renewed all the time.
+/// The minimum certificate lifetime. Shorter certificates would be renewed constantly.
 const MIN_CERT_EXPIRY: Duration = Duration::from_secs(3600);
 
-/// How long the ids of removed nodes are remembered after their certificates ended (clocks may differ).
+/// How long a removed node's ID is remembered after its certificate expires, to allow for clock skew.
 const REVOKED_GRACE: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The most that heartbeats and ticks may be set to: more is a slip of the unit.
+/// The maximum heartbeat period. A larger value is almost certainly a mistake in the unit.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(24 * 3600);
 
-/// The swarm, without its keys. Join tokens are part of it: managers may show them.
+/// Returns the cluster with its keys redacted. Join tokens are included, because managers may display them.
 pub(super) fn get(store: &Store) -> Result<Decision, ControlError> {
     let mut cluster = Cluster::clone(stored(store)?);
     cluster.root_ca.key = SecretString::default();
@@ -54,7 +54,11 @@ pub(super) fn update(
     forget_expired(&mut cluster, now);
 
     let new_root = fresh.and_then(|fresh| fresh.root.clone());
-    let fresh = || fresh.ok_or_else(|| ControlError::new(ControlErrorKind::Internal, "no fresh secrets to rotate to"));
+    let fresh = || {
+        fresh.ok_or_else(|| {
+            ControlError::new(ControlErrorKind::Internal, "cannot rotate: the request contains no new secrets")
+        })
+    };
     if rotate.worker_token {
         cluster.root_ca.join_tokens.worker = token(current, &fresh()?.worker_token)?;
     }
@@ -67,12 +71,12 @@ pub(super) fn update(
         let lamport_time = current.unlock_key.as_ref().map_or(1, |key| key.lamport_time + 1);
         let key = fresh()?.unlock_key.clone();
         if key.0.len() != 32 {
-            return Err(ControlError::new(ControlErrorKind::Internal, "an unlock key has 32 bytes"));
+            return Err(ControlError::new(ControlErrorKind::Internal, "the new unlock key must be 32 bytes long"));
         }
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
     if let Some(root) = new_root {
-        // made by a manager that had not heard yet of the last rotation's end
+        // The manager that generated this root hadn't yet seen the previous rotation complete.
         if root.replaces != current.root_ca.digest {
             return Err(out_of_sequence());
         }
@@ -86,12 +90,15 @@ pub(super) fn update(
             cluster.root_ca.rotation = Some(RootRotation { join_tokens: JoinTokens { worker, manager }, ..root });
         }
     } else if spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some() {
-        return Err(ControlError::new(ControlErrorKind::Internal, "no new root certificate"));
+        return Err(ControlError::new(
+            ControlErrorKind::Internal,
+            "cannot rotate the CA: no new root certificate was supplied",
+        ));
     }
     Ok(Decision::done(vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))]))
 }
 
-/// Refuses settings that a new swarm cannot begin with, as [`super::ControlRequest::UpdateCluster`] refuses them later.
+/// Validates the settings of a new swarm, using the same rules as [`super::ControlRequest::UpdateCluster`].
 pub fn check_first_spec(spec: &ClusterSpec) -> Result<(), ControlError> {
     check(spec, &ClusterSpec::default())
 }
@@ -116,7 +123,7 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
         ));
     }
     for authority in &spec.external_cas {
-        // Docker finds out when the first certificate is due
+        // Docker only detects this when it first needs a certificate.
         if !authority.url.starts_with("https://") {
             return Err(invalid(format!("external CA {}: invalid HTTP scheme: it must be https", authority.url)));
         }
@@ -124,7 +131,7 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
     validate::size("cluster spec", spec)
 }
 
-/// A token with a new secret; the digest is that of the root certificate, as in the token before.
+/// Builds a join token from a new secret and the current root certificate's digest.
 fn token(cluster: &Cluster, secret: &SecretString) -> Result<SecretString, ControlError> {
     let digest = match ca::sha256_of(&cluster.root_ca.digest) {
         Some(digest) => ca::token_digest(digest),
@@ -139,15 +146,15 @@ fn token(cluster: &Cluster, secret: &SecretString) -> Result<SecretString, Contr
 
 fn token_of(digest: &str, secret: &SecretString) -> Result<SecretString, ControlError> {
     let token = ca::format_token(digest, secret);
-    ca::JoinToken::parse(&token.0).map_err(|_| no_token("its digest or its fresh secret is malformed"))?;
+    ca::JoinToken::parse(&token.0).map_err(|_| no_token("the root digest or the new secret is malformed"))?;
     Ok(token)
 }
 
 fn no_token(why: &str) -> ControlError {
-    ControlError::new(ControlErrorKind::Internal, format!("cannot make a join token: {why}"))
+    ControlError::new(ControlErrorKind::Internal, format!("cannot create a join token: {why}"))
 }
 
-/// Forgets removed nodes whose certificates have ended long enough ago.
+/// Drops removed nodes whose certificates expired more than `REVOKED_GRACE` ago.
 pub(super) fn forget_expired(cluster: &mut Cluster, now: Timestamp) {
     cluster.revoked_nodes.retain(|(_, until)| now <= until.plus(REVOKED_GRACE));
 }

@@ -1,13 +1,13 @@
-//! Docker's words for refusals.
+//! Builds errors that match Docker's messages.
 //!
-//! What swarmkit refuses reaches Docker's users with the gRPC code in front; what the daemon refuses itself does not.
+//! Docker prefixes errors from SwarmKit with the gRPC code. Errors from the daemon itself have no prefix.
 
 use swarm_types::*;
 
 use super::{ControlError, ControlErrorKind, ControlRequest};
 use crate::store::Refused;
 
-/// A refusal as swarmkit words it.
+/// Creates an error with SwarmKit's gRPC prefix.
 pub(super) fn rpc(kind: ControlErrorKind, message: impl std::fmt::Display) -> ControlError {
     let code = match kind {
         ControlErrorKind::InvalidArgument => "InvalidArgument",
@@ -23,22 +23,22 @@ pub(super) fn rpc(kind: ControlErrorKind, message: impl std::fmt::Display) -> Co
     ControlError::new(kind, format!("rpc error: code = {code} desc = {message}"))
 }
 
-/// A request that is wrong in itself.
+/// Creates an error for an invalid request.
 pub(super) fn invalid(message: impl std::fmt::Display) -> ControlError {
     rpc(ControlErrorKind::InvalidArgument, message)
 }
 
-/// A request that the state forbids.
+/// Creates an error for a request that the current state doesn't allow.
 pub(super) fn precondition(message: impl std::fmt::Display) -> ControlError {
     rpc(ControlErrorKind::FailedPrecondition, message)
 }
 
-/// The object changed since the client read it.
+/// Creates the error for an object that changed after the client read it.
 pub(super) fn out_of_sequence() -> ControlError {
     rpc(ControlErrorKind::OutOfSequence, "update out of sequence")
 }
 
-/// A name that is taken, in the words for that kind of object.
+/// Creates the name conflict error for the given kind of object.
 pub(super) fn name_taken(holder: ObjectId, name: &str) -> ControlError {
     let kind = ControlErrorKind::AlreadyExists;
     match holder {
@@ -52,8 +52,8 @@ pub(super) fn name_taken(holder: ObjectId, name: &str) -> ControlError {
     }
 }
 
-/// What to answer when the store refused the actions of a request: something happened between validating and
-/// applying them.
+/// Converts a store rejection to an error for the client. The store rejects a request's actions if the state changed
+/// between validating and applying them.
 pub fn refusal(request: &ControlRequest, refused: &Refused) -> ControlError {
     match refused {
         Refused::Stale { .. } | Refused::Backwards { .. } => out_of_sequence(),
@@ -67,7 +67,7 @@ pub fn refusal(request: &ControlRequest, refused: &Refused) -> ControlError {
 }
 
 impl ControlRequest {
-    /// The kind and name of the object that the user typed, if the request is about one that exists.
+    /// Returns the kind of the existing object that the request targets, and its name as the user typed it.
     fn target(&self) -> Option<(&'static str, &str)> {
         Some(match self {
             Self::GetNode(name) | Self::UpdateNode { node: name, .. } | Self::RemoveNode { node: name, .. } => {

@@ -1,4 +1,5 @@
-//! Secrets and configs: named data that services refer to. Their values never change, and a secret's is never told.
+//! Secrets and configs: named data that services refer to. Values are immutable, and a secret's value is never
+//! returned.
 
 use std::sync::Arc;
 
@@ -11,7 +12,7 @@ use crate::store::{Store, StoreAction};
 const MAX_SECRET_BYTES: usize = 500 * 1024;
 const MAX_CONFIG_BYTES: usize = 1000 * 1024;
 
-/// A secret as it may be shown.
+/// Returns a copy of the secret with its value redacted.
 pub(super) fn without_value(secret: &Secret) -> Object {
     let spec = SecretSpec { data: SecretBytes::default(), ..secret.spec.clone() };
     Object::Secret(Arc::new(Secret { id: secret.id, meta: secret.meta, spec }))
@@ -56,7 +57,7 @@ pub(super) fn update_secret(
     spec: &SecretSpec,
 ) -> Result<Decision, ControlError> {
     let current = lookup::secret(store, text)?;
-    // A client that read the secret sends it back without its value: that is no change.
+    // A client that read the secret sends it back without its value, which isn't a change.
     let same_value = spec.data.0.is_empty() || spec.data == current.spec.data;
     only_labels_differ(&spec.annotations, &current.spec.annotations, same_value)?;
     if current.meta.version != version {

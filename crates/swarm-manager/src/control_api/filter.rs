@@ -1,5 +1,7 @@
-//! Lists of objects by filters. Every filter that is given must match; of several values of one filter any may,
-//! except for labels, which must all match.
+//! Filters for list requests.
+//!
+//! An object must match every filter. If a filter has several values, any one may match, except that all labels must
+//! match.
 
 use swarm_types::*;
 
@@ -46,7 +48,7 @@ pub(super) fn matches_objects(filters: &ObjectFilters, id: &str, annotations: &A
         && all_labels(&filters.labels, &annotations.labels)
 }
 
-/// The tasks that match, in the order of their ids. Services and nodes in the filters must exist.
+/// Returns the matching tasks, sorted by ID. Fails if a service or node in the filters doesn't exist.
 pub(super) fn tasks(filters: &TaskFilters, store: &Store) -> Result<Vec<Object>, ControlError> {
     let services: Vec<ServiceId> =
         filters.services.iter().map(|text| lookup::service(store, text).map(|s| s.id)).collect::<Result<_, _>>()?;
@@ -62,7 +64,7 @@ pub(super) fn tasks(filters: &TaskFilters, store: &Store) -> Result<Vec<Object>,
         }
     }
     let matches = |task: &Task| {
-        // Attachments of single containers are no work of the swarm: Docker lists none of them.
+        // Docker doesn't list the network attachment tasks of standalone containers.
         task.spec.attachment.is_none()
             && (services.is_empty() || task.service_id.is_some_and(|service| services.contains(&service)))
             && (nodes.is_empty() || task.node_id.is_some_and(|node| nodes.contains(&node)))

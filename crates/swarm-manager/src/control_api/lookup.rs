@@ -1,4 +1,4 @@
-//! Finds the object that a user named: by full id, else by exact name, else by the beginning of its id.
+//! Resolves a user's reference to an object, trying the full ID, then the exact name, then an ID prefix.
 
 use std::sync::Arc;
 
@@ -7,33 +7,33 @@ use swarm_types::*;
 use super::{ControlError, ControlErrorKind};
 use crate::store::{Store, Stored, Table};
 
-/// A network by id, name or id prefix.
+/// Finds a network by ID, name or ID prefix.
 pub(super) fn network<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Network>, ControlError> {
     by_name_or_id(store.networks(), text)
 }
 
-/// A service by id, name or id prefix.
+/// Finds a service by ID, name or ID prefix.
 pub(super) fn service<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Service>, ControlError> {
     by_name_or_id(store.services(), text)
 }
 
-/// A secret by id, name or id prefix.
+/// Finds a secret by ID, name or ID prefix.
 pub(super) fn secret<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Secret>, ControlError> {
     by_name_or_id(store.secrets(), text)
 }
 
-/// A config by id, name or id prefix.
+/// Finds a config by ID, name or ID prefix.
 pub(super) fn config<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Config>, ControlError> {
     by_name_or_id(store.configs(), text)
 }
 
-/// A node by id, host name or id prefix. Several nodes may have the same host name.
+/// Finds a node by ID, hostname or ID prefix. Hostnames aren't necessarily unique.
 pub(super) fn node<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Node>, ControlError> {
     let hostname = |node: &&Arc<Node>| node.description.as_ref().is_some_and(|d| d.hostname == text);
     by_id(store.nodes(), text).map_or_else(|| one(text, store.nodes(), |node| hostname(&node)), Ok)
 }
 
-/// A task by id, name or id prefix.
+/// Finds a task by ID, name or ID prefix.
 pub(super) fn task<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Task>, ControlError> {
     by_id(store.tasks(), text).map_or_else(|| one(text, store.tasks(), |task| task.name() == text), Ok)
 }
@@ -55,7 +55,7 @@ where
     text.parse::<Id<T::Kind>>().ok().and_then(|id| table.get(id))
 }
 
-/// The one object whose name matches, or whose id begins with the text.
+/// Finds the unique object whose name matches or, failing that, whose ID starts with `text`.
 fn one<'a, T>(text: &str, table: &'a Table<T>, named: impl Fn(&'a Arc<T>) -> bool) -> Result<&'a Arc<T>, ControlError>
 where
     T: Stored,

@@ -1,9 +1,9 @@
-//! Validates what users ask, with Docker's messages, and turns it into store actions.
+//! Validates user requests, using Docker's error messages, and turns them into store actions.
 //!
-//! [`handle`] is a pure function of the request and the store. Reads answer at once. Writes return the actions to
-//! propose as one atomic proposal, and what to answer once it was applied; when the store refuses them after all,
-//! [`refusal`] words it. Defaults are not filled in here: a spec stays as the user gave it, except that names of
-//! networks become ids.
+//! [`handle`] is a pure function of the request and the store. Reads are answered immediately. Writes return the
+//! actions to propose atomically and the response to send once they are applied. If the store rejects the actions,
+//! [`refusal`] builds the error. Defaults aren't filled in here: a spec is stored as the user gave it, except that
+//! network names are resolved to IDs.
 
 mod attachments;
 mod cluster;
@@ -32,23 +32,23 @@ pub use messages::*;
 
 use crate::store::{Store, StoreAction};
 
-/// What the leader knows beyond the store: the members of the raft group and whether it reaches them.
+/// The leader's view of the Raft members and their reachability, which isn't in the store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterView {
-    /// All members, by node.
+    /// All members, by node ID.
     pub managers: BTreeMap<NodeId, ManagerStatus>,
 }
 
-/// What is to be done about a request.
+/// The outcome of handling a request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decision {
-    /// Answer this; nothing changes.
+    /// Respond immediately without changing the store.
     Answer(ControlResponse),
-    /// Propose these as one atomic proposal, and answer when it was applied.
+    /// Propose the actions atomically, and respond once they are applied.
     Propose {
         /// The changes.
         actions: Vec<StoreAction>,
-        /// The answer.
+        /// The response to send.
         answer: ControlResponse,
     },
 }
@@ -75,7 +75,8 @@ impl Decision {
     }
 }
 
-/// Decides about one request. `now` and `ids` are what the actions carry; `view` is the leader's.
+/// Validates a request and decides how to serve it. `now` and `ids` supply the timestamps and IDs in the resulting
+/// actions.
 pub fn handle(
     now: Timestamp,
     ids: &mut IdSource,

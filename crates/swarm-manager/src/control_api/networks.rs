@@ -70,8 +70,8 @@ pub(super) fn remove(store: &Store, text: &str) -> Result<Decision, ControlError
             return Err(precondition(format!("network {id} is in use by service {}", service.id)));
         }
     }
-    // Tasks whose service is gone are about to be told to end. Docker usually finds them told so already: `docker stack rm` asks for
-    // the network right after the service.
+    // Ignore tasks whose service was removed, because they are about to be shut down. `docker stack rm` removes the
+    // network right after the service, and in Docker the tasks are usually marked for shutdown by then.
     let is_wanted = |task: &Task| task.service_id.is_none_or(|service| store.services().get(service).is_some());
     let uses = |task: &&Arc<Task>| {
         is_wanted(task)
@@ -86,19 +86,19 @@ pub(super) fn remove(store: &Store, text: &str) -> Result<Decision, ControlError
     Ok(Decision::done(vec![StoreAction::Remove(ObjectId::Network(id))]))
 }
 
-/// The routing mesh's network.
+/// Returns the ingress network, if there is one.
 pub(super) fn ingress(store: &Store) -> Option<&Arc<Network>> {
     store.networks().iter().find(|network| network.spec.ingress)
 }
 
-/// Whether a service publishes ports through the routing mesh.
+/// Returns whether a service publishes ports through the routing mesh.
 pub(super) fn needs_ingress(spec: &ServiceSpec) -> bool {
     spec.endpoint
         .as_ref()
         .is_some_and(|endpoint| endpoint.ports.iter().any(|port| port.publish_mode == PublishMode::Ingress))
 }
 
-/// The overlay driver's option for VXLAN ids.
+/// The overlay driver's option for VXLAN IDs.
 const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
@@ -111,7 +111,7 @@ fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
             }
             "bridge" | "host" | "ipvlan" | "macvlan" => rpc(
                 ControlErrorKind::Unimplemented,
-                format!("network driver {name} is not supported for networks of a swarm: use overlay"),
+                format!("network driver {name} is not supported for swarm networks: use the overlay driver"),
             ),
             _ => invalid(format!("error during lookup of plugin {name}")),
         });
@@ -133,14 +133,15 @@ fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// A refusal of the daemon's own, without swarmkit's gRPC code in front.
+/// Creates an error without SwarmKit's gRPC prefix, as the Docker daemon itself would.
 fn plain(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
     ControlError::new(kind, message)
 }
 
-/// The address management that a spec asks for: first in itself, in the words of Docker's daemon, then against the
-/// other networks. (Swarmkit makes a network whose subnet overlaps another's all the same, and never gives it
-/// addresses: its services wait for ever. Here it is refused as Docker refuses such a network of a single node.)
+/// Validates a spec's IPAM options, first on their own and then against the other networks, using Docker's messages.
+///
+/// SwarmKit creates a network with an overlapping subnet but never allocates it, so its services wait forever. We
+/// reject it instead, as Docker does for node-local networks.
 fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let none = IpamOptions::default();
     let ipam = spec.ipam.as_ref().unwrap_or(&none);
@@ -175,7 +176,7 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// The gateway and the addresses set aside must be hosts', and different ones.
+/// Checks that the gateway and the reserved addresses are distinct host addresses.
 fn check_own_addresses(config: &IpamConfig, subnet: Cidr) -> Result<(), ControlError> {
     let (first, last) = hosts(subnet);
     let mut taken = BTreeSet::new();
@@ -196,7 +197,7 @@ fn check_own_addresses(config: &IpamConfig, subnet: Cidr) -> Result<(), ControlE
     Ok(())
 }
 
-/// What is wrong with one subnet's config in itself.
+/// Returns the errors in one subnet's config, without considering other networks.
 fn config_errors(config: &IpamConfig) -> Vec<String> {
     let IpamConfig { subnet, range, gateway, reserved } = config;
     let Ok(net) = subnet.parse::<Cidr>() else {

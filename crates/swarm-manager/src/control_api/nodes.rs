@@ -1,4 +1,4 @@
-//! Nodes: what the operator wants of them, and removal.
+//! Updating and removing nodes.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::error::{out_of_sequence, precondition, rpc};
 use super::{ClusterView, ControlError, ControlErrorKind, Decision, cluster, lookup, validate};
 use crate::store::{Store, StoreAction};
 
-/// A node with its membership of the raft group as the leader sees it now.
+/// Returns the node with its Raft status filled in from the leader's current view.
 pub(super) fn with_status(node: &Arc<Node>, view: &ClusterView) -> Arc<Node> {
     match view.managers.get(&node.id) {
         Some(status) if node.manager_status.as_ref() != Some(status) => {
@@ -59,7 +59,8 @@ fn may_demote(store: &Store, view: &ClusterView, node: &Node) -> Result<(), Cont
     Ok(())
 }
 
-/// Docker has nothing like it. Labs do, for whoever knows that a machine is off and has no time to wait.
+/// Marks a node as down immediately. Docker has no equivalent. Labs use it to skip the heartbeat timeout for a machine
+/// that is known to be off.
 pub(super) fn lose(store: &Store, text: &str) -> Result<Decision, ControlError> {
     let node = lookup::node(store, text)?;
     let message = "heartbeat failure".to_owned();
@@ -91,7 +92,7 @@ pub(super) fn remove(
     cluster.revoked_nodes.push((id, node.certificate.not_after));
 
     let mut actions = vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))];
-    // Nobody will report on its tasks any more. All in one proposal, so that none is forgotten on the way.
+    // The node will never report on its tasks again. Orphan them in the same proposal so that none is missed.
     for task in store.node_tasks(id).filter(|task| !task.status.state.is_terminal()) {
         let status = TaskStatus {
             timestamp: now,

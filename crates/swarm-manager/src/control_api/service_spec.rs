@@ -1,4 +1,4 @@
-//! Checks of a service's spec: first in itself, then against what else is in the store.
+//! Validates a service spec, first on its own and then against the other objects in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,17 +11,17 @@ use super::{ControlError, ControlErrorKind, lookup, validate};
 use crate::constraint;
 use crate::store::Store;
 
-/// More replicas than any swarm runs: a slip of the keyboard, not a wish.
+/// The maximum number of replicas. A larger number is almost certainly a typo.
 const MAX_REPLICAS: u64 = 1_000_000;
 
-/// The least processor time and memory that can be asked for.
+/// The minimum CPU and memory that a task can request.
 const MIN_NANO_CPUS: i64 = 1_000_000;
 const MIN_MEMORY: i64 = 4 * 1024 * 1024;
 
-/// Networks that every node has of its own. Tasks use those of them that the swarm has a name for, too.
+/// The node-local networks. Tasks can use those that have a predefined swarm network.
 const NODE_NETWORKS: [&str; 3] = ["bridge", "host", "none"];
 
-/// Checks a spec in itself.
+/// Validates a spec without consulting the store.
 pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
     validate::dns_name(&spec.annotations.name)?;
     validate::size("service spec", spec)?;
@@ -33,7 +33,7 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
         }
     } else {
         for config in [&spec.update, &spec.rollback].into_iter().flatten() {
-            // Written so that NaN is refused too.
+            // The negated range check also rejects NaN.
             if !(0.0..=1.0).contains(&config.max_failure_ratio) {
                 return Err(invalid("TaskSpec: update-maxfailureratio cannot be less than 0 or bigger than 1"));
             }
@@ -80,7 +80,7 @@ fn check_task(service: &Annotations, task: &TaskSpec) -> Result<(), ControlError
         }
     }
     if let Some(placement) = &task.placement {
-        // Swarmkit returns this one without a code of its own.
+        // SwarmKit returns this error without a specific gRPC code.
         constraint::parse_all(&placement.constraints).map_err(|error| rpc(ControlErrorKind::Internal, error))?;
     }
     check_references(&task.container)?;
@@ -139,7 +139,7 @@ fn check_health(health: &HealthConfig) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// References to secrets and configs: complete, and no two for one path.
+/// Checks that secret and config references are complete and that no two share a target path.
 fn check_references(container: &ContainerSpec) -> Result<(), ControlError> {
     let mut targets: BTreeMap<&str, &str> = BTreeMap::new();
     for reference in &container.secrets {
@@ -185,7 +185,7 @@ fn check_endpoint(endpoint: &EndpointSpec) -> Result<(), ControlError> {
         if port.target_port == 0 {
             return Err(invalid("EndpointSpec: a published port needs a target port between 1 and 65535"));
         }
-        // A port that is still to be assigned conflicts with nothing.
+        // A dynamically assigned port can't conflict.
         if port.published_port != 0 && !published.insert((port.published_port, port.protocol)) {
             return Err(invalid("EndpointSpec: duplicate published ports provided"));
         }
@@ -193,7 +193,7 @@ fn check_endpoint(endpoint: &EndpointSpec) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// The spec with the networks' names turned into their ids.
+/// Returns a copy of the spec with network names resolved to IDs.
 pub(super) fn with_network_ids(store: &Store, spec: &ServiceSpec) -> Result<ServiceSpec, ControlError> {
     let mut spec = spec.clone();
     let mut attachments = spec.task.networks.clone();
@@ -215,7 +215,7 @@ pub(super) fn with_network_ids(store: &Store, spec: &ServiceSpec) -> Result<Serv
     Ok(spec)
 }
 
-/// Secrets and configs must be there, under the names that the references give.
+/// Checks that the referenced secrets and configs exist and have the names given in the references.
 pub(super) fn check_against_store(store: &Store, spec: &ServiceSpec) -> Result<(), ControlError> {
     let container = &spec.task.container;
     let secrets = container.secrets.iter().filter(|reference| {
@@ -243,8 +243,10 @@ fn all_there(kind: &str, missing: Vec<&str>) -> Result<(), ControlError> {
     Err(invalid(format!("{kind}{plural} not found: {}", missing.join(", "))))
 }
 
-/// Published ports must not be another service's: those of the routing mesh are everywhere, so they exclude both
-/// kinds; several services may publish the same port in host mode, on different nodes.
+/// Checks that no other service publishes the same ports.
+///
+/// An ingress port is open on every node, so it conflicts with both publish modes. Several services may publish the
+/// same port in host mode, as they can run on different nodes.
 pub(super) fn check_ports_free(store: &Store, spec: &ServiceSpec, own: Option<ServiceId>) -> Result<(), ControlError> {
     let wanted: BTreeMap<_, _> = ports(spec).map(|port| ((port.published_port, port.protocol), port)).collect();
     if wanted.is_empty() {
@@ -267,7 +269,7 @@ pub(super) fn check_ports_free(store: &Store, spec: &ServiceSpec, own: Option<Se
     Ok(())
 }
 
-/// The ports that the spec itself names.
+/// Returns the ports for which the spec gives an explicit number.
 fn ports(spec: &ServiceSpec) -> impl Iterator<Item = &PortConfig> {
     spec.endpoint.iter().flat_map(|endpoint| &endpoint.ports).filter(|port| port.published_port != 0)
 }

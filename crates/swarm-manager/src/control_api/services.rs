@@ -28,7 +28,7 @@ pub(super) fn create(
         id: ids.id(),
         meta: Meta::default(),
         spec,
-        // From 1: 0 is what a task has that was made from no spec.
+        // Versions start at 1, because 0 marks a task that wasn't created from a service spec.
         spec_version: Version(1),
         previous_spec: None,
         previous_spec_version: None,
@@ -38,8 +38,8 @@ pub(super) fn create(
     }))))
 }
 
-/// A new spec, or the previous one again. Each change of the spec raises its version by one, a rollback too: tasks of
-/// the rollback are then told from those of the first time.
+/// Updates a service or rolls it back. Every spec change increments the spec version, including a rollback, so that
+/// tasks created by the rollback can be distinguished from the original ones.
 pub(super) fn update(
     now: Timestamp,
     store: &Store,
@@ -61,7 +61,8 @@ pub(super) fn update(
     if spec.endpoint != current.spec.endpoint {
         check_ports_free(store, &spec, Some(current.id))?;
     }
-    // A rollback goes back whatever was removed since, as Docker's does: the new tasks then say what they miss.
+    // As in Docker, a rollback succeeds even if its secrets or configs were removed. The new tasks report what is
+    // missing.
     if !rollback {
         check_against_store(store, &spec)?;
     }

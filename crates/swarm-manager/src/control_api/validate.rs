@@ -1,4 +1,4 @@
-//! Checks of single values, with swarmkit's limits and words.
+//! Validates individual values, using SwarmKit's limits and error messages.
 
 use serde::Serialize;
 use swarm_types::*;
@@ -7,10 +7,10 @@ use super::error::invalid;
 use super::{ControlError, ControlErrorKind};
 use crate::task_template::TaskContext;
 
-/// A spec with everything in it, encoded: what fits well into one raft message.
+/// The maximum size of an encoded spec, chosen to fit in one Raft message.
 const MAX_SPEC_BYTES: usize = 1024 * 1024;
 
-/// Names that become DNS names: services and networks.
+/// Validates a service or network name, which must be usable as a DNS name.
 pub(super) fn dns_name(name: &str) -> Result<(), ControlError> {
     if name.is_empty() {
         return Err(invalid("meta: name must be provided"));
@@ -27,7 +27,7 @@ pub(super) fn dns_name(name: &str) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// Names of secrets and configs.
+/// Validates a secret or config name.
 pub(super) fn file_name(name: &str) -> Result<(), ControlError> {
     if name.is_empty() {
         return Err(invalid("name must be provided"));
@@ -44,7 +44,7 @@ pub(super) fn file_name(name: &str) -> Result<(), ControlError> {
     ))
 }
 
-/// Refuses what would be too large for the managers' log.
+/// Rejects a value that is too large for the Raft log.
 pub(super) fn size(what: &str, spec: &impl Serialize) -> Result<(), ControlError> {
     let bytes = rmp_serde::to_vec(spec)
         .map_err(|error| ControlError::new(ControlErrorKind::Internal, format!("{what}: {error}")))?
@@ -55,13 +55,13 @@ pub(super) fn size(what: &str, spec: &impl Serialize) -> Result<(), ControlError
     Ok(())
 }
 
-/// Whether a text is a valid image reference: `[registry[:port]/]path[:tag][@digest]`.
+/// Returns whether `text` is a valid image reference: `[registry[:port]/]path[:tag][@digest]`.
 pub(super) fn is_image_reference(text: &str) -> bool {
     let (rest, digest) = text.split_once('@').map_or((text, None), |(rest, digest)| (rest, Some(digest)));
     if !digest.is_none_or(is_digest) {
         return false;
     }
-    // A colon after the last slash begins the tag; before it, a port.
+    // A colon after the last slash starts the tag. A colon before it starts a port.
     let path_start = rest.rfind('/').map_or(0, |slash| slash + 1);
     let (name, tag) = match rest[path_start..].find(':') {
         Some(colon) => (&rest[..path_start + colon], Some(&rest[path_start + colon + 1..])),
@@ -70,7 +70,7 @@ pub(super) fn is_image_reference(text: &str) -> bool {
     if !tag.is_none_or(is_tag) || name.is_empty() || name.len() > 255 {
         return false;
     }
-    // 64 hex digits alone would be taken for an image's id.
+    // A name of exactly 64 hex digits would be mistaken for an image ID.
     if name.len() == 64 && name.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
         return false;
     }
@@ -101,7 +101,7 @@ fn is_domain(text: &str) -> bool {
     host.split('.').all(label) && port.is_none_or(|port| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()))
 }
 
-/// Lower-case letters and digits with single separators `.`, `_`, `__` or any number of `-` between them.
+/// Returns whether `text` consists of lowercase letters and digits, separated by `.`, `_`, `__` or a run of `-`.
 fn is_path_component(text: &str) -> bool {
     let alnum = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
     let separators = |run: &str| matches!(run, "" | "." | "_" | "__") || run.bytes().all(|b| b == b'-');
@@ -129,7 +129,7 @@ fn is_digest(text: &str) -> bool {
     hex.len() == digits && hex.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b))
 }
 
-/// Checks the templates of a container spec by filling them in for a task that the service could have.
+/// Validates the templates in a container spec by expanding them for a sample task.
 pub(super) fn templates(service: &Annotations, container: &ContainerSpec) -> Result<(), ControlError> {
     let context = TaskContext::imagined(service);
     let told = |what: &str, why: String| invalid(format!("expanding {what}: {why}"));

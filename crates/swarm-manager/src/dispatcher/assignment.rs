@@ -1,9 +1,9 @@
-//! What a node should have, and the difference to what it was sent.
+//! Computes each node's assignments and the changes since they were last sent.
 //!
-//! A node gets its tasks from ASSIGNED on until they are removed, and beside them exactly the secrets and configs that
-//! tasks which may still run refer to: a worker that is broken into gives away no more than that. Networks it gets while
-//! a task on them has not ended (one that is told to stop still serves its last connections), and those that the node
-//! itself is attached to, the ingress network among them.
+//! A node receives its tasks from `ASSIGNED` until they are removed. It receives only the secrets and configs of tasks
+//! that may still run, which limits what a compromised worker can leak. It receives the networks that it is attached to
+//! itself, including ingress, and those of its tasks until they terminate, because a stopping task still serves its
+//! last connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use swarm_types::*;
 
 use crate::store::Store;
 
-/// What was sent to a node in this session.
+/// The assignments sent to a node in the current session.
 #[derive(Debug, Default)]
 pub(super) struct Sent {
     sequence: u64,
     tasks: BTreeSet<TaskId>,
-    /// With the version that was sent.
+    /// The networks, secrets and configs that were sent, with their versions.
     dependencies: BTreeMap<ObjectId, Version>,
 }
 
 impl Sent {
-    /// All that the node should have.
+    /// Returns the node's complete set of assignments.
     pub fn complete(&mut self, node: NodeId, store: &Store) -> Assignments {
         let mut changes = Vec::new();
         self.dependencies.clear();
@@ -39,7 +39,7 @@ impl Sent {
         Assignments { kind: AssignmentsKind::Complete, results_in: self.sequence, changes }
     }
 
-    /// The change that these tasks and what they need ask for, if any.
+    /// Returns the changes to the `dirty` tasks and to the node's dependencies, if there are any.
     pub fn incremental(&mut self, node: NodeId, dirty: &BTreeSet<TaskId>, store: &Store) -> Option<Assignments> {
         let wanted = dependencies(node, store);
         let mut changes = Vec::new();
@@ -74,24 +74,25 @@ impl Sent {
     }
 }
 
-/// Whether the node is to know the task.
+/// Returns whether the task should be sent to the node.
 pub(super) fn is_assigned(task: &Task, node: NodeId) -> bool {
     task.node_id == Some(node) && task.status.state >= TaskState::Assigned
 }
 
-/// Whether a task changed in anything that its agent acts on. The agent's own reports must not come back to it.
+/// Returns whether a task changed in a way that its agent acts on. The agent's own status reports must not be echoed
+/// back.
 pub(super) fn concerns_agent(old: &Task, new: &Task) -> bool {
     old.node_id != new.node_id
         || old.desired_state != new.desired_state
         || (old.status.state < TaskState::Assigned) != (new.status.state < TaskState::Assigned)
-        // What a task needs is taken back when it ends.
+        // A task's dependencies are withdrawn when it terminates.
         || old.status.state.is_terminal() != new.status.state.is_terminal()
         || old.spec != new.spec
         || old.networks != new.networks
         || old.endpoint != new.endpoint
 }
 
-/// A task as its node gets it: with the swarm's log driver where its service names none (`TaskDefaults`).
+/// Builds the assignment for a task, filling in the swarm's default log driver (`TaskDefaults`) if the task has none.
 fn update(task: &Task, store: &Store) -> AssignmentChange {
     let mut task = task.clone();
     if task.spec.log_driver.is_none()

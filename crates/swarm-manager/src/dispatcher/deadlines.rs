@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarm_types::{NodeId, Timestamp};
 
-/// What it means when a node's deadline is reached.
+/// The kind of timeout that a node's deadline represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Watch {
-    /// In session: it was silent for too long.
+    /// The node has a session and is marked down if it misses its heartbeats.
     Session,
-    /// Known from the former leader: it never turned to this one.
+    /// The node was known to the previous leader and is marked down unless it connects to this one.
     Unknown,
-    /// Down: its tasks are given up.
+    /// The node is down, and its tasks are orphaned at the deadline.
     Down,
 }
 
@@ -43,12 +43,12 @@ impl Deadlines {
         self.by_time.first().map(|(at, _)| *at)
     }
 
-    /// The nodes that are watched for this.
+    /// Returns the nodes that have a deadline of this kind.
     pub fn watched(&self, watch: Watch) -> impl Iterator<Item = NodeId> {
         self.by_node.iter().filter(move |(_, (_, of))| *of == watch).map(|(node, _)| *node)
     }
 
-    /// Takes the first deadline out if it is reached.
+    /// Removes and returns the earliest deadline if it has passed.
     pub fn pop_due(&mut self, now: Timestamp) -> Option<(NodeId, Watch)> {
         let (at, node) = *self.by_time.first()?;
         if at > now {

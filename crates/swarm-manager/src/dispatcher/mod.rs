@@ -1,14 +1,14 @@
-//! The leader's side of the agents: who is there, what each should run, what each observed.
+//! The leader's side of the agent protocol: node liveness, assignments and task status reports.
 //!
-//! Agents' messages come in by [`Dispatcher::handle_agent`], answers and assignments leave by
-//! [`Dispatcher::poll_message`]. Everything that the agents say becomes store actions; nothing that they say is
-//! trusted beyond what mutual TLS proved: a node reports on its own tasks only, and only forwards.
+//! Agent messages come in through [`Dispatcher::handle_agent`], and responses and assignments go out through
+//! [`Dispatcher::poll_message`]. Reports become store actions. Agents are trusted only as far as mutual TLS identifies
+//! them: a node can report only on its own tasks, and can only advance their states.
 //!
-//! A node in session is READY; after three heartbeat periods of silence it is DOWN. A new leader knows no sessions: it
-//! marks the nodes that it finds UNKNOWN and gives them twice as long to turn up. The tasks of a node that stays down
-//! for a day are given up as ORPHANED.
+//! A node with a session is `READY`, and becomes `DOWN` after three heartbeat periods of silence. A new leader has no
+//! sessions, so it marks nodes `UNKNOWN` and gives them twice as long to reconnect. The tasks of a node that stays down
+//! for a day become `ORPHANED`.
 //!
-//! Left out: connections and encoding, and what the orchestrators do about nodes that are down.
+//! Connections and encoding are handled elsewhere, and the orchestrators replace the tasks of nodes that are down.
 
 mod assignment;
 mod deadlines;
@@ -30,33 +30,33 @@ use deadlines::{Deadlines, Watch};
 use session::{RateLimit, Session};
 use statuses::Statuses;
 
-/// Nodes are asked for no more heartbeats than this, whatever the settings say: Docker takes nanoseconds there, too.
+/// The minimum heartbeat period, regardless of the settings. Docker accepts periods as short as a nanosecond.
 const MIN_PERIOD: Duration = Duration::from_millis(200);
 
-/// At most so many actions in one proposal. Fewer than other components have: what nodes say of themselves and of their tasks
-/// is a kilobyte each, and no two say the same.
+/// The maximum number of actions in one proposal. It is lower than for other components, because each node description
+/// or task status takes about a kilobyte and shares nothing with the others.
 const MAX_REPORTS: usize = 200;
 
-/// A node in session is down after so many heartbeat periods of silence.
+/// The number of silent heartbeat periods after which a node is marked down.
 const SILENT_PERIODS: u32 = 3;
-/// After a change of leader a node has so many periods to turn up.
+/// The number of heartbeat periods that a node has to reconnect after a leader change.
 const UNKNOWN_PERIODS: u32 = 2 * SILENT_PERIODS;
-/// The tasks of a node that is down for so long are given up. A day lets an operator find and mend a machine; until
-/// then its tasks may in truth still run, so their volumes and addresses are not given to others.
+/// How long a node must be down before its tasks are orphaned. A day gives the operator time to fix the machine. Its
+/// tasks may still be running until then, so their volumes and addresses aren't reused.
 const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
-/// Which agent speaks, as its certificate and connection prove.
+/// The identity of an agent, as established by its certificate and connection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AgentNode {
-    /// Its node.
+    /// The agent's node ID.
     pub node_id: NodeId,
-    /// The role in its certificate.
+    /// The role in the agent's certificate.
     pub role: NodeRole,
-    /// The address that it connects from, without port; empty if unknown.
+    /// The agent's source IP address, or empty if unknown.
     pub addr: String,
 }
 
-/// The dispatcher. See the module.
+/// The component that talks to agents. See the module documentation.
 #[derive(Debug)]
 pub struct Dispatcher {
     leading: bool,
@@ -65,22 +65,22 @@ pub struct Dispatcher {
     sessions: BTreeMap<NodeId, Session>,
     deadlines: Deadlines,
     rate_limit: RateLimit,
-    /// Node statuses and descriptions to be stored, until the store has them.
+    /// Node statuses and descriptions that haven't reached the store yet.
     node_statuses: BTreeMap<NodeId, NodeStatus>,
     descriptions: BTreeMap<NodeId, NodeDescription>,
     statuses: Statuses,
-    /// Nodes whose down time is over.
+    /// Nodes that have been down long enough for their tasks to be orphaned.
     orphaned: BTreeSet<NodeId>,
     managers: Vec<ManagerPeer>,
-    /// Nodes that a set of assignments is due to.
+    /// Nodes whose assignments need to be sent.
     dirty: BTreeSet<NodeId>,
-    /// When that became known.
+    /// When the first of the `dirty` nodes was marked.
     dirty_since: Option<Timestamp>,
     messages: VecDeque<(NodeId, DispatcherMessage)>,
 }
 
 impl Dispatcher {
-    /// A dispatcher that leads nothing yet; `ids` draws session ids.
+    /// Creates an idle dispatcher that takes session IDs from `ids`.
     pub fn new(ids: IdSource) -> Self {
         Self {
             leading: false,
@@ -100,27 +100,28 @@ impl Dispatcher {
         }
     }
 
-    /// Another manager leads now, or nobody known does: ends all sessions and sends agents there.
+    /// Ends all sessions after a loss of leadership, and redirects agents to `leader` if it is known.
     pub fn stop(&mut self, leader: Option<ManagerPeer>) {
         self.leading = false;
         self.leader = leader;
         for node in std::mem::take(&mut self.sessions).into_keys() {
-            self.refuse(node, "this manager no longer leads the swarm");
+            self.refuse(node, "this manager is no longer the leader");
         }
         self.forget_all();
     }
 
-    /// An agent said something. On a manager that does not lead, the answer names the leader.
+    /// Handles a message from an agent. If this manager isn't the leader, the response redirects the agent to the
+    /// leader.
     pub fn handle_agent(&mut self, now: Timestamp, from: &AgentNode, message: AgentMessage, store: &Store) {
         let node = from.node_id;
         if !self.leading {
-            return self.refuse(node, "this manager does not lead the swarm");
+            return self.refuse(node, "this manager is not the swarm leader");
         }
         let Some(known) = store.nodes().get(node) else {
             return self.refuse(node, "node is not part of the swarm");
         };
         if known.spec.membership != NodeMembership::Accepted {
-            return self.refuse(node, "node is not accepted into the swarm yet");
+            return self.refuse(node, "node has not been accepted into the swarm yet");
         }
         let named = match &message {
             AgentMessage::Session { session, description } => {
@@ -131,7 +132,7 @@ impl Dispatcher {
             | AgentMessage::Leave { session } => *session,
         };
         if self.sessions.get(&node).is_none_or(|session| session.id != named) {
-            return self.refuse(node, "session is not the current one");
+            return self.refuse(node, "session has expired or was replaced");
         }
         let period = heartbeat_period(store);
         self.deadlines.set(node, now.plus(period * SILENT_PERIODS), Watch::Session);
@@ -148,18 +149,18 @@ impl Dispatcher {
         }
     }
 
-    /// The next message for an agent.
+    /// Returns the next outgoing message and its recipient.
     pub fn poll_message(&mut self) -> Option<(NodeId, DispatcherMessage)> {
         self.messages.pop_front()
     }
 
-    /// How many agents are in session.
+    /// Returns the number of open sessions.
     pub fn sessions(&self) -> usize {
         self.sessions.len()
     }
 
-    /// Nodes that the former leader had in session and that may still turn up: they know the managers as that leader told
-    /// them.
+    /// Returns the nodes that haven't reconnected since the leader changed but still may. They only have the previous
+    /// leader's list of managers.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
         self.deadlines.watched(Watch::Unknown)
     }
@@ -176,12 +177,12 @@ impl Dispatcher {
         let current = self.sessions.get(&node).map(|session| session.id);
         if current.is_none() || current != session {
             if !self.rate_limit.admit(now, node) {
-                return self.refuse(node, "node opens sessions too often, try again later");
+                return self.refuse(node, "node is opening sessions too often, try again later");
             }
             let id = self.ids.id();
             self.sessions.insert(node, Session::new(id));
         } else if let Some(session) = self.sessions.get_mut(&node) {
-            // The agent may have come over a new connection and lost what the old one carried: send all again.
+            // The agent may have reconnected and missed messages on the old connection, so resend everything.
             session.sent = assignment::Sent::default();
             session.dirty.clear();
         }
@@ -302,7 +303,8 @@ impl Dispatcher {
                 node.manager_status.is_some()
             }
             Event::Updated { old: Object::Node(old), new: Object::Node(new) } => {
-                // by somebody else's word: what is proposed here is among the statuses until then
+                // Detect a node that something else marked down. The dispatcher's own changes are still in
+                // `node_statuses` at this point.
                 let lost = old.status.state != NodeState::Down && new.status.state == NodeState::Down;
                 if lost && !self.node_statuses.contains_key(&new.id) {
                     self.down(now, new.id, &new.status.message, store);
@@ -313,7 +315,7 @@ impl Dispatcher {
                     self.send_facts(new.id, store);
                 }
                 if attached && self.sessions.contains_key(&new.id) {
-                    // The node's networks go with its attachments.
+                    // The node's assigned networks depend on its attachments.
                     self.dirty.insert(new.id);
                     self.dirty_since.get_or_insert(now);
                 }
@@ -331,7 +333,7 @@ impl Dispatcher {
         }
     }
 
-    /// Sends each node what became due to it.
+    /// Sends each dirty node its pending assignment changes.
     fn flush(&mut self, store: &Store) {
         self.dirty_since = None;
         for node in std::mem::take(&mut self.dirty) {
@@ -399,7 +401,7 @@ impl Component for Dispatcher {
                 }
             }
             Object::Network(_) | Object::Secret(_) | Object::Config(_) => {
-                // Which nodes have it is cheap to find out, and such changes are rare.
+                // Mark all nodes, because these changes are rare and checking each node is cheap.
                 if !matches!(event, Event::Created(_)) {
                     self.dirty.extend(self.sessions.keys().copied());
                     self.dirty_since.get_or_insert(now);
@@ -427,7 +429,7 @@ impl Component for Dispatcher {
             return Vec::new();
         }
         let mut actions = Vec::new();
-        // Statuses that are in the store are done; the others were dropped with their proposal and are proposed again.
+        // Drop the statuses that have reached the store, and propose the rest, including any whose proposal was lost.
         self.node_statuses.retain(|id, status| {
             let due = store.nodes().get(*id).is_some_and(|node| node.status != *status);
             if due {
@@ -464,14 +466,14 @@ impl Component for Dispatcher {
     }
 }
 
-/// The period of the swarm's settings, but none so short that no node can keep it.
+/// Returns the configured heartbeat period, raised to at least `MIN_PERIOD` so that nodes can keep up.
 fn heartbeat_period(store: &Store) -> Duration {
     let default = Duration::from_secs(5);
     let period = store.cluster().map_or(default, |cluster| cluster.spec.heartbeat_period);
     if period.is_zero() { default } else { period.max(MIN_PERIOD) }
 }
 
-/// The managers that agents may turn to.
+/// Returns the managers that agents can connect to.
 fn managers(store: &Store) -> Vec<ManagerPeer> {
     let managers = store.nodes().iter().filter_map(|node| {
         let status = node.manager_status.as_ref()?;

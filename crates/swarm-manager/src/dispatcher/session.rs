@@ -1,4 +1,4 @@
-//! One agent's session, and the limit on opening them.
+//! Agent sessions and the rate limit on opening them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,12 +7,12 @@ use swarm_types::*;
 
 use super::assignment::Sent;
 
-/// A session.
+/// The state of one agent's session.
 #[derive(Debug)]
 pub(super) struct Session {
     pub id: SessionId,
     pub sent: Sent,
-    /// Tasks that changed since the last set.
+    /// The tasks that changed since assignments were last sent.
     pub dirty: BTreeSet<TaskId>,
 }
 
@@ -22,8 +22,8 @@ impl Session {
     }
 }
 
-/// In so long a time a node may open so many sessions: swarmkit's figures. An agent in a crash loop would otherwise
-/// have the managers write its node to the log again and again.
+/// A node may open `SESSIONS_IN_WINDOW` sessions in this period, as in SwarmKit. Otherwise an agent in a crash loop
+/// would flood the Raft log with node updates.
 const WINDOW: Duration = Duration::from_secs(8);
 const SESSIONS_IN_WINDOW: u32 = 3;
 
@@ -33,7 +33,7 @@ pub(super) struct RateLimit {
 }
 
 impl RateLimit {
-    /// Whether the node may open a session now.
+    /// Records an attempt to open a session and returns whether it is allowed.
     pub fn admit(&mut self, now: Timestamp, node: NodeId) -> bool {
         let (start, count) = self.windows.entry(node).or_insert((now, 0));
         if now.since(*start) >= WINDOW {

@@ -1,4 +1,4 @@
-//! Task statuses on their way from agents into the store.
+//! Buffers task statuses from agents until they are in the store.
 
 use std::collections::BTreeMap;
 
@@ -6,20 +6,23 @@ use swarm_types::*;
 
 use crate::store::{Store, StoreAction};
 
-/// Texts and lists from agents are cut to these: each status is in every manager's memory and log.
+/// Agents' strings and lists are truncated to these limits, because every manager keeps each status in memory and in
+/// its log.
 const MAX_TEXT_BYTES: usize = 4 * 1024;
 const MAX_CONTAINER_ID_BYTES: usize = 128;
 const MAX_HOST_PORTS: usize = 1024;
 
-/// The latest status of each task that the store does not have yet.
+/// The latest status of each task that hasn't reached the store yet.
 #[derive(Debug, Default)]
 pub(super) struct Statuses {
     waiting: BTreeMap<TaskId, (NodeId, TaskStatus)>,
 }
 
 impl Statuses {
-    /// Takes in what a node reported. Returns what needs no storing, to be acknowledged so that the agent stops
-    /// repeating it: tasks that are gone or not the node's, and news that are none.
+    /// Buffers a node's status reports.
+    ///
+    /// Returns the reports that won't be stored, because the task is gone, belongs to another node or has an invalid
+    /// state. The caller acknowledges them so that the agent stops resending them.
     pub fn take_in(
         &mut self,
         node: NodeId,
@@ -28,7 +31,7 @@ impl Statuses {
     ) -> Vec<(NodeId, TaskId, TaskState)> {
         let mut settled = Vec::new();
         for (id, mut status) in reported {
-            // ORPHANED is the managers' word for a node that they lost; below ACCEPTED tasks are none of an agent's.
+            // Only managers may set `ORPHANED` or a state below `ACCEPTED`.
             let sensible = status.state > TaskState::Assigned && status.state < TaskState::Orphaned;
             let own = store
                 .tasks()
@@ -47,7 +50,7 @@ impl Statuses {
         settled
     }
 
-    /// Takes out what the store has by now, or will never take.
+    /// Removes and returns the statuses that have been stored or that the store would reject.
     pub fn settle(&mut self, store: &Store) -> Vec<(NodeId, TaskId, TaskState)> {
         let mut settled = Vec::new();
         self.waiting.retain(|id, (node, status)| {
@@ -61,7 +64,7 @@ impl Statuses {
         settled
     }
 
-    /// Proposes what waits, at most so many.
+    /// Returns actions for up to `limit` buffered statuses.
     pub fn actions(&self, limit: usize) -> impl Iterator<Item = StoreAction> {
         let waiting = self.waiting.iter().take(limit);
         waiting.map(|(id, (_, status))| StoreAction::SetTaskStatus { id: *id, status: status.clone() })

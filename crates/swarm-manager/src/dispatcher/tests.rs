@@ -1,4 +1,4 @@
-//! Facts about the dispatcher: a store, agents' messages, and the dispatcher's proposals applied to the store.
+//! Tests that send agent messages to the dispatcher and apply its proposals to a store.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -89,7 +89,7 @@ impl Swarm {
             }
             self.apply(actions);
         }
-        panic!("the dispatcher never comes to rest");
+        panic!("the dispatcher did not converge");
     }
 
     fn after(&mut self, seconds: u64) {
@@ -178,7 +178,7 @@ fn changes_are_sent_as_increments_and_secrets_go_with_the_last_task() {
     swarm.apply(vec![StoreAction::SetTaskStatus { id, status: status(TaskState::Failed) }]);
     swarm.settle();
     let messages = swarm.heard(WORKER);
-    assert_eq!(sets(&messages)[0].1, ["+task 2", "-secret 1"], "a task that ended keeps its place, not its secret");
+    assert_eq!(sets(&messages)[0].1, ["+task 2", "-secret 1"], "a terminated task stays assigned but loses its secret");
 }
 
 #[test]
@@ -207,7 +207,7 @@ fn a_node_speaks_only_for_its_own_tasks_and_only_forwards() {
     let answers =
         swarm.say(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![report(1, TaskState::Running)] });
     assert_eq!(swarm.task(1).status.state, TaskState::Failed);
-    assert_eq!(answers.len(), 1, "told anyway, so that the agent stops repeating it");
+    assert_eq!(answers.len(), 1, "a stale status is acknowledged so that the agent stops resending it");
 }
 
 #[test]
@@ -412,5 +412,5 @@ fn a_task_that_names_no_log_driver_gets_the_swarm_s() {
         other => panic!("{other:?}"),
     });
     assert_eq!(drivers.collect::<Vec<_>>(), [driver("none"), driver("json-file")]);
-    assert_eq!(swarm.task(1).spec.log_driver, None, "what the service's user sees stays what was asked for");
+    assert_eq!(swarm.task(1).spec.log_driver, None, "the stored spec is unchanged");
 }

@@ -1,5 +1,5 @@
-//! The components that run on the leader, all driven in the same way. The dispatcher is one of them, and talks with agents
-//! besides, so it is reached by name too.
+//! The components that run on the leader. They are all driven through one trait, but the dispatcher also has its own
+//! field because it handles agent messages.
 
 use swarm_types::IdSource;
 

@@ -1,4 +1,4 @@
-//! The networks that a swarm begins with: the routing mesh's, and names for those that every node has of its own.
+//! The networks that a new swarm starts with: the ingress network and the predefined node-local networks.
 
 use std::sync::Arc;
 
@@ -6,10 +6,10 @@ use swarm_types::*;
 
 use crate::store::StoreAction;
 
-/// Creates them, for the first proposal of a new swarm.
+/// Returns the actions that create the initial networks in a new swarm's first proposal.
 ///
-/// `ingress` may be removed and made anew by the operator. `bridge` and `host` stand for each node's own networks of
-/// these names (swarmkit's predefined networks): `docker service create --network host` finds the swarm's `host`.
+/// The operator may remove and recreate `ingress`. `bridge` and `host` are placeholders for each node's networks of the
+/// same names (SwarmKit's predefined networks), so that `docker service create --network host` resolves.
 pub(super) fn first_networks(ids: &mut IdSource) -> Vec<StoreAction> {
     let ingress = NetworkSpec {
         annotations: Annotations::named("ingress"),

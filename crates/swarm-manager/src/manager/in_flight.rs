@@ -1,4 +1,4 @@
-//! Proposals on their way through the log: who waits for them, and which request each one answers.
+//! Tracks in-flight proposals, their proposers and the requests that are waiting for them.
 
 use std::collections::BTreeMap;
 
@@ -6,25 +6,25 @@ use super::RequestId;
 use crate::control_api::{ControlRequest, ControlResponse};
 use crate::store::ProposalId;
 
-/// A proposer that waits until its last proposal was applied before it makes another.
+/// A source of proposals. Each source has at most one proposal in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Proposer {
     /// The component at this index of `Components`.
     Component(usize),
     /// The role manager.
     Roles,
-    /// Users' writes.
+    /// Write requests from users.
     Users,
-    /// Changes of the raft group's members.
+    /// Raft membership changes.
     Members,
 }
 
-/// What a request waits for.
+/// A request that is waiting for its proposal to be applied.
 #[derive(Debug)]
 pub(super) enum Pending {
-    /// That a user's write was applied, which is answered with `response`.
+    /// A user's write, which is answered with `response`.
     Control { request: Box<ControlRequest>, response: ControlResponse },
-    /// That the caller's proposal was applied.
+    /// An internal write or a membership change.
     Applied,
 }
 
@@ -47,13 +47,13 @@ impl InFlight {
         self.requests.insert(id, (request, pending));
     }
 
-    /// A proposal was applied: its proposer may go on. Returns the request to answer.
+    /// Marks a proposal as applied, which unblocks its proposer. Returns the request to answer, if any.
     pub fn settled(&mut self, id: ProposalId) -> Option<(RequestId, Pending)> {
         self.last.retain(|_, last| *last != id);
         self.requests.remove(&id)
     }
 
-    /// Forgets all proposals and names the requests that wait for them.
+    /// Drops all proposals and returns the requests that were waiting for them.
     pub fn clear(&mut self) -> impl Iterator<Item = RequestId> + use<> {
         std::mem::take(self).requests.into_values().map(|(request, _)| request)
     }

@@ -1,9 +1,8 @@
-//! The keys that nodes seal their networks' gossip and traffic with: drawn when a swarm is made, rotated from then on.
+//! The keys that encrypt gossip and overlay traffic. They are generated with the swarm and rotated periodically.
 //!
-//! Of each subsystem there are three: the newest is not used for sealing yet, so that every node has it before the first
-//! one uses it; the middle one seals; the oldest still opens what slow nodes sent. A rotation adds one and drops the
-//! oldest (swarmkit's key manager does the same, and its agents seal with the second newest). Drawing is the caller's
-//! business: keys come from a cryptographic source, which this crate does not have.
+//! Each subsystem has three keys. The newest isn't used yet, so that every node receives it first. The middle one
+//! encrypts. The oldest still decrypts traffic from slow nodes. A rotation adds a key and drops the oldest, like
+//! SwarmKit's key manager. The caller supplies the key material, because this crate has no cryptographic random source.
 
 use std::time::Duration;
 
@@ -13,19 +12,20 @@ use super::{Manager, Output};
 use crate::consensus::ConsensusError;
 use crate::store::StoreAction;
 
-/// What the keys are for: `networking:gossip`, and `networking:ipsec` for encrypted overlays.
+/// The subsystems that have keys: `networking:gossip`, and `networking:ipsec` for encrypted overlays.
 pub const KEY_SUBSYSTEMS: [&str; 2] = ["networking:gossip", "networking:ipsec"];
 
-/// Length of a key: AES-128.
+/// The length of a key in bytes (AES-128).
 pub const KEY_BYTES: usize = 16;
 
-/// Keys of one subsystem.
+/// The number of keys per subsystem.
 const RING: usize = 3;
 
-/// So long after a leader began, and from then on each time.
+/// The interval between key rotations, counted from when the leader took over.
 pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
 
-/// The keys of a new swarm. `draw` gives bytes from a cryptographic source; `None` when that has none.
+/// Generates the keys for a new swarm. `draw` must return cryptographically random bytes. Returns `None` if `draw`
+/// fails.
 pub fn first_network_keys(mut draw: impl FnMut() -> Option<[u8; KEY_BYTES]>) -> Option<Vec<EncryptionKey>> {
     let mut keys = Vec::new();
     for _ in 0..RING {
@@ -49,8 +49,8 @@ fn rotated(keys: &[EncryptionKey], draw: &mut impl FnMut() -> Option<[u8; KEY_BY
 }
 
 impl Manager {
-    /// The answer to [`Output::RotateNetworkKeys`]. `draw` gives bytes from a cryptographic source; while that has none
-    /// the old keys stay.
+    /// Rotates the network keys in response to [`Output::RotateNetworkKeys`]. `draw` must return cryptographically
+    /// random bytes. If it fails, the old keys are kept.
     pub fn rotate_network_keys(
         &mut self,
         now: Timestamp,
@@ -62,7 +62,7 @@ impl Manager {
                 false => rotated(&cluster.network_keys, &mut draw),
             };
             let id = cluster.id;
-            // A proposal that is dropped is made up for by the next rotation.
+            // If this proposal is dropped, the keys stay until the next rotation.
             let action = keys.map(|keys| StoreAction::SetNetworkKeys { id, keys });
             if let Some(action) = action {
                 self.propose(now, vec![action], false);
@@ -71,7 +71,7 @@ impl Manager {
         self.run(now)
     }
 
-    /// This manager begins to lead.
+    /// Schedules the next key rotation. Called when this manager becomes the leader.
     pub(super) fn plan_key_rotation(&mut self, now: Timestamp) {
         let none = self.store.cluster().is_some_and(|cluster| cluster.network_keys.is_empty());
         self.keys_due = if none { now } else { now.plus(KEY_ROTATION) };

@@ -1,4 +1,4 @@
-//! Changes of the raft group, one after the other: raft drops a change that is proposed while another is under way.
+//! Applies membership changes one at a time, because Raft drops a change that is proposed while another is in progress.
 
 use std::collections::VecDeque;
 
@@ -10,7 +10,7 @@ use crate::store::ProposalId;
 #[derive(Debug, Default)]
 pub(super) struct MemberChanges {
     pub waiting: VecDeque<MemberChange>,
-    /// A manager that joins again: its raft id, which it is told once it is sure that this manager still leads.
+    /// The request and Raft ID of a rejoining manager, which is answered once leadership is confirmed.
     pub confirming: Option<(ProposalId, u64)>,
 }
 
@@ -18,12 +18,12 @@ pub(super) struct MemberChanges {
 pub(super) struct MemberChange {
     pub request: Option<RequestId>,
     pub raft_id: u64,
-    /// `None` removes the member.
+    /// The member to add, or `None` to remove `raft_id`.
     pub member: Option<Member>,
 }
 
 impl Manager {
-    /// Proposes the next change when none is in flight. True when one was proposed.
+    /// Proposes the next change unless one is in flight. Returns whether a change was proposed.
     pub(super) fn change_members(&mut self) -> Result<bool, ConsensusError> {
         loop {
             if let Some((id, raft_id)) = self.member_changes.confirming
@@ -62,7 +62,7 @@ impl Manager {
         }
     }
 
-    /// A change was applied, or turned out not to be needed.
+    /// Answers the request for a change that was applied or turned out to be unnecessary.
     pub(super) fn member_changed(&mut self, id: ProposalId, raft_id: u64) {
         if let Some((request, _)) = self.in_flight.settled(id) {
             let members = self.consensus.members().clone();
@@ -71,10 +71,11 @@ impl Manager {
     }
 }
 
-/// A manager that joins again (its first answer was lost) keeps its raft id. But it is told so only by a leader that is
-/// sure to lead: one that was deposed without knowing may name a membership that the manager has lost, and with it the
-/// memory of its votes. An entry in the log would make it sure as well, but where the group has lost a member, that may
-/// take the very manager that waits.
+/// Returns the existing Raft ID of a manager that is rejoining because it missed the first response.
+///
+/// The leader must confirm its leadership before sending this ID. A deposed leader could report a membership that the
+/// manager has since lost, along with the record of its votes. Committing a log entry would also confirm leadership,
+/// but if a member is down, the quorum may depend on the very manager that is waiting.
 fn known_raft_id(consensus: &Consensus, change: &MemberChange) -> Option<u64> {
     let new = change.member.as_ref()?;
     let same = |old: &Member| old.node_id == new.node_id && old.addr == new.addr;

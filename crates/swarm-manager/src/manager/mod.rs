@@ -1,12 +1,13 @@
-//! One manager: store, raft member and, while it leads, the components of the control plane, behind one sans-IO face.
+//! A complete manager behind one sans-I/O interface: the store, a Raft member and, on the leader, the control plane
+//! components.
 //!
-//! The caller (a node's event loop, or the simulator) hands in messages, requests and time, and after each call takes
-//! everything from [`Manager::poll_output`]: disk writes to make ([`Output::Persist`], answered by
-//! [`Manager::persisted`]), messages to send, answers to requests, applied changes. [`Manager::poll_timeout`] says when
-//! to call [`Manager::tick`] next.
+//! The caller (a node's event loop or the simulator) passes in messages, requests and time. After each call it drains
+//! [`Manager::poll_output`], which yields disk writes ([`Output::Persist`], acknowledged with [`Manager::persisted`]),
+//! outgoing messages, responses and applied changes. [`Manager::poll_timeout`] says when to call [`Manager::tick`]
+//! next.
 //!
-//! Every manager applies the log; only the leader runs components, takes writes and talks to agents. What this leaves
-//! out: sockets, certificates, disks, and forwarding requests to the leader.
+//! Every manager applies the log, but only the leader runs components, accepts writes and talks to agents. The caller
+//! handles sockets, certificates, disks and forwarding requests to the leader.
 
 mod components;
 mod first_networks;
@@ -35,88 +36,90 @@ use roles::Leaving;
 pub use crate::consensus::Persist;
 pub use keys::{KEY_BYTES, KEY_ROTATION, KEY_SUBSYSTEMS, first_network_keys};
 
-/// Length of a raft tick. Docker's default settings count heartbeats (1) and elections (10) in ticks of a second.
+/// The length of a Raft tick. Docker's default heartbeat interval (1) and election timeout (10) are counted in
+/// one-second ticks.
 pub const TICK: Duration = Duration::from_secs(1);
 
-/// What a manager needs to know of itself.
+/// A manager's identity and settings.
 #[derive(Debug, Clone)]
 pub struct ManagerConfig {
-    /// Its id in the raft group; drawn by the leader when it was added, or by the first manager for itself. Not 0.
+    /// The manager's nonzero Raft ID. The leader chooses it when adding the manager, and the first manager chooses its
+    /// own.
     pub raft_id: u64,
-    /// Its node.
+    /// The manager's node ID.
     pub node_id: NodeId,
-    /// Raft settings, read at the start.
+    /// The Raft settings, read at startup.
     pub raft: RaftSpec,
-    /// Decides ids, jitter and election timeouts; fresh entropy in a node.
+    /// The seed for IDs, jitter and election timeouts. A real node uses fresh entropy.
     pub seed: u64,
 }
 
-/// Names a request among those of this manager.
+/// A request ID, unique within this manager.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// The answer to a request.
+/// A successful response to a request.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Answer {
-    /// To [`Manager::control`].
+    /// The response to [`Manager::control`].
     Control(ControlResponse),
-    /// To [`Manager::write`]: applied.
+    /// The response to [`Manager::write`], sent once the write is applied.
     Written,
-    /// To [`Manager::add_member`]: the raft id, and all members by raft id.
+    /// The response to [`Manager::add_member`].
     Member {
-        /// The new member's raft id.
+        /// The new member's Raft ID.
         raft_id: u64,
-        /// All members.
+        /// All members by Raft ID.
         members: BTreeMap<u64, Member>,
     },
 }
 
-/// What the caller has to do.
+/// An action or notification for the caller.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Output {
-    /// Write to disk, then call [`Manager::persisted`] with its number. In order.
+    /// Write this to disk, then call [`Manager::persisted`] with its number. Writes must be done in order.
     Persist(Persist),
-    /// Send to another manager; call [`Manager::unreachable`] where that fails.
+    /// Send a message to another manager, and call [`Manager::unreachable`] if that fails.
     SendRaft {
-        /// The receiver's raft id.
+        /// The recipient's Raft ID.
         to: u64,
-        /// The receiver; `None` for a member that was just removed (the message may be dropped).
+        /// The recipient, or `None` if it was just removed, in which case the message may be dropped.
         member: Option<Member>,
         /// The message.
         bytes: Vec<u8>,
     },
-    /// Send to an agent's session; drop it where there is none.
+    /// Send a message to an agent, or drop it if the agent isn't connected.
     SendAgent {
         /// The agent's node.
         node: NodeId,
         /// The message.
         message: DispatcherMessage,
     },
-    /// A request is answered.
+    /// A request has completed.
     Answered {
-        /// Which.
+        /// The request's ID.
         request: RequestId,
-        /// How.
+        /// The result.
         answer: Result<Answer, ControlError>,
     },
     /// Changes were applied to the store.
     Applied(Vec<Event>),
-    /// The whole store was replaced by the leader's snapshot: look at everything again.
+    /// The whole store was replaced by a snapshot, so any state derived from it must be rebuilt.
     Replaced,
     /// Leadership changed.
     Leader {
         /// The leader, if known.
         leader: Option<Member>,
-        /// Whether it is this manager, and it has begun its work.
+        /// Whether this manager is the leader and has started its components.
         this: bool,
     },
-    /// This manager is no longer a member of the raft group.
+    /// This manager is no longer a member of the Raft group.
     Removed,
-    /// The keys of the nodes' networks are due: call [`Manager::rotate_network_keys`].
+    /// The network keys are due for rotation. Call [`Manager::rotate_network_keys`].
     RotateNetworkKeys,
 }
 
-/// One manager.
+/// A swarm manager. See the module documentation.
 pub struct Manager {
     config: ManagerConfig,
     consensus: Consensus,
@@ -128,21 +131,22 @@ pub struct Manager {
     tick: Duration,
     components: Components,
     in_flight: InFlight,
-    // Who is to leave the group, once that is all there is to do about roles; `None` when a node or a member changed since.
+    // The members to remove, cached once no other role changes are pending. Reset to `None` when a node or member
+    // changes.
     leaving: Option<Leaving>,
     keys_due: Timestamp,
-    // The term in which this manager began its work as the leader.
+    // The term in which this manager started its components as the leader.
     leading: Option<u64>,
     announced: Option<(Option<Member>, bool)>,
-    // Users' writes that wait for their turn.
+    // Queued write requests from users.
     writes: VecDeque<(RequestId, Box<ControlRequest>)>,
     member_changes: MemberChanges,
     outputs: VecDeque<Output>,
 }
 
 impl Manager {
-    /// What the disk of a new swarm's first manager begins with: the swarm, `node` (that manager's own), and the networks
-    /// that every swarm begins with.
+    /// Returns the initial disk state of a new swarm's first manager: the cluster, the manager's own `node` and the
+    /// initial networks.
     pub fn bootstrap_state(
         now: Timestamp,
         config: &ManagerConfig,
@@ -154,7 +158,7 @@ impl Manager {
         let id = ProposalId { proposer: config.raft_id, serial: 0 };
         let mut actions =
             vec![StoreAction::Create(Object::Cluster(cluster.into())), StoreAction::Create(Object::Node(node.into()))];
-        // Other draws than those of the manager that begins with this.
+        // Use a different seed so that these IDs don't collide with the ones that the manager generates later.
         actions.extend(first_networks::first_networks(&mut IdSource::from_seed(
             config.seed.rotate_left(32) ^ now.as_nanos() as u64,
         )));
@@ -164,8 +168,8 @@ impl Manager {
         Consensus::bootstrap_state(config.raft_id, &data)
     }
 
-    /// What is to be on the disk of a manager that goes on alone, in place of `state`, which it has as a member of a
-    /// group: all objects, with itself as the group's only member, reached at `addr`, and `spec` as the swarm's settings.
+    /// Converts a member's disk `state` into that of a single-manager cluster, for `--force-new-cluster`. The result
+    /// keeps all objects, has this manager at `addr` as its only member, and uses `spec` as the swarm's settings.
     pub fn state_of_one(
         now: Timestamp,
         config: &ManagerConfig,
@@ -192,8 +196,8 @@ impl Manager {
         remains.state_of_one(config.raft_id, Member { node_id: config.node_id, addr }, store.snapshot())
     }
 
-    /// A manager with what its disk gave back. An empty state makes one that waits to be added by the leader
-    /// ([`Manager::add_member`] there, which also gave it its raft id).
+    /// Creates a manager from its persisted state. With an empty state, the manager waits for the leader to add it with
+    /// [`Manager::add_member`], which also assigns its Raft ID.
     pub fn new(now: Timestamp, config: ManagerConfig, state: PersistedState) -> Result<Self, ConsensusError> {
         let mut ids = IdSource::from_seed(config.seed);
         let consensus = Consensus::new(config.raft_id, &config.raft, ids.next_u64(), state)?;
@@ -201,7 +205,8 @@ impl Manager {
         let mut manager = Self {
             consensus,
             store: Store::default(),
-            // Serials go on rising over restarts because the clock does; two in one nanosecond are never made.
+            // Starting from the clock keeps serials increasing across restarts, as there is at most one proposal per
+            // nanosecond.
             next_serial: u64::try_from(now.as_nanos()).unwrap_or(0),
             next_request: 1,
             next_tick: now.plus(TICK),
@@ -222,42 +227,42 @@ impl Manager {
         Ok(manager)
     }
 
-    /// Makes raft's ticks last so long instead of [`TICK`], from now on. All members of a group must have the same.
+    /// Sets the length of a Raft tick, overriding [`TICK`]. All members of a group must use the same value.
     pub fn set_tick(&mut self, now: Timestamp, tick: Duration) {
         (self.tick, self.next_tick) = (tick, now.plus(tick));
     }
 
-    /// The objects, as far as this manager has applied the log.
+    /// Returns the store, which reflects the log entries that this manager has applied.
     pub fn store(&self) -> &Store {
         &self.store
     }
 
-    /// This manager's id in the raft group.
+    /// Returns this manager's Raft ID.
     pub fn raft_id(&self) -> u64 {
         self.config.raft_id
     }
 
-    /// Whether this manager leads and has begun its work.
+    /// Returns whether this manager is the leader and has started its components.
     pub fn is_leader(&self) -> bool {
         self.leading.is_some()
     }
 
-    /// The leader, if known.
+    /// Returns the leader, if known.
     pub fn leader(&self) -> Option<&Member> {
         self.consensus.leader().and_then(|id| self.consensus.members().get(&id))
     }
 
-    /// The members of the raft group by raft id.
+    /// Returns the members of the Raft group by Raft ID.
     pub fn members(&self) -> &BTreeMap<u64, Member> {
         self.consensus.members()
     }
 
-    /// Whether this was a member of the group from which this one was made by force, and is none any more.
+    /// Returns whether `raft_id` is a former member that was dropped by `--force-new-cluster`.
     pub fn has_left_behind(&self, raft_id: u64) -> bool {
         self.consensus.has_left_behind(raft_id)
     }
 
-    /// The managers' memberships of the raft group by node, as this manager sees them: what `docker node ls` shows.
+    /// Returns this manager's view of each member's status by node ID, as shown by `docker node ls`.
     pub fn manager_statuses(&self) -> BTreeMap<NodeId, ManagerStatus> {
         let leader = self.consensus.leader();
         let status = |(raft_id, member): (&u64, &Member)| {
@@ -272,24 +277,24 @@ impl Manager {
         self.consensus.members().iter().map(status).collect()
     }
 
-    /// The next thing to do, if any.
+    /// Returns the next output, if any.
     pub fn poll_output(&mut self) -> Option<Output> {
         self.outputs.pop_front()
     }
 
-    /// When to call [`Manager::tick`] next.
+    /// Returns when to call [`Manager::tick`] next.
     pub fn poll_timeout(&self) -> Timestamp {
         let components = self.components.iter().filter_map(|component| component.poll_timeout());
         let leaders = components.chain([self.keys_due]).filter(|_| self.leading.is_some());
         leaders.min().map_or(self.next_tick, |at| at.min(self.next_tick))
     }
 
-    /// Time went on.
+    /// Advances time to `now` and runs any timers that are due.
     pub fn tick(&mut self, now: Timestamp) -> Result<(), ConsensusError> {
         while self.next_tick <= now {
             self.consensus.tick()?;
-            // After a long pause (a suspended laptop) the missed ticks are not made up for: they would look like an
-            // election timeout to a group in which nobody was away.
+            // Skip the ticks missed during a long pause, such as a suspended laptop. Replaying them would trigger an
+            // election even though no member was down.
             self.next_tick = self.next_tick.plus(self.tick).max(now);
             if self.next_tick == now {
                 self.next_tick = now.plus(self.tick);
@@ -306,8 +311,8 @@ impl Manager {
         self.run(now)
     }
 
-    /// The clock was set `by` so many nanoseconds, which [`Manager::tick`] and all others are told from now on: whatever waits for
-    /// a point in time goes on waiting as long as it would have.
+    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds, so that their remaining time is
+    /// unchanged. Later calls must use the adjusted clock.
     pub fn clock_set(&mut self, by: i64) {
         for at in [&mut self.next_tick, &mut self.keys_due] {
             *at = at.moved(by);
@@ -315,24 +320,24 @@ impl Manager {
         self.components.iter_mut().for_each(|component| component.clock_set(by));
     }
 
-    /// A message from another manager, which the caller has authenticated as `from`.
+    /// Handles a Raft message from another manager. The caller must have authenticated the sender.
     pub fn handle_raft(&mut self, now: Timestamp, bytes: &[u8]) -> Result<(), ConsensusError> {
         self.consensus.step(bytes)?;
         self.run(now)
     }
 
-    /// A message to a member did not arrive.
+    /// Reports that a message to a member wasn't delivered.
     pub fn unreachable(&mut self, raft_id: u64) {
         self.consensus.unreachable(raft_id);
     }
 
-    /// The disk has the write of this number and all before it.
+    /// Reports that write `number` and all earlier writes are on disk.
     pub fn persisted(&mut self, now: Timestamp, number: u64) -> Result<(), ConsensusError> {
         self.consensus.persisted(number)?;
         self.run(now)
     }
 
-    /// A message of an agent that its certificate authenticated. A manager that does not lead answers with
+    /// Handles a message from an authenticated agent. If this manager isn't the leader, it responds with
     /// [`DispatcherMessage::SessionInvalid`], which names the leader.
     pub fn handle_agent(
         &mut self,
@@ -344,7 +349,7 @@ impl Manager {
         self.run(now)
     }
 
-    /// Writes to the store on behalf of the caller (a joining node's certificate, renewals): all or nothing.
+    /// Writes to the store atomically on behalf of the caller, for example to record a new or renewed certificate.
     pub fn write(&mut self, now: Timestamp, actions: Vec<StoreAction>) -> Result<RequestId, ConsensusError> {
         let id = self.request_id();
         if self.leading.is_none() {
@@ -356,8 +361,8 @@ impl Manager {
         Ok(id)
     }
 
-    /// Adds a node to the raft group, or says its raft id if it is a member already. The node must have the manager's
-    /// role, and should be listening at `addr`.
+    /// Adds a node to the Raft group, or responds with its Raft ID if it is already a member. The node must have the
+    /// manager role and should be listening on `addr`.
     pub fn add_member(&mut self, now: Timestamp, node_id: NodeId, addr: String) -> Result<RequestId, ConsensusError> {
         let id = self.request_id();
         if self.leading.is_none() {
@@ -400,14 +405,14 @@ impl Manager {
         ProposalId { proposer: self.config.raft_id, serial: self.next_serial }
     }
 
-    /// `None`: the log does not take proposals now (leadership is being handed over).
+    /// Proposes actions. Returns `None` if Raft isn't accepting proposals, as during a leadership transfer.
     fn propose(&mut self, now: Timestamp, actions: Vec<StoreAction>, atomic: bool) -> Option<ProposalId> {
         let id = self.next_proposal();
         self.consensus.propose(Proposal { id, now, atomic, actions }).ok().map(|()| id)
     }
 
-    /// Proposes what somebody decided by the store, each action on its own. False where that is nothing, or the log does
-    /// not take it now: it is decided again then.
+    /// Proposes a non-atomic batch on behalf of `proposer`. Returns `false` if the batch is empty or Raft isn't
+    /// accepting proposals, in which case the proposer recomputes it later.
     fn propose_for(&mut self, proposer: Proposer, now: Timestamp, actions: Vec<StoreAction>) -> bool {
         let id = if actions.is_empty() { None } else { self.propose(now, actions, false) };
         if let Some(id) = id {
@@ -416,7 +421,7 @@ impl Manager {
         id.is_some()
     }
 
-    /// Does everything that can be done now.
+    /// Applies committed entries and polls the components until there is no more work.
     fn run(&mut self, now: Timestamp) -> Result<(), ConsensusError> {
         loop {
             while let Some(committed) = self.consensus.poll_committed() {
@@ -495,7 +500,7 @@ impl Manager {
         }
     }
 
-    /// Tells whoever proposed it what became of a proposal.
+    /// Reports the outcome of a proposal to its proposer.
     fn settle(&mut self, id: ProposalId, applied: &Applied) {
         if let Some((request, pending)) = self.in_flight.settled(id) {
             let answer = match (applied.refused.first(), pending) {
@@ -510,10 +515,10 @@ impl Manager {
         }
     }
 
-    /// Gives up everything that is under way: this manager no longer leads in the term in which it began.
+    /// Fails all pending requests after this manager has lost leadership.
     fn step_down(&mut self) {
         self.leading = None;
-        // The proposals may or may not be in the log; only the next leader will know.
+        // Only the next leader will know whether these proposals were committed.
         let changes = std::mem::take(&mut self.member_changes).waiting;
         for request in self.in_flight.clear().chain(changes.into_iter().filter_map(|change| change.request)) {
             self.answer(request, Err(lost_leadership()));
@@ -523,7 +528,7 @@ impl Manager {
         }
     }
 
-    /// Notices that leadership was lost or changed hands.
+    /// Detects and announces leadership changes.
     fn follow_leadership(&mut self) {
         if self.leading.is_some_and(|term| !self.consensus.is_leader() || self.consensus.term() != term) {
             self.step_down();
@@ -538,7 +543,7 @@ impl Manager {
         }
     }
 
-    /// Asks every component that has nothing in flight for its next changes. True when something was proposed.
+    /// Polls every proposer that has nothing in flight. Returns whether anything was proposed.
     fn drive(&mut self, now: Timestamp) -> Result<bool, ConsensusError> {
         if self.leading.is_none() {
             return Ok(false);
@@ -547,7 +552,7 @@ impl Manager {
         let idle =
             self.components.iter_mut().enumerate().map(|(index, component)| (Proposer::Component(index), component));
         let idle = idle.filter(|(proposer, _)| !self.in_flight.has(*proposer));
-        // Nothing is applied meanwhile, so they all decide on the same store.
+        // Nothing is applied between these calls, so all components see the same store.
         let decided: Vec<_> = idle.map(|(proposer, one)| (proposer, one.poll_actions(now, &self.store))).collect();
         for (proposer, actions) in decided {
             proposed |= self.propose_for(proposer, now, actions);
@@ -563,9 +568,9 @@ fn not_leader() -> ControlError {
 }
 
 fn lost_leadership() -> ControlError {
-    let message = "rpc error: code = Unavailable desc = leadership changed while the request was under way; look whether it was done before repeating it";
+    let message = "rpc error: code = Unavailable desc = leadership changed while the request was in progress; check whether it took effect before retrying";
     ControlError::new(ControlErrorKind::Unavailable, message)
 }
 
-/// Docker's words for a swarm that cannot decide anything.
+/// Docker's error message for a swarm that has no leader.
 pub const NO_LEADER: &str = "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online.";

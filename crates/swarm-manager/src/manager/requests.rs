@@ -1,8 +1,8 @@
-//! Users' requests: reads are answered at once, writes have their turns.
+//! Handles user requests. Reads are answered immediately, and writes are processed one at a time.
 //!
-//! Whether a write is allowed depends on what is there: a secret must exist to be used and is removed only while no
-//! service uses it, the last manager is not demoted. So each write is decided on a store that has all before it, and the
-//! next one waits until it was applied. Swarmkit decides and proposes under the lock of its store, to the same effect.
+//! Whether a write is valid depends on the current state. For example, a secret can't be removed while a service uses
+//! it, and the last manager can't be demoted. Each write is therefore validated only after the previous one has been
+//! applied. SwarmKit achieves the same by validating and proposing under its store lock.
 
 use swarm_types::Timestamp;
 
@@ -12,7 +12,8 @@ use crate::consensus::ConsensusError;
 use crate::control_api::{self, ClusterView, ControlError, ControlRequest, Decision};
 
 impl Manager {
-    /// A request of a user. Answered by [`super::Output::Answered`]; at once when it only reads. Only the leader takes it.
+    /// Submits a user request, which only the leader accepts. The response arrives as [`super::Output::Answered`],
+    /// immediately for reads.
     pub fn control(&mut self, now: Timestamp, request: &ControlRequest) -> Result<RequestId, ConsensusError> {
         let id = self.request_id();
         if self.leading.is_none() {
@@ -22,7 +23,7 @@ impl Manager {
         if request.is_read() {
             match self.decide(now, request) {
                 Ok(Decision::Answer(response)) => self.answer(id, Ok(Answer::Control(response))),
-                Ok(Decision::Propose { .. }) => debug_assert!(false, "a read proposes nothing"),
+                Ok(Decision::Propose { .. }) => debug_assert!(false, "a read request must not propose actions"),
                 Err(error) => self.answer(id, Err(error)),
             }
         } else {
@@ -32,7 +33,7 @@ impl Manager {
         Ok(id)
     }
 
-    /// Decides the writes whose turn it is. True when one was proposed.
+    /// Processes queued writes until one is in flight. Returns whether one was proposed.
     pub(super) fn take_turns(&mut self, now: Timestamp) -> bool {
         while !self.in_flight.has(Proposer::Users)
             && let Some((id, request)) = self.writes.pop_front()

@@ -1,11 +1,11 @@
-//! Brings nodes' roles in line with what the operator wants.
+//! Reconciles each node's role with its desired role.
 //!
-//! A promotion is only a word in the store: the node's next certificate makes it a manager, and it joins the raft group
-//! itself. A demotion first takes the node out of the group, and only then out of its role, so that no member of the
-//! group ever holds a worker's certificate (swarmkit's role manager does the same).
+//! A promotion only updates the store. The node's next certificate makes it a manager, and it then joins the Raft group
+//! itself. A demotion removes the node from the group before changing its role, so that no member ever holds a worker
+//! certificate. SwarmKit's role manager does the same.
 //!
-//! Nodes know of managers by what the leader told them. One that knows only managers which are none any more finds
-//! no other by itself, so nobody is taken out, and no leader hands over, before the nodes know who remains.
+//! Nodes learn about managers from the leader, and a node that only knows former managers can't find the swarm.
+//! Removals and leadership transfers therefore wait until the nodes know which managers remain.
 
 use std::sync::Arc;
 
@@ -17,17 +17,17 @@ use super::members::MemberChange;
 use crate::consensus::ConsensusError;
 use crate::store::StoreAction;
 
-/// Members that are to leave the raft group.
+/// The members that should be removed from the Raft group.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Leaving {
-    /// A manager that the operator demoted: node and raft id.
+    /// The node ID and Raft ID of a demoted manager.
     demoted: Option<(NodeId, u64)>,
-    /// One whose node was removed altogether, and that must not stay a voter.
+    /// The Raft ID of a member whose node was removed, and which must not remain a voter.
     gone: Option<u64>,
 }
 
 impl Manager {
-    /// True when something was proposed.
+    /// Reconciles roles and Raft membership. Returns whether anything was proposed.
     pub(super) fn reconcile_roles(&mut self, now: Timestamp) -> Result<bool, ConsensusError> {
         if self.in_flight.has(Proposer::Roles) {
             return Ok(false);
@@ -42,12 +42,13 @@ impl Manager {
             self.let_go(leaving)?;
             return Ok(false);
         }
-        // A demoted one stays until all memberships are stored, which tells the nodes in session.
+        // Keep a demoted member until all manager statuses are stored, because storing them notifies the connected
+        // nodes.
         self.let_go(Leaving { demoted: None, ..leaving })?;
         Ok(self.propose_for(Proposer::Roles, now, actions))
     }
 
-    /// What is to be stored of nodes' roles and memberships, and who is to leave.
+    /// Returns the updates to nodes' roles and manager statuses, and the members to remove.
     fn look_at_roles(&self) -> (Vec<StoreAction>, Leaving) {
         let mut actions = Vec::new();
         let mut demoted = None;
@@ -74,10 +75,10 @@ impl Manager {
         (actions, Leaving { demoted, gone: gone.map(|(raft_id, _)| *raft_id) })
     }
 
-    /// Takes a member out of the group if one is to leave and can.
+    /// Removes a member from the group, if one should leave and that is safe.
     fn let_go(&mut self, Leaving { demoted, gone }: Leaving) -> Result<(), ConsensusError> {
-        // A demoted one stays until those that are to turn to this leader have been told of its successors. (It is one of
-        // them, too, but not when it is not there.)
+        // Keep a demoted member until every node has reconnected to this leader and learned the remaining managers.
+        // Don't wait for the demoted node itself if it is unreachable.
         let known = |(node, raft_id): &(NodeId, u64)| {
             let is_there = self.consensus.recently_active(*raft_id).unwrap_or(false);
             !self.components.dispatcher.awaited().any(|awaited| is_there || awaited != *node)
@@ -90,7 +91,7 @@ impl Manager {
         }
     }
 
-    /// A node's membership of the raft group as it is stored; who leads and who is reached is filled in for readers.
+    /// Returns the manager status to store for a node. Leadership and reachability are filled in on read.
     fn manager_status(&self, node: NodeId) -> Option<ManagerStatus> {
         let (raft_id, member) = self.members().iter().find(|(_, member)| member.node_id == node)?;
         Some(ManagerStatus { raft_id: *raft_id, addr: member.addr.clone(), ..ManagerStatus::default() })
@@ -100,12 +101,12 @@ impl Manager {
         let members = self.members().len();
         let reachable = |id: &u64| self.consensus.recently_active(*id).unwrap_or(false);
         let rest = self.members().keys().filter(|id| **id != raft_id && reachable(id)).count();
-        // The others must have a quorum of what remains; the last member never leaves.
+        // The remaining members must have a quorum, and the last member is never removed.
         if members < 2 || rest < (members - 1) / 2 + 1 {
             return Ok(());
         }
         if raft_id == self.config.raft_id {
-            // The leader does not take itself out: it hands over, and the next leader does.
+            // The leader doesn't remove itself. It transfers leadership, and the next leader removes it.
             let heir = self.members().keys().copied().find(|id| *id != raft_id && reachable(id));
             return heir.map_or(Ok(()), |heir| self.consensus.transfer_leader(heir));
         }

@@ -1,4 +1,4 @@
-//! The facade as its callers see it: a disk that answers, no network.
+//! Tests of the public `Manager` API, with an instant disk and no network.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -19,7 +19,7 @@ fn node(bits: u128) -> Node {
     Node::new(NodeId::from_bits(bits), NodeRole::Manager)
 }
 
-/// Answers every write at once and returns all other outputs.
+/// Acknowledges every disk write immediately and returns all other outputs.
 fn outputs(manager: &mut Manager) -> Vec<Output> {
     let mut rest = Vec::new();
     while let Some(output) = manager.poll_output() {
@@ -156,7 +156,11 @@ fn the_networks_keys_are_made_at_once_where_there_are_none_and_rotated_after_hal
         assert_eq!(asked(&mut manager, time), time == due);
     }
     let second = &manager.store().cluster().unwrap().network_keys;
-    assert_eq!(second.iter().filter(|key| first.contains(key)).count(), 4, "two of three of each subsystem stay");
+    assert_eq!(
+        second.iter().filter(|key| first.contains(key)).count(),
+        4,
+        "each subsystem keeps two of its three keys"
+    );
 }
 
 fn using_config(name: &str, config: ConfigId) -> ServiceSpec {
@@ -173,7 +177,8 @@ fn using_config(name: &str, config: ConfigId) -> ServiceSpec {
     }
 }
 
-/// Seeds 29293418 and 700582 of the simulator: the config was removed while the service that uses it was being written.
+/// Regression test for simulator seeds 29293418 and 700582, where a config was removed while a service that uses it was
+/// being created.
 #[test]
 fn a_write_is_decided_on_what_those_before_it_lead_to() {
     let mut manager = first_manager();

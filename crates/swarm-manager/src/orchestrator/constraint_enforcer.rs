@@ -1,8 +1,8 @@
-//! Rejects tasks whose node no longer suits them: its labels, role or resources changed.
+//! Rejects tasks whose node no longer suits them because its labels, role or resources changed.
 //!
-//! It sets what is observed (REJECTED), not what is desired: replacing the task elsewhere is then the
-//! orchestrator's, as for any task that ended. Drained nodes are the orchestrator's too, and paused ones keep what
-//! they have.
+//! The enforcer sets the observed state to `REJECTED` and leaves the desired state alone. The orchestrator then
+//! replaces the task like any other that terminated. The orchestrator also handles drained nodes, and paused nodes keep
+//! their tasks.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,20 @@ use crate::component::{Component, MAX_ACTIONS};
 use crate::outdated::matches_constraints;
 use crate::store::{Event, Store, StoreAction};
 
-/// Watches nodes and takes tasks off them.
+/// The component that evicts tasks from nodes that no longer suit them.
 #[derive(Debug, Default)]
 pub struct ConstraintEnforcer {
     dirty: BTreeSet<NodeId>,
 }
 
 impl ConstraintEnforcer {
-    /// An enforcer that has seen nothing yet.
+    /// Creates an idle enforcer.
     pub fn new() -> Self {
         Self::default()
     }
 }
 
-/// The tasks that a node can no longer have, in the order of their ids.
+/// Returns the tasks that must be evicted from a node, sorted by ID.
 fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
     let mut left = node.description.as_ref().map(|description| description.resources.clone()).unwrap_or_default();
     let mut misplaced = Vec::new();
@@ -38,7 +38,8 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
         {
             continue;
         }
-        // The service's constraints, not the task's: a task stays when only they changed and its node met them.
+        // Use the service's constraints, because a task isn't replaced when only they change and its node satisfies
+        // them.
         let service = task.service_id.and_then(|service| store.services().get(service));
         let spec = service.map_or(&task.spec, |service| &service.spec.task);
         let reserved = task.spec.resources.as_ref().and_then(|resources| resources.reservations.clone());
@@ -56,7 +57,7 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
     misplaced
 }
 
-/// Whether a node still has each of the generic resources that were set aside.
+/// Returns whether a node still offers all of the generic resources assigned to a task.
 fn has_generic(offered: &Resources, assigned: &[GenericResource]) -> bool {
     assigned.iter().all(|wanted| match wanted {
         GenericResource::Named { .. } => offered.generic.contains(wanted),
@@ -92,7 +93,7 @@ impl Component for ConstraintEnforcer {
     fn poll_actions(&mut self, now: Timestamp, store: &Store) -> Vec<StoreAction> {
         let mut actions = Vec::new();
         while let Some(id) = self.dirty.first().copied() {
-            // A node without a description has told nothing about itself yet: nothing can be held against it.
+            // Skip nodes that haven't sent a description yet, because there is nothing to check against.
             let active = |node: &&std::sync::Arc<Node>| {
                 node.spec.availability == NodeAvailability::Active && node.description.is_some()
             };

@@ -1,4 +1,4 @@
-//! Global services: one task on every node that may run it.
+//! Global services, which run one task on every eligible node.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use super::slot::{Slot, SlotKey, must_leave, slots_of};
 use super::update::{Run, update};
 use crate::outdated::matches_constraints;
 
-/// Brings a global service's tasks closer to its spec.
+/// Reconciles a global service's tasks with its spec.
 pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option<Run>) {
     let slots = slots_of(pass.store, service);
     let mut kept: Vec<&Slot<'_>> = Vec::new();
@@ -18,7 +18,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
         let SlotKey::Node(id) = slot.key else { continue };
         let node = pass.store.nodes().get(id);
         if node.is_none() {
-            // The node was removed, and with it what ran there: no history of it stays.
+            // The node was removed, so remove its tasks without keeping history.
             apply_to_all(pass, slot, DesiredState::Remove);
         } else if must_leave(node) || node.is_some_and(|node| !matches_constraints(&service.spec.task, node)) {
             apply_to_all(pass, slot, DesiredState::Shutdown);
@@ -41,7 +41,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
         return;
     }
     for slot in paused {
-        // Tasks that end on a paused node are not replaced: a paused node gets no new tasks.
+        // A paused node gets no new tasks, so terminated tasks aren't replaced.
         for task in slot.active().filter(|task| task.status.state > TaskState::Running) {
             if pass.room(1) {
                 pass.desire(task, DesiredState::Shutdown);
@@ -65,7 +65,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
     }
 }
 
-/// Whether a new global task may be made for a node.
+/// Returns whether a node is eligible for a new global task.
 pub(super) fn takes_tasks(spec: &TaskSpec, node: &Node) -> bool {
     node.spec.availability == NodeAvailability::Active
         && node.status.state == NodeState::Ready

@@ -1,8 +1,8 @@
-//! Jobs: tasks that run until they completed, a number of them or one on each node.
+//! Jobs, which run tasks to completion: either a fixed number or one per node.
 //!
-//! Each run of a job (`job_status.iteration`) has tasks of its own. Those of earlier runs are stopped; what ended before
-//! stays as history, but for global jobs, as with swarmkit. A completed task keeps its slot, so that there is one completed
-//! task in each slot when the job is done.
+//! Each run of a job (`job_status.iteration`) has its own tasks, and tasks from earlier runs are stopped. As in
+//! SwarmKit, replicated jobs keep already terminated tasks as history, but global jobs don't. A completed task keeps
+//! its slot, so a finished job has one completed task in each slot.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use super::pass::Pass;
 use super::restart::{should_restart, tend};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 
-/// Brings a job's tasks closer to its completion.
+/// Reconciles a job's tasks with its spec.
 pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
     let iteration = service.job_status.unwrap_or_default().iteration;
     let slots = slots_of(pass.store, service);
@@ -35,7 +35,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
             continue;
         }
         if slot.active().next().is_none() && slot.newest().is_some_and(|task| !should_restart(service, &slot, task)) {
-            // Its attempts are used up: the job will not complete, but its other slots go on.
+            // This slot has used up its restart attempts. The job can't complete, but its other slots continue.
             failed += 1;
             taken.insert(slot.key);
             continue;
@@ -59,7 +59,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
         ServiceMode::ReplicatedJob { max_concurrent, total_completions } => {
             let missing = total_completions.saturating_sub(completed + failed + running);
             let count = missing.min(max_concurrent.saturating_sub(running));
-            // Numbered from 0, as swarmkit does it.
+            // Job slots are numbered from 0, as in SwarmKit.
             let free = (0..total_completions).map(SlotKey::Number).filter(|key| !taken.contains(key));
             for key in free.take(usize::try_from(count).unwrap_or(usize::MAX)) {
                 if !create(pass, service, key) {

@@ -1,17 +1,16 @@
-//! Turns services into tasks, and keeps them that way.
+//! Creates tasks for services and keeps them in line with each service's spec.
 //!
-//! Three components, each deciding from the store alone:
+//! There are three components, and each decides from the store alone:
 //!
-//! - [`ServiceOrchestrator`] makes, replaces and stops tasks. For each service that something happened to it looks at
-//!   the service's tasks, slot by slot (a slot is a replica's number, for global services a node): too few or too
-//!   many ([`replicated`], [`global`], [`jobs`]), ended or on a lost node ([`restart`]), made from an old spec
-//!   ([`update`]). It is one component and not five, so that one proposal holds all decisions about a service and
-//!   two of them can never be about the same slot.
-//! - [`TaskReaper`] forgets tasks: those beyond the history limit, and those to be removed that have stopped.
+//! - [`ServiceOrchestrator`] creates, replaces and stops tasks. It reconciles each dirty service slot by slot, where a
+//!   slot is a replica number or, for global services, a node. It handles scaling ([`replicated`], [`global`],
+//!   [`jobs`]), terminated tasks and lost nodes ([`restart`]), and outdated specs ([`update`]). These form one
+//!   component so that a single proposal holds all decisions about a service, and no two of them conflict over a slot.
+//! - [`TaskReaper`] deletes tasks that exceed the history limit, or that are marked for removal and have stopped.
 //! - [`ConstraintEnforcer`] rejects tasks on nodes that no longer meet their constraints or have their resources.
 //!
-//! What is remembered between calls is only what an update under way needs and cannot read back; a new leader
-//! derives it from the store. Where a task runs is the scheduler's business, addresses are the allocator's.
+//! The only state kept between calls that isn't in the store is the progress of running updates, which a new leader
+//! reconstructs from the tasks. The scheduler chooses nodes, and the allocator assigns addresses.
 
 mod constraint_enforcer;
 mod global;

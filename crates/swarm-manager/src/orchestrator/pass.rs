@@ -1,4 +1,4 @@
-//! One look at one service: the store as it is, and the actions decided so far.
+//! The context for one reconciliation pass over a service.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,25 +9,25 @@ use super::slot::SlotKey;
 use crate::component::MAX_ACTIONS;
 use crate::store::{Store, StoreAction};
 
-/// Collects what is decided in one call of `poll_actions`.
+/// Collects the actions of one reconciliation pass, within a call to `poll_actions`.
 pub(super) struct Pass<'a> {
     pub now: Timestamp,
     pub store: &'a Store,
     pub ids: &'a mut IdSource,
-    /// When to look at the service again although nothing happened.
+    /// When to reconcile the service again even if no event arrives.
     pub wake: Option<Timestamp>,
-    /// Decisions were left out for lack of room: look again at once.
+    /// Whether actions were left out because the proposal was full, so that another pass is needed immediately.
     pub cut: bool,
-    /// Slots that only wait for room to get their first task.
+    /// Empty slots that didn't get a task only because the proposal was full.
     pub left: Vec<SlotKey>,
-    /// How many tasks were made.
+    /// The number of tasks created.
     pub made: usize,
-    /// What the tasks share that were made last.
+    /// The data shared by the most recently created tasks.
     shared: Option<Shared>,
     actions: &'a mut Vec<StoreAction>,
 }
 
-/// What all tasks have from the service that they are made for, but for its spec.
+/// The service data, other than the spec, that all of its new tasks share.
 struct Shared {
     service: ServiceId,
     annotations: Arc<Annotations>,
@@ -40,7 +40,7 @@ impl Shared {
         Self {
             service: service.id,
             annotations: Arc::new(service.spec.annotations.clone()),
-            // Only the spec: the allocator fills in the rest. It tells later that the ports were changed.
+            // The allocator fills in everything but the spec, which is recorded to detect later port changes.
             endpoint: Arc::new(ServiceEndpoint { spec, ..ServiceEndpoint::default() }),
         }
     }
@@ -51,8 +51,8 @@ impl<'a> Pass<'a> {
         Self { now, store, ids, wake: None, cut: false, left: Vec::new(), made: 0, shared: None, actions }
     }
 
-    /// Whether `count` more actions fit. Those that belong together are asked for together, so that no proposal
-    /// stops a task without making its successor.
+    /// Returns whether `count` more actions fit in the proposal. Callers check related actions together, so that no
+    /// proposal stops a task without creating its replacement.
     pub fn room(&mut self, count: usize) -> bool {
         let fits = self.actions.len() + count <= MAX_ACTIONS;
         self.cut |= !fits;
@@ -60,18 +60,18 @@ impl<'a> Pass<'a> {
     }
 
     pub fn push(&mut self, action: StoreAction) {
-        debug_assert!(self.actions.len() < MAX_ACTIONS, "room() is asked before");
+        debug_assert!(self.actions.len() < MAX_ACTIONS, "check that the proposal has room before pushing");
         self.actions.push(action);
     }
 
-    /// Wants `desired` of a task; nothing where it is wanted already, or more.
+    /// Advances a task's desired state. Does nothing if it is already at or past `desired`.
     pub fn desire(&mut self, task: &Task, desired: DesiredState) {
         if task.desired_state < desired {
             self.push(StoreAction::SetDesiredState { id: task.id, desired });
         }
     }
 
-    /// Creates a task and returns its id.
+    /// Creates a task and returns its ID.
     pub fn create(&mut self, task: Task) -> TaskId {
         let id = task.id;
         self.made += 1;
@@ -79,13 +79,14 @@ impl<'a> Pass<'a> {
         id
     }
 
-    /// Looks again at `at` at the latest.
+    /// Schedules another pass no later than `at`.
     pub fn wake_at(&mut self, at: Timestamp) {
         self.wake = Some(self.wake.map_or(at, |wake| wake.min(at)));
     }
 
-    /// Whether so much time has gone by since a point that the store has; looks again when it has. A point that lies further ahead
-    /// than that is of before the clock was set back, and nobody waits until it comes again.
+    /// Returns whether `wait` has elapsed since a stored timestamp, and schedules another pass if it hasn't.
+    ///
+    /// A timestamp more than `wait` in the future means that the clock was set back, so it counts as elapsed.
     pub fn is_over(&mut self, since: Timestamp, wait: Duration) -> bool {
         let end = since.plus(wait);
         let over = self.now >= end || since.since(self.now) > wait;
@@ -95,7 +96,7 @@ impl<'a> Pass<'a> {
         over
     }
 
-    /// A task of a service in a slot, made from the service's spec as it is now.
+    /// Builds a task for a slot from the service's current spec.
     pub fn new_task(&mut self, service: &Service, key: SlotKey, desired: DesiredState) -> Task {
         let (slot, node_id) = match key {
             SlotKey::Number(slot) => (slot, None),

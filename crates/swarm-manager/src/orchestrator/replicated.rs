@@ -1,4 +1,4 @@
-//! Replicated services: as many slots with a task as there are replicas.
+//! Replicated services, which have one occupied slot per replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::restart::{should_restart, tend};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 use super::update::{Run, update};
 
-/// Brings a replicated service's tasks closer to its spec.
+/// Reconciles a replicated service's tasks with its spec.
 pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, run: &mut Option<Run>) {
     let slots = slots_of(pass.store, service);
     let (mut used, dead): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
@@ -21,7 +21,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
             remove(pass, slot);
         }
     }
-    // Before new ones: their numbers may be those of dead slots, whose history then stays.
+    // Choose the new slots before removing dead ones, so that a reused slot keeps its history.
     let added = free_numbers(&used, wanted.saturating_sub(count));
     for slot in dead {
         if !added.contains(&slot.key) {
@@ -41,7 +41,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
                 || task.node_id.is_some_and(|id| must_leave(pass.store.nodes().get(id)))
         });
     }
-    // what there was to do for the others is decided, unless there was no room for all of it
+    // Unless the proposal is already full, only the new slots remain to be handled.
     let only_new = !pass.cut;
     let mut added = added.into_iter();
     while let Some(key) = added.next() {
@@ -54,8 +54,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
     }
 }
 
-/// Whether a slot counts as one of the replicas: it has a task that should run, or its last one ended and the restart
-/// policy wants no other. A rollback fills the latter again, so that it always ends with all replicas.
+/// Returns whether a slot counts as a replica: it has an active task, or its last task terminated and the restart
+/// policy forbids another. A rollback refills the second kind, so that it ends with all replicas.
 pub(super) fn is_used(service: &Service, slot: &Slot<'_>) -> bool {
     if slot.active().next().is_some() {
         return true;
@@ -65,14 +65,14 @@ pub(super) fn is_used(service: &Service, slot: &Slot<'_>) -> bool {
     !rolling_back && slot.newest().is_some_and(|task| !should_restart(service, slot, task))
 }
 
-/// The lowest slot numbers that are free, from 1.
+/// Returns the lowest free slot numbers, starting at 1.
 fn free_numbers(used: &[&Slot<'_>], count: usize) -> BTreeSet<SlotKey> {
     let taken: BTreeSet<SlotKey> = used.iter().map(|slot| slot.key).collect();
     (1..).map(SlotKey::Number).filter(|key| !taken.contains(key)).take(count).collect()
 }
 
-/// Sorts slots so that those to keep come first: one of each node before the second of any, running before others,
-/// low numbers before high ones.
+/// Sorts slots by priority to keep when scaling down. It prefers one slot per node before a second on any node, then
+/// running tasks, then low slot numbers.
 fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
     let runs = |slot: &Slot<'_>| slot.active().any(|task| task.status.state == TaskState::Running);
     slots.sort_by_key(|slot| (!runs(slot), slot.key));

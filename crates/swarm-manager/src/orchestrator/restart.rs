@@ -1,9 +1,9 @@
-//! Replaces tasks that ended or lost their node, as the restart policy wants it.
+//! Replaces tasks that terminated or lost their node, according to the restart policy.
 //!
-//! A replacement is made at once but only to be READY: its node can fetch the image while the restart delay passes
-//! and the old task stops; then it is told to run. How often a slot was restarted is read from its history: all tasks
-//! of the newest spec version but the first are restarts. The task reaper keeps enough of them (see
-//! [`TaskReaper`](super::TaskReaper)), so a new leader counts on where the old one stopped.
+//! The replacement is created immediately with desired state `READY`, so its node can pull the image while the restart
+//! delay passes and the old task stops. It is then set to run. Restarts are counted from the slot's history: every task
+//! of the newest spec version except the first is a restart. The [`TaskReaper`](super::TaskReaper) keeps enough history
+//! for this, so the count survives a leader change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use swarm_types::*;
 use super::pass::Pass;
 use super::slot::{Slot, is_active, is_lost};
 
-/// A replacement starts at the latest so long after it was made, even if the old task has not stopped by then: a node
-/// that hangs but sends heartbeats must not hold up the service for ever.
+/// The maximum time that a replacement waits for the old task to stop. A node that hangs but still sends heartbeats
+/// must not block the service forever.
 const OLD_TASK_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Whether a task that ended (or has to leave its node) is to be replaced. `slot` is its slot with its history.
+/// Returns whether to replace a task that terminated or must leave its node. `slot` supplies the restart history.
 pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     let policy = task.spec.restart.clone().unwrap_or_default();
     let completed = task.status.state == TaskState::Complete;
@@ -41,8 +41,8 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
     (counted as u64) < policy.max_attempts
 }
 
-/// When each restart happened that led to `task`, newest first: the unbroken run of tasks of its version and job
-/// run, without the first of them.
+/// Returns the times of the restarts that led to `task`, newest first. These are the creation times of the consecutive
+/// tasks with the same spec version and job iteration, excluding the first.
 fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item = Timestamp> + 'a {
     let upto = slot.tasks.iter().position(|t| t.id == task.id).map_or(slot.tasks.len(), |position| position + 1);
     let same = move |t: &Task| t.spec_version == task.spec_version && t.job_iteration == task.job_iteration;
@@ -51,7 +51,8 @@ fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item 
     slot.tasks[first.min(upto)..upto].iter().rev().map(|t| t.meta.created_at)
 }
 
-/// Restarts the slot's tasks that `ended` says so of; where there are none, starts those that wait to.
+/// Restarts the slot's tasks for which `ended` returns true. If none was restarted, starts any waiting tasks that are
+/// due.
 pub(super) fn tend(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, ended: impl Fn(&Pass<'_>, &Task) -> bool) {
     let mut restarted = false;
     for task in slot.active() {
@@ -64,17 +65,18 @@ pub(super) fn tend(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, ende
     }
 }
 
-/// Stops a task for good and, if the policy says so, makes its replacement in the same slot. Not before the task's own
-/// restart delay is over: false then.
+/// Shuts a task down and, if the policy allows, creates its replacement in the same slot. Returns `false` without doing
+/// so if the task's own restart delay hasn't passed.
 fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     if task.desired_state == DesiredState::Ready {
-        // It failed while it waited for its own restart: wait on, or a missing image would be tried in a tight loop.
+        // The task failed during its restart delay. Wait out the delay, or a missing image would be retried in a tight
+        // loop.
         let delay = restart_delay(pass, slot, task);
         if !pass.is_over(task.meta.created_at, delay) {
             return false;
         }
     }
-    // Where an update has a newer task in the slot already, that one is the replacement.
+    // If an update has already put a newer task in the slot, that task is the replacement.
     let newest = slot.active().last().is_none_or(|last| last.id == task.id);
     let replace = newest && should_restart(service, slot, task);
     if pass.room(1 + usize::from(replace)) {
@@ -87,7 +89,7 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
     true
 }
 
-/// Tells the slot's tasks that wait to start, and may, to run.
+/// Starts the slot's `READY` tasks whose wait is over.
 pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
     for task in slot.active() {
         if task.desired_state != DesiredState::Ready || task.status.state > TaskState::Running {
@@ -107,10 +109,10 @@ pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
     }
 }
 
-/// How long a task waits after it was made.
+/// Returns how long a task waits after its creation before it starts.
 ///
-/// There is none for a task that replaced another one by an update (its predecessor is of another version), nor
-/// for one that left a drained node: nothing failed there.
+/// There is no delay if the task was created by an update (its predecessor has another spec version) or replaces one on
+/// a drained node, because nothing failed.
 fn restart_delay(pass: &Pass<'_>, slot: &Slot<'_>, task: &Task) -> Duration {
     let position = slot.tasks.iter().position(|t| t.id == task.id).unwrap_or(0);
     let Some(predecessor) = slot.tasks[..position].iter().rev().find(|t| !is_active(t)) else { return Duration::ZERO };
@@ -124,7 +126,7 @@ fn restart_delay(pass: &Pass<'_>, slot: &Slot<'_>, task: &Task) -> Duration {
     predecessor.spec.restart.as_ref().and_then(|policy| policy.delay).unwrap_or(DEFAULT_RESTART_DELAY)
 }
 
-/// Whether a task was told to stop and its node may still run it.
+/// Returns whether a task is being shut down but may still be running.
 fn is_stopping(pass: &Pass<'_>, task: &Arc<Task>) -> bool {
     !is_active(task)
         && (TaskState::Assigned..=TaskState::Running).contains(&task.status.state)

@@ -11,32 +11,34 @@ use super::{global, jobs, replicated};
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
 
-/// At most so many services get new tasks by one proposal: it holds the spec of each, which may be large.
+/// The maximum number of services that get new tasks in one proposal. The proposal holds each one's spec, which may be
+/// large.
 pub(super) const MAX_SERVICES: usize = 200;
 
-/// Keeps the tasks of all services as their specs want them.
+/// The component that reconciles every service's tasks with its spec.
 pub struct ServiceOrchestrator {
     ids: IdSource,
-    /// Services to look at.
+    /// Services that need to be reconciled.
     dirty: BTreeSet<ServiceId>,
-    /// Services to look at later: restart delays, monitoring periods.
+    /// Services to reconcile later, when a restart delay or monitoring period ends.
     wakes: BTreeMap<ServiceId, Timestamp>,
     updates: BTreeMap<ServiceId, Run>,
-    /// Services of which nothing is left to do but to make tasks for empty slots. A service of a million replicas takes
-    /// hundreds of proposals: to look at all of its tasks for each of them takes minutes. Whatever else happens to the
-    /// service ends this.
+    /// Services whose only remaining work is to create tasks for empty slots.
+    ///
+    /// This is a fast path. A service with a million replicas takes hundreds of proposals, and scanning all of its
+    /// tasks for each one would take minutes. Any other change to the service ends the fast path.
     filling: BTreeMap<ServiceId, Filling>,
 }
 
 struct Filling {
-    /// Slots that only wait for room to get their first task, the next one last.
+    /// The empty slots that still need a task, in reverse order.
     slots: Vec<SlotKey>,
-    /// How many tasks the service has in the store once all of them are there. If it has not, some were lost on the way.
+    /// The number of tasks that the service should have at the end. A different count means that a proposal was lost.
     tasks: usize,
 }
 
 impl ServiceOrchestrator {
-    /// A component that draws the ids of new tasks from `ids`.
+    /// Creates an orchestrator that takes task IDs from `ids`.
     pub fn new(ids: IdSource) -> Self {
         Self { ids, dirty: BTreeSet::new(), wakes: BTreeMap::new(), updates: BTreeMap::new(), filling: BTreeMap::new() }
     }
@@ -53,7 +55,7 @@ impl ServiceOrchestrator {
         };
         let updating = || store.services().get(service_id).is_some_and(|service| is_updating(service));
         if just_ended || told || misplaced() || updating() {
-            // a new task is what filling makes
+            // The fast path creates tasks itself, so only a change to an existing task ends it.
             if old.is_some() {
                 self.filling.remove(&service_id);
             }
@@ -61,7 +63,7 @@ impl ServiceOrchestrator {
         }
     }
 
-    /// Something happened to these services.
+    /// Marks services for a full reconciliation.
     fn look_at(&mut self, services: impl IntoIterator<Item = ServiceId>) {
         for id in services {
             self.filling.remove(&id);
@@ -69,8 +71,8 @@ impl ServiceOrchestrator {
         }
     }
 
-    /// Makes the next tasks of a service that is being filled. False when nothing is left to make: then the service is to
-    /// be looked at as any other, unless it has all that were made for it.
+    /// Creates the next batch of tasks on the fast path. Returns `false` if no slots are left, in which case the
+    /// service is reconciled normally unless it has the expected number of tasks.
     fn fill(&mut self, now: Timestamp, store: &Store, id: ServiceId, actions: &mut Vec<StoreAction>) -> bool {
         let (Some(filling), Some(service)) = (self.filling.get_mut(&id), store.services().get(id)) else {
             return false;
@@ -121,7 +123,7 @@ fn is_updating(service: &Service) -> bool {
     matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted))
 }
 
-/// The service is gone: so are its tasks, once they stopped.
+/// Marks all tasks of a removed service for removal. They are deleted once they have stopped.
 fn remove_all(pass: &mut Pass<'_>, service: ServiceId) {
     for task in pass.store.service_tasks(service) {
         if task.desired_state == DesiredState::Remove {
@@ -159,7 +161,7 @@ impl Component for ServiceOrchestrator {
             (Event::Removed(_), Object::Task(_)) => {}
             (_, Object::Task(task)) => self.on_task(task, None, store),
             (Event::Updated { old: Object::Node(old), .. }, Object::Node(node)) => {
-                // Heartbeats and descriptions change much that does not matter here.
+                // Ignore changes to fields that don't affect orchestration.
                 let same = old.spec == node.spec
                     && old.status == node.status
                     && old.role == node.role
@@ -187,12 +189,12 @@ impl Component for ServiceOrchestrator {
         while let Some(id) = self.dirty.first().copied().filter(|_| services < MAX_SERVICES) {
             if self.filling.contains_key(&id) {
                 if self.fill(now, store, id, &mut actions) {
-                    // The service stays among those to look at: what was made here is not in the store yet.
+                    // Leave the service dirty, because the new tasks aren't in the store yet.
                     break;
                 }
                 continue;
             }
-            // The source of ids moves out for the call, so that the rest of the component can be borrowed.
+            // Move the ID source out temporarily so that the rest of `self` can be borrowed.
             let mut ids = std::mem::replace(&mut self.ids, IdSource::from_seed(0));
             let mut pass = Pass::new(now, store, &mut ids, &mut actions);
             self.reconcile(&mut pass, id);
@@ -222,7 +224,7 @@ impl Component for ServiceOrchestrator {
 
     fn clock_set(&mut self, by: i64) {
         self.updates.values_mut().for_each(|run| run.clock_set(by));
-        // what the store says of their times was not moved
+        // Recompute these deadlines, because they derive from stored timestamps, which weren't shifted.
         let waiting = std::mem::take(&mut self.wakes);
         self.look_at(waiting.into_keys());
     }

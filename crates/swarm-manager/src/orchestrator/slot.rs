@@ -1,4 +1,4 @@
-//! Slots: the tasks that stand in for one another, oldest first.
+//! Slots. A slot is a sequence of tasks that replace one another, oldest first.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,17 +7,17 @@ use swarm_types::*;
 
 use crate::store::Store;
 
-/// Which slot of a service.
+/// Identifies a slot within a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SlotKey {
-    /// A replica.
+    /// A replica number.
     Number(u64),
     /// A node, for global services.
     Node(NodeId),
 }
 
 impl SlotKey {
-    /// The slot that a task of the service is in; none for a global task that has no node.
+    /// Returns the slot of a task, or `None` for a global task without a node.
     pub fn of(task: &Task, mode: &ServiceMode) -> Option<Self> {
         match mode {
             ServiceMode::Replicated { .. } | ServiceMode::ReplicatedJob { .. } => Some(Self::Number(task.slot)),
@@ -26,7 +26,7 @@ impl SlotKey {
     }
 }
 
-/// A slot's tasks in the order in which they were made, history included. Tasks to be removed are not among them.
+/// A slot's tasks in creation order, including history but excluding tasks marked for removal.
 #[derive(Debug, Clone)]
 pub(super) struct Slot<'a> {
     pub key: SlotKey,
@@ -34,7 +34,7 @@ pub(super) struct Slot<'a> {
 }
 
 impl<'a> Slot<'a> {
-    /// The tasks that should run, or become ready.
+    /// Returns the tasks that should run or become ready.
     pub fn active(&self) -> impl Iterator<Item = &'a Arc<Task>> + '_ {
         self.tasks.iter().copied().filter(|task| is_active(task))
     }
@@ -44,12 +44,12 @@ impl<'a> Slot<'a> {
     }
 }
 
-/// Whether a task is meant to run.
+/// Returns whether a task is meant to run.
 pub(super) fn is_active(task: &Task) -> bool {
     task.desired_state < DesiredState::Shutdown
 }
 
-/// All slots of a service that have a task.
+/// Returns all slots of a service that have a task.
 pub(super) fn slots_of<'a>(store: &'a Store, service: &Service) -> BTreeMap<SlotKey, Slot<'a>> {
     let mut slots: BTreeMap<SlotKey, Slot<'a>> = BTreeMap::new();
     for task in store.service_tasks(service.id) {
@@ -66,7 +66,7 @@ pub(super) fn slots_of<'a>(store: &'a Store, service: &Service) -> BTreeMap<Slot
     slots
 }
 
-/// Oldest first. Of tasks made at the same moment the one that was stopped is the older one.
+/// Sorts tasks oldest first. Among tasks created at the same time, a stopped task counts as older.
 pub(super) fn sort_by_age(tasks: &mut [&Arc<Task>]) {
     tasks.sort_by(|a, b| {
         (a.meta.created, a.meta.created_at, a.spec_version)
@@ -76,12 +76,12 @@ pub(super) fn sort_by_age(tasks: &mut [&Arc<Task>]) {
     });
 }
 
-/// Whether a node is lost: removed, left or silent.
+/// Returns whether a node was removed, has left or is down.
 pub(super) fn is_lost(node: Option<&Arc<Node>>) -> bool {
     node.is_none_or(|node| matches!(node.status.state, NodeState::Down | NodeState::Disconnected))
 }
 
-/// Whether tasks must leave a node: it is lost or drained.
+/// Returns whether tasks must leave a node because it is lost or drained.
 pub(super) fn must_leave(node: Option<&Arc<Node>>) -> bool {
     is_lost(node) || node.is_some_and(|node| node.spec.availability == NodeAvailability::Drain)
 }

@@ -1,8 +1,8 @@
-//! Forgets tasks: history beyond the limit, and tasks to be removed that have stopped.
+//! Deletes tasks that exceed the history limit, or that are marked for removal and have stopped.
 //!
-//! Attachments, which belong to no service, go as soon as they end. The limit counts all of a slot's tasks, the running one included (as Docker's default of 5 shows one running and
-//! four old ones). A service with a limit of restarts keeps one more than that, because restarts are counted from the
-//! history. A negative limit keeps everything.
+//! The limit counts all of a slot's tasks, so Docker's default of 5 shows one running task and four old ones. A service
+//! with `max_attempts` keeps `max_attempts + 1` tasks, because restarts are counted from the history. A negative limit
+//! keeps everything. Network attachments have no service and are deleted as soon as they terminate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use super::slot::{SlotKey, sort_by_age};
 use crate::component::{Component, MAX_ACTIONS};
 use crate::store::{Event, Store, StoreAction};
 
-/// Removes tasks from the store.
+/// The component that deletes old tasks from the store.
 #[derive(Debug, Default)]
 pub struct TaskReaper {
-    /// Services whose history to look through.
+    /// Services whose history needs to be checked.
     dirty: BTreeSet<ServiceId>,
-    /// Tasks to remove if they are to be removed and have stopped.
+    /// Tasks that may be ready for deletion.
     ended: BTreeSet<TaskId>,
-    /// How many tasks there are in each slot: a new one matters only where there are too many.
+    /// The number of tasks in each slot. A new task only triggers a check if its slot exceeds the limit.
     counts: BTreeMap<History, usize>,
 }
 
-/// A slot of any service: by its number, or, where that is 0, by its node.
+/// Identifies a slot across all services: by number, or by node if the number is 0.
 type History = (ServiceId, u64, Option<NodeId>);
 
 fn history_of(task: &Task) -> Option<History> {
@@ -32,24 +32,24 @@ fn history_of(task: &Task) -> Option<History> {
 }
 
 impl TaskReaper {
-    /// A reaper that has seen nothing yet.
+    /// Creates an idle reaper.
     pub fn new() -> Self {
         Self::default()
     }
 }
 
-/// Whether a task whose removal is wanted can go: nothing of it can be running. Attachments leave no history.
+/// Returns whether a task can't be running and is either marked for removal or a network attachment.
 fn is_removable(task: &Task) -> bool {
     (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && may_be_forgotten(task)
 }
 
-/// Whether a task will never run (again).
+/// Returns whether a task isn't running and never will be.
 fn may_be_forgotten(task: &Task) -> bool {
     task.status.state.is_terminal()
         || (task.status.state < TaskState::Assigned && task.desired_state >= DesiredState::Shutdown)
 }
 
-/// How many tasks of a slot are kept; `None`: all, whatever the restart policy.
+/// Returns the number of tasks to keep per slot, or `None` to keep all of them regardless of the restart policy.
 fn limit_of(store: &Store, service: &Service) -> Option<usize> {
     let limit = store.cluster().map_or(5, |cluster| cluster.spec.task_history_retention_limit);
     let limit = usize::try_from(limit).ok()?;
@@ -57,7 +57,7 @@ fn limit_of(store: &Store, service: &Service) -> Option<usize> {
     Some(if attempts > 0 { usize::try_from(attempts.saturating_add(1)).unwrap_or(usize::MAX) } else { limit })
 }
 
-/// A service's tasks beyond the limit, oldest first.
+/// Returns a service's tasks that exceed the history limit, oldest first.
 fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
     let Some(limit) = limit_of(store, service) else { return Vec::new() };
     let mut slots: BTreeMap<SlotKey, Vec<&Arc<Task>>> = BTreeMap::new();
@@ -76,9 +76,11 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
     forgotten
 }
 
-/// Whether a task, although it ended, is still needed: the completed task of a job's present run and the last task of a slot
-/// tell that the slot needs no other, and the predecessor of a task that waits to start tells how long it waits. Without them
-/// the orchestrator would start the work anew, or at once.
+/// Returns whether the orchestrator still needs a terminated task.
+///
+/// A completed task of a job's current run and the last task of a slot show that the slot needs no new task. The
+/// predecessor of a waiting task determines its restart delay. Without them, the orchestrator would redo the work or
+/// skip the delay.
 fn holds_its_slot(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;
@@ -134,7 +136,7 @@ impl Component for TaskReaper {
                     self.dirty.insert(slot.0);
                 }
             }
-            // A lower limit forgets at once, where swarmkit waits for each slot's next task.
+            // A lower limit takes effect immediately, whereas SwarmKit waits for each slot's next task.
             (Event::Updated { old: Object::Cluster(old), .. }, Object::Cluster(new))
                 if old.spec.task_history_retention_limit != new.spec.task_history_retention_limit =>
             {

@@ -1,12 +1,12 @@
-//! Rolling updates: replaces tasks that were made from an old spec, a few at a time.
+//! Rolling updates, which replace tasks created from an old spec a few at a time.
 //!
-//! A slot is *dirty* when its task does not match the service's spec, or when it has more than one task. At most
-//! `parallelism` slots are under way: from the making of the new task until it runs (or failed) and the delay has
-//! passed. A new task that fails before it ran, or within the monitoring period after, counts against the failure
-//! ratio; beyond it the update pauses, or the service gets its previous spec back and the same machinery runs towards
-//! that. When no slot is dirty and the monitoring period is over, the update is complete.
+//! A slot is *dirty* if its task doesn't match the service's spec or if it has more than one active task. At most
+//! `parallelism` slots are in progress at a time, each from the creation of its new task until that task runs or fails
+//! and the delay has passed. A new task that fails before running, or within the monitoring period, counts toward the
+//! failure ratio. If the ratio is exceeded, the update either pauses or restores the previous spec and rolls back using
+//! the same logic. The update is complete when no slot is dirty and the monitoring period is over.
 //!
-//! What an update has done so far is kept in a [`Run`]; a new leader reads it back from the tasks' versions and times.
+//! A [`Run`] tracks an update's progress. A new leader reconstructs it from the tasks' versions and timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,33 +19,33 @@ use super::slot::{Slot, SlotKey, is_active};
 use crate::outdated::is_dirty;
 use crate::store::{Store, StoreAction};
 
-/// How long a new task is watched where the service does not say.
+/// The monitoring period for services that don't specify one.
 const DEFAULT_MONITOR: Duration = Duration::from_secs(5);
 
-/// An update under way.
+/// The progress of a running update.
 #[derive(Debug)]
 pub(super) struct Run {
     spec_version: Version,
-    /// The tasks that the update made, and when each was first seen running or ended.
+    /// The tasks that the update created, and when each was first seen running or terminated.
     made: BTreeMap<TaskId, Option<Timestamp>>,
-    /// Those of them that count as failures.
+    /// The created tasks that count as failures.
     failed: BTreeSet<TaskId>,
-    /// How many slots the update is about.
+    /// The number of slots that the update covers.
     slots: usize,
-    /// When the last of its tasks ran.
+    /// When the update's most recent task started running.
     last_started: Timestamp,
 }
 
-/// What an update did in one pass.
+/// The result of one update pass.
 #[derive(Debug, Default)]
 pub(super) struct Updated {
-    /// The service gets its previous spec back: nothing else is to be decided before that.
+    /// Whether the previous spec is being restored. If so, the caller must make no further decisions in this pass.
     pub reverted: bool,
-    /// The slots that were dealt with.
+    /// The slots that the update handled.
     pub slots: BTreeSet<SlotKey>,
 }
 
-/// Takes the update of a service one step further.
+/// Advances a service's update by one step.
 pub(super) fn update(pass: &mut Pass<'_>, service: &Service, slots: &[&Slot<'_>], run: &mut Option<Run>) -> Updated {
     let mut updated = Updated::default();
     let state = service.update_status.as_ref().map(|status| status.state);
@@ -90,7 +90,7 @@ pub(super) fn update(pass: &mut Pass<'_>, service: &Service, slots: &[&Slot<'_>]
     };
     for slot in &dirty {
         let clean: Vec<_> = slot.active().filter(|task| !is_dirty(service, task, pass.store)).collect();
-        // A slot that already has its new task just loses the others: at once, or when the new one runs.
+        // If the slot already has its new task, stop the others. With start-first, wait until the new task is running.
         if let Some(keep) = clean.iter().max_by_key(|task| (task.desired_state, task.status.state)) {
             let must_run_first = config.order == UpdateOrder::StartFirst && keep.status.state != TaskState::Running;
             if !must_run_first {
@@ -125,7 +125,7 @@ fn config_of(service: &Service, state: Option<UpdateState>) -> UpdateConfig {
     config.clone().unwrap_or_default()
 }
 
-/// A slot's task that counts: those that should run, else the last one (which ended and is not restarted).
+/// Returns whether a slot needs updating, judging by its active tasks or, if it has none, by its last task.
 fn is_slot_dirty(service: &Service, slot: &Slot<'_>, store: &Store) -> bool {
     let mut active = slot.active();
     match (active.next(), active.next()) {
@@ -149,7 +149,7 @@ fn stop_others(pass: &mut Pass<'_>, slot: &Slot<'_>, keep: Option<&Arc<Task>>) {
 
 fn complete(pass: &mut Pass<'_>, service: &Service, config: &UpdateConfig, monitor: Duration, run: &mut Option<Run>) {
     let last = run.as_ref().map_or(Timestamp::ZERO, |run| run.last_started);
-    // A delay as long as the monitoring period would otherwise end the watch with the delay itself.
+    // If the delay is at least as long as the monitoring period, extend monitoring so that it outlasts the delay.
     let watched = if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor };
     let done = last.plus(config.delay).plus(watched);
     if !last.is_zero() && pass.now < done {
@@ -169,7 +169,7 @@ fn complete(pass: &mut Pass<'_>, service: &Service, config: &UpdateConfig, monit
     *run = None;
 }
 
-/// Pauses the update or returns to the previous spec, and tells whether it did the latter.
+/// Pauses the update or restores the previous spec. Returns `true` if it restored the spec.
 fn give_up(pass: &mut Pass<'_>, service: &Service, action: FailureAction, task: TaskId) -> bool {
     let rolling_back =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
@@ -190,7 +190,7 @@ fn give_up(pass: &mut Pass<'_>, service: &Service, action: FailureAction, task: 
     };
     let mut reverted = service.clone();
     reverted.spec = previous.clone();
-    // A version of its own, so that the rollback's tasks are told from those of the first time.
+    // Use a new version so that the rollback's tasks can be distinguished from the original ones.
     reverted.spec_version = Version(service.spec_version.0 + 1);
     reverted.previous_spec = None;
     reverted.previous_spec_version = None;
@@ -217,8 +217,8 @@ fn set_status(pass: &mut Pass<'_>, service: &Service, state: UpdateState, messag
 }
 
 impl Run {
-    /// An update as its tasks show it: those of the current version that replaced one that was dirty, made since the
-    /// update began.
+    /// Reconstructs an update's progress from the tasks of the current version that have replaced an outdated task
+    /// since the update started.
     fn read_back(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
         let mut run = Self {
             spec_version: service.spec_version,
@@ -242,14 +242,15 @@ impl Run {
         run
     }
 
-    /// Notes which tasks run by now, forgets those that are gone, and asks to be woken when a delay ends.
+    /// Records which tasks have started, drops those that are gone, and schedules a pass for when a delay ends.
     fn look(&mut self, pass: &mut Pass<'_>, delay: Duration) {
-        // All proposals up to now are applied or dropped, so what is not in the store will not come.
+        // All earlier proposals were applied or dropped, so a task that isn't in the store never will be.
         self.made.retain(|id, _| pass.store.tasks().get(*id).is_some());
         for (id, started) in &mut self.made {
             let Some(task) = pass.store.tasks().get(*id) else { continue };
             if started.is_none() && task.status.state >= TaskState::Running {
-                // The agent's clock may be off; it counts only where it says that it was earlier (a new leader).
+                // The agent's clock may be wrong, so use its timestamp only if it is in the past, as it is after a
+                // leader change.
                 let at = if task.status.timestamp.is_zero() { pass.now } else { task.status.timestamp.min(pass.now) };
                 *started = Some(at);
                 self.last_started = self.last_started.max(at);
@@ -268,7 +269,7 @@ impl Run {
         started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = at.moved(by));
     }
 
-    /// Counts tasks that failed or ended early; tells whether there are new ones.
+    /// Records tasks that failed or exited early. Returns whether there are new failures.
     fn count_failures(&mut self, now: Timestamp, store: &Store, monitor: Duration) -> bool {
         let before = self.failed.len();
         for (id, started) in &self.made {
@@ -282,13 +283,13 @@ impl Run {
     }
 
     fn ratio(&self) -> f32 {
-        // Exact for any number of slots that matters: the counts are far below 2^24.
+        // The casts are exact, because the counts are far below 2^24.
         #[allow(clippy::cast_precision_loss)]
         let ratio = self.failed.len() as f32 / self.slots.max(1) as f32;
         ratio
     }
 
-    /// Whether a task of this update keeps its slot under way.
+    /// Returns whether a task of this update still counts against `parallelism`.
     fn in_flight(&self, task: &Task, now: Timestamp, config: &UpdateConfig) -> bool {
         match self.made.get(&task.id) {
             None => false,

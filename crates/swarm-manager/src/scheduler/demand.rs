@@ -1,17 +1,17 @@
-//! What a task takes of a node, and what a node has left.
+//! Resource accounting: what a task needs from a node, and what the node has left.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use swarm_types::*;
 
-/// What each task of a group takes.
+/// The resources that each task in a group needs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Demand {
     pub nano_cpus: i64,
     pub memory_bytes: i64,
-    /// How many of each kind of generic resource.
+    /// The number of units needed of each generic resource kind.
     pub generic: Vec<(String, i64)>,
-    /// Ports that it publishes on the node itself.
+    /// The ports that the task publishes in host mode.
     pub host_ports: Vec<(PortProtocol, u16)>,
 }
 
@@ -41,12 +41,12 @@ impl Demand {
     }
 }
 
-/// What the tasks of a node use together.
+/// The total resources used by a node's tasks.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Usage {
     nano_cpus: i64,
     memory_bytes: i64,
-    /// Counted kinds, and for named ones which are taken.
+    /// The generic resources in use: counts for discrete kinds here, and names for named kinds in `named`.
     discrete: BTreeMap<String, i64>,
     named: BTreeMap<String, BTreeSet<String>>,
     host_ports: BTreeMap<(PortProtocol, u16), u32>,
@@ -99,7 +99,7 @@ impl Usage {
         }
     }
 
-    /// Whether a node that offers this much has room for one more.
+    /// Returns whether a node with `offered` resources has room for `demand`.
     pub fn has_room(&self, offered: Option<&Resources>, demand: &Demand) -> bool {
         if demand.nano_cpus == 0 && demand.memory_bytes == 0 && demand.generic.is_empty() {
             return true;
@@ -110,7 +110,7 @@ impl Usage {
             && demand.generic.iter().all(|(kind, count)| self.left(offered, kind) >= *count)
     }
 
-    /// Whether none of these ports is in use.
+    /// Returns whether all host ports in `demand` are free.
     pub fn ports_free(&self, demand: &Demand) -> bool {
         demand.host_ports.iter().all(|port| !self.host_ports.contains_key(port))
     }
@@ -127,7 +127,7 @@ impl Usage {
         left
     }
 
-    /// Sets generic resources aside for a task; there is room for it.
+    /// Chooses the generic resources for a task. The caller must have checked that there is room.
     pub fn claim(&self, offered: Option<&Resources>, demand: &Demand) -> Vec<GenericResource> {
         let mut claimed = Vec::new();
         for (kind, count) in &demand.generic {

@@ -1,4 +1,4 @@
-//! Which nodes a task may run on, and how to say that none will do.
+//! The filters that decide which nodes can run a task, and the explanation when none can.
 
 use swarm_types::*;
 
@@ -6,7 +6,7 @@ use super::demand::Demand;
 use super::node_set::NodeInfo;
 use crate::constraint::{self, Constraint};
 
-/// The filters, in the order in which a node meets them. The first that turns it down is the reason that is told.
+/// The node filters, in evaluation order. The first one that rejects a node is reported as the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Filter {
     Ready,
@@ -20,14 +20,14 @@ pub(super) enum Filter {
 
 const FILTERS: usize = 7;
 
-/// What a group of equal tasks asks of a node.
+/// The requirements that a group of identical tasks places on a node.
 #[derive(Debug)]
 pub(super) struct Requirements {
     pub service: ServiceId,
     pub demand: Demand,
     constraints: Vec<Constraint>,
     platforms: Vec<Platform>,
-    /// Kind and name.
+    /// The required plugins as (kind, name) pairs.
     plugins: Vec<(&'static str, String)>,
     log_plugin: Option<String>,
     max_replicas: u64,
@@ -52,7 +52,7 @@ impl Requirements {
         Self {
             service,
             demand: Demand::of(spec, endpoint),
-            // The control API refused what does not parse.
+            // The control API has already rejected constraints that don't parse.
             constraints: placement.and_then(|p| constraint::parse_all(&p.constraints).ok()).unwrap_or_default(),
             platforms: placement.map(|p| p.platforms.clone()).unwrap_or_default(),
             plugins: volumes.chain(networks).collect(),
@@ -61,7 +61,7 @@ impl Requirements {
         }
     }
 
-    /// The first filter that turns the node down.
+    /// Checks a node, returning the first filter that rejects it.
     pub fn check(&self, info: &NodeInfo) -> Result<(), Filter> {
         let node = info.node.as_ref();
         if !is_ready(node) {
@@ -88,7 +88,8 @@ impl Requirements {
         Ok(())
     }
 
-    /// Whether a node that passed before has room for one more: all else does not change by placing tasks.
+    /// Returns whether a node that passed `check` has room for another task. Placing tasks doesn't affect the other
+    /// filters.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
             && info.usage.ports_free(&self.demand)
@@ -99,7 +100,7 @@ impl Requirements {
         if self.plugins.is_empty() && self.log_plugin.is_none() {
             return true;
         }
-        // A node that has not said what it has is not turned down for it.
+        // Don't reject a node that hasn't reported its plugins yet.
         let Some(description) = &node.description else { return true };
         let has = |kind: &str, name: &str| {
             description.plugins.iter().any(|(k, n)| k == kind && (n == name || n.strip_suffix(":latest") == Some(name)))
@@ -122,17 +123,17 @@ impl Requirements {
     }
 }
 
-/// Whether a node takes new tasks.
+/// Returns whether a node accepts new tasks.
 pub(super) fn is_ready(node: &Node) -> bool {
     node.status.state == NodeState::Ready && node.spec.availability == NodeAvailability::Active
 }
 
-/// Networks that every node knows how to make.
+/// Returns whether every node supports this network driver.
 fn is_builtin_network(driver: &str) -> bool {
     matches!(driver, "" | "overlay" | "bridge" | "host" | "null")
 }
 
-/// Kernel and Go name the same machine differently.
+/// Normalizes the kernel's name for an architecture to Go's.
 fn architecture(name: &str) -> &str {
     match name {
         "x86_64" => "amd64",
@@ -141,7 +142,7 @@ fn architecture(name: &str) -> &str {
     }
 }
 
-/// How many nodes each filter turned down.
+/// The number of nodes that each filter rejected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Refusals {
     counts: [usize; FILTERS],
@@ -152,7 +153,7 @@ impl Refusals {
         self.counts[filter as usize] += 1;
     }
 
-    /// In swarmkit's words, the most frequent reason first.
+    /// Formats the reasons as SwarmKit does, most frequent first.
     pub fn explain(&self) -> String {
         let order = [
             Filter::Ready,

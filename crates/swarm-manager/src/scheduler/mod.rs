@@ -1,14 +1,12 @@
-//! Gives tasks a node: PENDING to ASSIGNED.
+//! Assigns tasks to nodes, moving them from `PENDING` to `ASSIGNED`.
 //!
-//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place`]). What is
-//! decided is booked on the nodes at once and handed out in batches; a booking is taken back when the task's event
-//! comes (which then counts itself) or when the proposal turns out to be lost. Tasks that no node takes say why in
-//! their status, and are tried again when nodes change or tasks end.
+//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place`]). Each
+//! decision immediately reserves resources on its node (a *booking*), and decisions are proposed in batches. A booking
+//! ends when the assignment appears in the store or its proposal is lost. A task that fits no node gets an explanation
+//! in its status, and is retried when nodes change or tasks terminate.
 //!
-//! Global tasks come with their node: for them the scheduler checks that it will do. Attachments of single containers
-//! come with theirs too, and are none of the scheduler's business: the container is there already.
-//!
-//! Left out: moving tasks that run. Swarm never does that by itself.
+//! Global tasks are created with a node, so the scheduler only checks that the node is suitable. It ignores network
+//! attachments, whose containers already exist. Like Docker, it never rebalances running tasks.
 
 mod demand;
 mod eligible;
@@ -32,52 +30,52 @@ use place::{Prepared, place_group};
 pub use node_set::NodeSet;
 pub use place::{Group, Placed, Placement, place};
 
-/// The scheduler. See the module.
+/// The component that assigns tasks to nodes. See the module documentation.
 #[derive(Debug, Default)]
 pub struct Scheduler {
     nodes: NodeSet,
-    /// For more tasks of the group that was placed last.
+    /// The cached candidates for the most recently placed group.
     prepared: Option<Prepared>,
-    /// Tasks to place, by what they have in common.
+    /// The tasks to place, grouped by service and spec version.
     pending: BTreeMap<(ServiceId, Version), BTreeSet<TaskId>>,
-    /// Tasks whose node is given, to be checked.
+    /// Tasks that already have a node, which still needs to be checked.
     preassigned: BTreeSet<TaskId>,
-    /// Tasks that no node takes.
+    /// Tasks that currently fit no node.
     unplaced: BTreeSet<TaskId>,
-    /// Something changed that may let some of them in.
+    /// Whether something has changed that may let an unplaced task fit.
     retry: bool,
-    /// Booked, but not in the store yet.
+    /// Placements that aren't in the store yet.
     booked: BTreeMap<TaskId, Booking>,
-    /// Those of the booked that are still to be proposed.
+    /// The booked tasks that haven't been proposed yet.
     outbox: VecDeque<TaskId>,
-    /// Those that were proposed last.
+    /// The tasks in the last proposal.
     in_flight: Vec<TaskId>,
-    /// Explanations to be written.
+    /// Error messages to write to the statuses of unplaced tasks.
     explanations: BTreeMap<TaskId, String>,
 }
 
-/// A decision on its way into the store.
+/// A placement that has reserved resources but isn't in the store yet.
 #[derive(Debug)]
 struct Booking {
     node: NodeId,
-    /// Where the node stood in the set.
+    /// The node's index in the node set at booking time.
     index: usize,
     epoch: u64,
     generation: u64,
     demand: Arc<Demand>,
     resources: Vec<GenericResource>,
     message: &'static str,
-    /// Handed out already: a second entry in the outbox means nothing.
+    /// Whether the booking was already proposed, in which case a duplicate outbox entry is ignored.
     proposed: bool,
 }
 
 impl Scheduler {
-    /// A scheduler that leads nothing yet.
+    /// Creates an idle scheduler.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Puts a task where it belongs: to be placed, to be checked, or nowhere.
+    /// Queues a task for placement or for a node check, if it needs either.
     fn enqueue(&mut self, task: &Task) {
         if !awaits_node(task) {
             return;
@@ -103,7 +101,7 @@ impl Scheduler {
         self.explanations.remove(&task.id);
     }
 
-    /// Takes a booking back.
+    /// Cancels a booking and releases its resources.
     fn unbook(&mut self, task: TaskId, service: Option<ServiceId>) {
         if let Some(booking) = self.booked.remove(&task)
             && let Some(service) = service
@@ -113,7 +111,7 @@ impl Scheduler {
         }
     }
 
-    /// Counts a task of the store on its node, or no longer.
+    /// Adds a stored task's resources to its node's usage, or subtracts them.
     fn account(&mut self, task: &Task, add: bool) {
         let (Some(node), Some(service)) = (task.node_id.filter(|_| uses_node(task)), task.service_id) else { return };
         let Some(info) = self.nodes.get_mut(node) else { return };
@@ -126,7 +124,8 @@ impl Scheduler {
         }
     }
 
-    /// Whether the task came into the store just as it was booked: then all of it is counted, and it waits no longer.
+    /// Completes the booking and returns `true` if the task was stored exactly as booked. Its resources are then
+    /// already counted.
     fn confirm(&mut self, old: &Task, new: &Task) -> bool {
         let Some(booking) = self.booked.get(&new.id).filter(|_| !uses_node(old) && uses_node(new)) else {
             return false;
@@ -176,7 +175,7 @@ impl Scheduler {
         }
     }
 
-    /// Takes back placements whose proposal was lost.
+    /// Cancels the bookings whose proposal was lost.
     fn recover_lost(&mut self, store: &Store) {
         for id in std::mem::take(&mut self.in_flight) {
             if self.booked.contains_key(&id) {
@@ -185,7 +184,7 @@ impl Scheduler {
         }
     }
 
-    /// Takes a decision back and looks at the task anew.
+    /// Cancels a booking and requeues the task.
     fn abandon(&mut self, id: TaskId, store: &Store) {
         match store.tasks().get(id) {
             Some(task) => {
@@ -354,7 +353,7 @@ impl Component for Scheduler {
             }
             Event::Created(Object::Node(node)) => {
                 self.nodes.put(node.clone());
-                // Tasks of a node that was forgotten and came back with its id.
+                // A removed node that returns with the same ID may still have tasks.
                 let tasks: Vec<Arc<Task>> = store.node_tasks(node.id).cloned().collect();
                 tasks.iter().for_each(|task| self.account(task, true));
                 self.retry = true;
@@ -365,7 +364,7 @@ impl Component for Scheduler {
             }
             Event::Removed(Object::Node(node)) => {
                 self.nodes.remove(node.id);
-                // Fewer nodes let nobody in, but the explanations count them.
+                // Removing a node can't help a task fit, but it changes the node counts in the explanations.
                 self.retry = true;
             }
             _ => {}
@@ -390,22 +389,22 @@ impl Component for Scheduler {
     }
 }
 
-/// Whether the scheduler is to find a node for the task, or to confirm the one that it has.
+/// Returns whether the scheduler needs to find or confirm a node for the task.
 fn awaits_node(task: &Task) -> bool {
     task.status.state == TaskState::Pending && task.desired_state <= DesiredState::Complete && task.service_id.is_some()
 }
 
-/// Whether the task takes something of its node.
+/// Returns whether the task consumes resources on its node.
 fn uses_node(task: &Task) -> bool {
     task.status.state >= TaskState::Assigned && task.status.state <= TaskState::Running
 }
 
-/// What tasks that are placed together have in common. `None` for attachments, which were made on their node.
+/// Returns the key that groups tasks for placement, or `None` for a network attachment.
 fn group_key(task: &Task) -> Option<(ServiceId, Version)> {
     Some((task.service_id?, task.spec_version))
 }
 
-/// Whether a node changed in anything that filters or constraints look at.
+/// Returns whether a node changed in a way that affects filters or constraints.
 fn matters_for_placing(old: &Node, new: &Node) -> bool {
     old.status != new.status || old.spec != new.spec || old.role != new.role || old.description != new.description
 }

@@ -1,6 +1,6 @@
-//! The nodes as the scheduler sees them: what each offers, what its tasks use, how many of which service it runs.
+//! The scheduler's view of each node: its resources, their usage, and its task count per service.
 //!
-//! Kept up to date task by task; nothing here is recomputed from the store once it is built.
+//! The set is built once from the store and then updated incrementally.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,33 +10,33 @@ use swarm_types::*;
 
 use super::demand::{Demand, Usage};
 
-/// Failures older than this no longer count against a node. Swarmkit's figures: five failures in five minutes.
+/// How long a task failure counts against a node. SwarmKit's threshold is five failures in five minutes.
 const FAILURE_WINDOW: Duration = Duration::from_secs(300);
-/// So many recent failures of a service's tasks put a node behind the others.
+/// The number of recent failures of one service after which a node is ranked last for it.
 pub(super) const MAX_FAILURES: u32 = 5;
-/// Of each service so many failures are remembered; more change nothing.
+/// The maximum number of failures recorded per service. Further failures make no difference.
 const REMEMBERED_FAILURES: usize = 32;
 
-/// All nodes, in no particular order, found by id.
+/// An unordered set of nodes, indexed by ID.
 #[derive(Debug, Default)]
 pub struct NodeSet {
     pub(super) nodes: Vec<NodeInfo>,
     index: BTreeMap<NodeId, usize>,
     epochs: u64,
-    /// Raised with every change of any node; placing tasks raises it once for all of them.
+    /// Incremented whenever any node changes, and once for each batch of placements.
     pub(super) changes: u64,
 }
 
-/// One node.
+/// The scheduler's state for one node.
 #[derive(Debug)]
 pub(super) struct NodeInfo {
     pub node: Arc<Node>,
-    /// Tells this entry from a former one of the same node.
+    /// Distinguishes this entry from an earlier one for the same node.
     pub epoch: u64,
-    /// Raised when a decision that was made for the node might no longer hold.
+    /// Incremented whenever existing placement decisions for the node may have become invalid.
     pub generation: u64,
     pub usage: Usage,
-    /// Tasks that run or will run.
+    /// The number of tasks that are running or will run.
     pub active: u32,
     by_service: BTreeMap<ServiceId, u32>,
     failures: BTreeMap<(ServiceId, Version), Vec<Timestamp>>,
@@ -91,12 +91,12 @@ impl NodeInfo {
 }
 
 impl NodeSet {
-    /// No nodes.
+    /// Creates an empty set.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds a node, or takes in how it is now. What its tasks use stays.
+    /// Adds or updates a node. An update keeps the node's resource usage.
     pub fn put(&mut self, node: Arc<Node>) {
         self.changes += 1;
         if let Some(info) = self.index.get(&node.id).and_then(|index| self.nodes.get_mut(*index)) {
@@ -117,7 +117,7 @@ impl NodeSet {
         });
     }
 
-    /// Forgets a node and what its tasks used.
+    /// Removes a node and its resource usage.
     pub fn remove(&mut self, node: NodeId) {
         self.changes += 1;
         if let Some(index) = self.index.remove(&node) {
@@ -128,17 +128,17 @@ impl NodeSet {
         }
     }
 
-    /// How many nodes there are.
+    /// Returns the number of nodes.
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
     }
 
-    /// How many tasks run or will run on a node.
+    /// Returns the number of tasks that are running or will run on a node.
     pub fn active_tasks(&self, node: NodeId) -> Option<u32> {
         self.get(node).map(|info| info.active)
     }
@@ -147,12 +147,12 @@ impl NodeSet {
         self.nodes.get(self.index_of(node)?)
     }
 
-    /// Where a node stands: until one is removed.
+    /// Returns a node's index, which is valid until any node is removed.
     pub(super) fn index_of(&self, node: NodeId) -> Option<usize> {
         self.index.get(&node).copied()
     }
 
-    /// The entry of this epoch of a node. It is looked up only if it is no longer at `index`.
+    /// Returns a node's entry if it has the given epoch. Tries `index` first and falls back to a lookup by ID.
     pub(super) fn find(&self, index: usize, node: NodeId, epoch: u64) -> Option<&NodeInfo> {
         let there = self.nodes.get(index).filter(|info| info.epoch == epoch);
         there.or_else(|| self.get(node).filter(|info| info.epoch == epoch))

@@ -1,8 +1,9 @@
-//! Places a group of equal tasks: one pass over the nodes to filter and order them, then a heap serves each task.
+//! Places a group of identical tasks. One pass filters and ranks the nodes, and then a heap picks a node for each task.
 //!
-//! A task goes to the node with the fewest tasks of its service, then the fewest tasks, then the lowest id. Nodes on
-//! which the service failed often lately come last. Placement preferences come before all that: they split the nodes
-//! into branches by the values of labels, and each task goes into the branch that has the fewest of the service.
+//! A task goes to the node with the fewest tasks of its service, then the fewest tasks overall, then the lowest ID.
+//! Nodes on which the service has recently failed repeatedly come last. Placement preferences take precedence over all
+//! of this: they split the nodes into branches by label value, and each task goes to the branch with the fewest tasks
+//! of its service.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -14,56 +15,57 @@ use super::demand::Demand;
 use super::eligible::{Refusals, Requirements};
 use super::node_set::{MAX_FAILURES, NodeInfo, NodeSet};
 
-/// Tasks of one service and one version of its spec: whatever suits one suits all.
+/// Tasks with the same service and spec version, and therefore the same requirements.
 #[derive(Debug, Clone)]
 pub struct Group {
-    /// Their service.
+    /// The tasks' service.
     pub service: ServiceId,
     /// The version of the service's spec.
     pub spec_version: Version,
-    /// What they run.
+    /// The tasks' spec.
     pub spec: Arc<TaskSpec>,
-    /// Their service's endpoint.
+    /// The service's endpoint.
     pub endpoint: Option<Arc<ServiceEndpoint>>,
-    /// Drivers of the networks that they are attached to.
+    /// The drivers of the networks that the tasks are attached to.
     pub network_drivers: Vec<String>,
     /// The tasks.
     pub tasks: Vec<TaskId>,
 }
 
-/// Where a task goes.
+/// The node chosen for a task.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Placement {
     /// The task.
     pub task: TaskId,
-    /// Its node.
+    /// The chosen node.
     pub node: NodeId,
-    /// Generic resources set aside for it there.
+    /// The generic resources reserved for the task on that node.
     pub resources: Vec<GenericResource>,
-    /// Where the node stands in the set.
+    /// The node's index in the node set.
     pub(super) index: usize,
 }
 
-/// The result of placing a group. The placements are booked on the nodes.
+/// The result of placing a group. The placements are already reflected in the nodes' resource usage.
 #[derive(Debug, Clone, Default)]
 pub struct Placed {
-    /// Where tasks go, in the order of the group.
+    /// The placements, in the order of the group's tasks.
     pub placements: Vec<Placement>,
-    /// Tasks that no node takes.
+    /// The tasks that fit no node.
     pub unplaced: Vec<TaskId>,
-    /// Why not, as in a task's status: `no suitable node (insufficient resources on 2 nodes)`; empty if all were placed.
+    /// The reason that tasks are unplaced, such as `no suitable node (insufficient resources on 2 nodes)`. Empty if all
+    /// were placed.
     pub explanation: String,
     /// The resources of each task, needed to undo a placement.
     pub(super) demand: Arc<Demand>,
 }
 
-/// Places groups one after the other: each sees what those before it took.
+/// Places the groups in order. Each group sees the resources reserved by earlier ones.
 pub fn place(nodes: &mut NodeSet, groups: &[Group], now: Timestamp) -> Vec<Placed> {
     groups.iter().map(|group| place_group(nodes, group, now, &mut None)).collect()
 }
 
-/// What was found out to place a group. Kept for its next tasks, because a large service comes in many parts, and most often
-/// nothing else happens to any node in between.
+/// The filtered and ranked nodes for a group. They are cached because a large service arrives in many batches, usually
+/// with no node changes in between.
 #[derive(Debug)]
 pub(super) struct Prepared {
     service: ServiceId,
@@ -72,9 +74,9 @@ pub(super) struct Prepared {
     network_drivers: Vec<String>,
     requirements: Requirements,
     candidates: Branch,
-    /// Some nodes stand behind others for their failures, which are forgotten with time.
+    /// Whether any node is ranked lower because of failures. Failures expire, so such a ranking can't be reused.
     passing: bool,
-    /// [`NodeSet::changes`] when the last task was placed.
+    /// The value of [`NodeSet::changes`] when the last task was placed.
     changes: u64,
 }
 
@@ -136,7 +138,7 @@ pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, ke
     placed
 }
 
-/// Why no node takes one more.
+/// Explains why no node can take another task.
 fn explain(nodes: &NodeSet, requirements: &Requirements) -> String {
     let mut refusals = Refusals::default();
     for filter in nodes.nodes.iter().filter_map(|info| requirements.check(info).err()) {
@@ -148,15 +150,15 @@ fn explain(nodes: &NodeSet, requirements: &Requirements) -> String {
     }
 }
 
-/// A node that would do, ordered by how well.
+/// An eligible node. Better candidates sort first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
-    /// Zero below the limit: a few failures do not make a node worse.
+    /// The number of recent failures, or zero if it is below `MAX_FAILURES`.
     failures: u32,
     of_service: u32,
     active: u32,
     id: NodeId,
-    /// Where it stands in the set.
+    /// The node's index in the node set.
     index: usize,
 }
 
@@ -173,13 +175,13 @@ impl Candidate {
     }
 }
 
-/// The nodes, split by the values of the preferences.
+/// A tree of candidates, split by the label values of each placement preference.
 #[derive(Debug)]
 enum Branch {
     Leaf(BinaryHeap<Reverse<Candidate>>),
     Split {
         children: Vec<Branch>,
-        /// Those with room, by how many tasks of the service they have.
+        /// The children that may have room, ordered by their number of tasks of the service.
         open: BTreeSet<(u64, usize)>,
     },
 }
@@ -203,14 +205,14 @@ impl Branch {
         Self::Split { children, open }
     }
 
-    /// Books one task on the best node.
+    /// Reserves resources for one task on the best node.
     fn take(&mut self, nodes: &mut NodeSet, requirements: &Requirements) -> Option<(Candidate, Vec<GenericResource>)> {
         match self {
             Self::Leaf(heap) => loop {
                 let mut best = heap.peek_mut()?;
                 let info = nodes.nodes.get_mut(best.0.index)?;
                 if !requirements.still_fits(info) {
-                    // Placing more of the same cannot make room again.
+                    // The node can't regain room while this group is being placed, so drop it.
                     std::collections::binary_heap::PeekMut::pop(best);
                     continue;
                 }
@@ -233,14 +235,14 @@ impl Branch {
     }
 }
 
-/// A wish to spread over a label's values.
+/// A preference to spread tasks over a label's values.
 enum Preference {
     NodeLabel(String),
     EngineLabel(String),
 }
 
 impl Preference {
-    /// Wishes that name nothing known are ignored, as swarmkit does.
+    /// Parses a preference. Like SwarmKit, we ignore unknown descriptors.
     fn parse(preference: &PlacementPreference) -> Option<Self> {
         let PlacementPreference::Spread { descriptor } = preference;
         let label = |prefix: &str| {
@@ -251,7 +253,7 @@ impl Preference {
         label("node.labels.").map(Self::NodeLabel).or_else(|| label("engine.labels.").map(Self::EngineLabel))
     }
 
-    /// Nodes without the label make up a branch of their own.
+    /// Returns the node's value for the label. Nodes without the label form their own branch.
     fn value<'a>(&self, node: &'a Node) -> &'a str {
         let value = match self {
             Self::NodeLabel(label) => node.spec.annotations.labels.get(label),

@@ -1,4 +1,4 @@
-//! Facts about the scheduler: a store, and the scheduler's proposals applied to it.
+//! Tests that run the scheduler against a store and apply its proposals.
 #![allow(clippy::unwrap_used)]
 
 use super::*;
@@ -86,7 +86,7 @@ impl Swarm {
             assert!(actions.len() <= MAX_ACTIONS);
             self.apply(actions);
         }
-        panic!("the scheduler never comes to rest");
+        panic!("the scheduler did not converge");
     }
 
     fn create(&mut self, tasks: impl IntoIterator<Item = Task>) {
@@ -116,7 +116,7 @@ impl Swarm {
         self.task(task).node_id.map(|node| node.bits())
     }
 
-    /// How many tasks each node has.
+    /// Returns the number of tasks on each node.
     fn counts(&self) -> Vec<usize> {
         self.store.nodes().iter().map(|node| self.store.node_tasks(node.id).filter(|t| uses_node(t)).count()).collect()
     }
@@ -246,7 +246,7 @@ fn a_node_where_a_service_keeps_failing_comes_last() {
         }
     }
     let on_first = (1..=10).filter(|bits| swarm.node_of(*bits) == Some(1)).count();
-    assert_eq!(on_first, 5, "five failures, then the other node");
+    assert_eq!(on_first, 5, "tasks go to the other node after five failures");
     swarm.now = swarm.now.plus(std::time::Duration::from_secs(301));
     swarm.create([task(11, 1, &TaskSpec::default())]);
     assert_eq!(swarm.node_of(11), Some(1), "failures are forgotten after five minutes");
@@ -298,7 +298,7 @@ fn a_service_that_comes_in_parts_is_spread_as_if_it_came_at_once() {
     for from in [1, 4, 7] {
         parts.create(many(from, 3, 1, &spec));
     }
-    // Room that another service takes and leaves in between is seen.
+    // The scheduler must notice resources that another service takes and frees between batches.
     parts.create(many(100, 3, 2, &spec));
     parts.create(many(10, 2, 1, &spec));
     assert_eq!(parts.counts(), [4, 4, 4]);
@@ -320,7 +320,7 @@ fn a_decision_for_a_node_that_went_down_is_not_handed_out() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
-    /// Whatever happened before: the books agree with the store, and no node is fuller than it may be.
+    /// After any sequence of operations, the scheduler's accounting matches the store and no node is overcommitted.
     #[test]
     fn the_books_agree_with_the_store(ops in proptest::collection::vec((0u8..5, 0u128..12, any::<bool>()), 1..60)) {
         let mut swarm = Swarm::new((1..=4).map(node));

@@ -1,4 +1,4 @@
-//! Changes to the store, as they stand in the raft log, and the events that applying them gives.
+//! The store actions recorded in the Raft log, and the events that applying them produces.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,107 +6,107 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarm_types::*;
 
-/// One change. Everything random or timed was decided before it was proposed, so applying one is deterministic.
+/// One change to the store. Random values and timestamps are fixed before it is proposed, so applying it is
+/// deterministic.
 ///
-/// Whole-object updates carry the version that they read (in `meta.version`) and are refused when the object has
-/// changed since. The narrow ones below need none: two of them commute, because states only advance and each field
-/// has one writer.
+/// A whole-object update carries the version that it read (in `meta.version`) and is rejected if the object has changed
+/// since. The `Set*` actions need no version because they commute: states only advance, and each field has one writer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum StoreAction {
-    /// Adds an object; refused when its id is there or its name taken.
+    /// Adds an object. Rejected if its ID or name is taken.
     Create(Object),
     /// Replaces an object; `meta.version` is the version that was read.
     Update(Object),
     /// Removes an object.
     Remove(ObjectId),
-    /// What was set aside for a task; refused when the task changed since `read`.
+    /// Records a task's network allocation. Rejected if the task has changed since `read`.
     AllocateTask {
-        /// Which task.
+        /// The task ID.
         id: TaskId,
         /// The version that the allocator read.
         read: Version,
-        /// Its attachments to networks.
+        /// The task's network attachments.
         networks: Vec<NetworkAttachment>,
-        /// Its service's endpoint; `None` for tasks without a service.
+        /// The service's endpoint, or `None` for a task without a service.
         endpoint: Option<Arc<ServiceEndpoint>>,
-        /// The status that it gets (PENDING, for attachments ASSIGNED).
+        /// The new status: `PENDING`, or `ASSIGNED` for a network attachment.
         status: TaskStatus,
     },
-    /// Gives a task a node; refused when the task changed since `read`.
+    /// Assigns a task to a node. Rejected if the task has changed since `read`.
     AssignTask {
-        /// Which task.
+        /// The task ID.
         id: TaskId,
         /// The version that the scheduler read.
         read: Version,
-        /// Where it goes.
+        /// The chosen node.
         node: NodeId,
-        /// Generic resources set aside for it.
+        /// The generic resources reserved for the task.
         resources: Vec<GenericResource>,
-        /// The status that it gets (ASSIGNED, or still PENDING with the reason in `err` where `node` is unchanged).
+        /// The new status: `ASSIGNED`, or still `PENDING` with the reason in `err` if `node` is unchanged.
         status: TaskStatus,
     },
-    /// What was observed of a task; refused when it would go back to an earlier state.
+    /// Sets a task's observed status. Rejected if the state would move backward.
     SetTaskStatus {
-        /// Which task.
+        /// The task ID.
         id: TaskId,
-        /// What was observed.
+        /// The new status.
         status: TaskStatus,
     },
-    /// What is wanted of a task; refused when it would go back.
+    /// Sets a task's desired state. Rejected if the state would move backward.
     SetDesiredState {
-        /// Which task.
+        /// The task ID.
         id: TaskId,
-        /// What is wanted.
+        /// The new desired state.
         desired: DesiredState,
     },
-    /// What the managers observe of a node.
+    /// Sets a node's status.
     SetNodeStatus {
-        /// Which node.
+        /// The node ID.
         id: NodeId,
-        /// What they observe.
+        /// The new status.
         status: NodeStatus,
     },
-    /// What a node says of itself.
+    /// Sets a node's description.
     SetNodeDescription {
-        /// Which node.
+        /// The node ID.
         id: NodeId,
-        /// What it says.
+        /// The description that the node reported.
         description: NodeDescription,
     },
-    /// A node's own attachments to networks, as allocated.
+    /// Sets a node's allocated network attachments.
     SetNodeAttachments {
-        /// Which node.
+        /// The node ID.
         id: NodeId,
-        /// All of them.
+        /// The complete set of attachments.
         attachments: BTreeMap<NetworkId, NetworkAttachment>,
     },
-    /// The keys of the nodes' networks; refused when they are no newer than those that are there.
+    /// Sets the network encryption keys. Rejected unless they are newer than the current ones.
     SetNetworkKeys {
-        /// The swarm.
+        /// The cluster ID.
         id: ClusterId,
-        /// All of them.
+        /// The complete set of keys.
         keys: Vec<EncryptionKey>,
     },
-    /// A service's endpoint, as allocated.
+    /// Sets a service's allocated endpoint.
     SetServiceEndpoint {
-        /// Which service.
+        /// The service ID.
         id: ServiceId,
         /// The endpoint.
         endpoint: ServiceEndpoint,
     },
-    /// Where a service's update stands.
+    /// Sets the status of a service's update.
     SetUpdateStatus {
-        /// Which service.
+        /// The service ID.
         id: ServiceId,
-        /// The version of the spec that the status is about; refused when the spec changed since.
+        /// The spec version that the status refers to. The action is rejected if the spec has changed since.
         spec_version: Version,
-        /// Where it stands.
+        /// The new status.
         status: UpdateStatus,
     },
 }
 
 impl StoreAction {
-    /// The object that the action is about.
+    /// Returns the ID of the object that the action affects.
     pub fn object(&self) -> ObjectId {
         match self {
             Self::Create(object) | Self::Update(object) => object.id(),
@@ -124,36 +124,36 @@ impl StoreAction {
     }
 }
 
-/// An entry of the raft log. How it is written there: see the module `written`.
+/// An entry in the Raft log. The `written` module defines its encoding.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(try_from = "super::written::Written")]
 pub struct Proposal {
-    /// Names the proposal among those of its proposer, to tell it the outcome.
+    /// The ID used to report the outcome to the proposer.
     pub id: ProposalId,
-    /// When it was made; becomes the objects' `updated_at`.
+    /// When the proposal was created. Becomes the `updated_at` of the affected objects.
     pub now: Timestamp,
-    /// All or nothing (requests of users), or each action on its own (components).
+    /// Whether the actions are all-or-nothing (user requests) or independent (components).
     pub atomic: bool,
     /// The changes, in order.
     pub actions: Vec<StoreAction>,
 }
 
-/// Names a proposal: the proposer's raft id, and a number that the proposer raises.
+/// A proposal ID: the proposer's Raft ID and a serial number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
 pub struct ProposalId {
-    /// The proposer's raft id.
+    /// The proposer's Raft ID.
     pub proposer: u64,
-    /// Its counter, unique also over restarts (seeded from the time of start).
+    /// The proposer's counter. It is seeded from the start time, so it is unique across restarts.
     pub serial: u64,
 }
 
-/// Why an action was not applied.
+/// The reason that the store rejected an action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {
     /// No such object.
     #[error("{0} not found")]
     NotFound(ObjectId),
-    /// The id is taken.
+    /// The ID is taken.
     #[error("{0} already exists")]
     IdTaken(ObjectId),
     /// The name is taken.
@@ -167,21 +167,21 @@ pub enum Refused {
     /// The object changed since it was read.
     #[error("update out of sequence")]
     Stale {
-        /// Which object.
+        /// The object's ID.
         id: ObjectId,
         /// The version that was read.
         read: Version,
-        /// The version that it has.
+        /// The object's current version.
         current: Version,
     },
-    /// A state would go back.
-    #[error("{id} cannot go back from {from} to {to}")]
+    /// A state would move backward.
+    #[error("{id} cannot move backward from {from} to {to}")]
     Backwards {
-        /// Which task.
+        /// The object's ID.
         id: ObjectId,
-        /// The state that it has.
+        /// The current state.
         from: String,
-        /// The state that was asked for.
+        /// The requested state.
         to: String,
     },
 }
@@ -189,30 +189,30 @@ pub enum Refused {
 /// A change that was applied.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Event {
-    /// A new object.
+    /// An object was created.
     Created(Object),
-    /// A changed one.
+    /// An object was updated.
     Updated {
-        /// As it was.
+        /// The object before the change.
         old: Object,
-        /// As it is.
+        /// The object after the change.
         new: Object,
     },
-    /// An object that was removed.
+    /// An object was removed.
     Removed(Object),
 }
 
-/// A change as those hear of it who watch a manager.
+/// A timestamped event, as delivered to a manager's watchers.
 #[derive(Debug, Clone)]
 pub struct SwarmEvent {
-    /// When this manager applied it.
+    /// When this manager applied the change.
     pub time: Timestamp,
     /// The change.
     pub event: Arc<Event>,
 }
 
 impl Event {
-    /// The object as it is now, or as it last was.
+    /// Returns the object after the change, or its last state if it was removed.
     pub fn object(&self) -> &Object {
         match self {
             Self::Created(object) | Self::Removed(object) | Self::Updated { new: object, .. } => object,

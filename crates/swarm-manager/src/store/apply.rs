@@ -1,4 +1,4 @@
-//! Applying proposals: the only way that a store changes.
+//! Applies proposals, which is the only way that a store changes.
 
 use std::sync::Arc;
 
@@ -7,20 +7,20 @@ use swarm_types::*;
 use super::table::{Stored, Table};
 use super::{Event, Proposal, Refused, Store, StoreAction};
 
-/// What applying a proposal did.
+/// The result of applying a proposal.
 #[derive(Debug, Clone, Default)]
 pub struct Applied {
     /// The changes, in order.
     pub events: Vec<Event>,
-    /// The actions that were refused, by their index in the proposal.
+    /// The rejected actions, by their index in the proposal.
     pub refused: Vec<(usize, Refused)>,
 }
 
 impl Store {
-    /// Applies the proposal that stands at `index` of the raft log. An atomic proposal with a refused action changes
-    /// nothing but the store's version.
+    /// Applies the proposal at `index` in the Raft log. If an action in an atomic proposal is rejected, only the
+    /// store's version changes.
     pub fn apply(&mut self, index: u64, proposal: Proposal) -> Applied {
-        debug_assert!(index > self.version.0, "proposals are applied once and in order");
+        debug_assert!(index > self.version.0, "proposals must be applied once and in order");
         let (version, now) = (Version(index), proposal.now);
         let stamp = Meta { version, created: version, created_at: now, updated_at: now };
         let mut applied = Applied { events: Vec::with_capacity(proposal.actions.len()), refused: Vec::new() };
@@ -156,7 +156,7 @@ impl Store {
         }
     }
 
-    /// Replaces a task by a copy that `edit` changed, unless that refuses.
+    /// Replaces a task with a copy modified by `edit`, unless `edit` fails.
     fn edit_task(
         &mut self,
         id: TaskId,
@@ -211,7 +211,7 @@ fn checked_new<T: Stored + Clone>(table: &Table<T>, mut object: Arc<T>, stamp: M
         return Err(Refused::IdTaken(T::wrap_id(object.id())));
     }
     name_free(table, &object)?;
-    // The proposal's own object: copied only where somebody else holds it, too.
+    // The proposal usually holds the only reference, so `make_mut` rarely copies.
     *Arc::make_mut(&mut object).meta_mut() = stamp;
     Ok(T::wrap(object))
 }

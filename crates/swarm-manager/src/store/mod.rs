@@ -1,8 +1,8 @@
-//! The replicated state: tables of objects that change only by applying [`Proposal`]s from the raft log.
+//! The replicated state: tables of objects that change only by applying [`Proposal`]s from the Raft log.
 //!
-//! Applying is deterministic: the same proposals in the same order give equal stores on all managers. Readers borrow
-//! the store (`&Store`); objects are shared by `Arc`, so keeping one costs nothing. Watching is the list of [`Event`]s
-//! that each application returns. What this leaves out: the log itself, disk and network.
+//! Applying is deterministic, so the same proposals in the same order produce equal stores on all managers. Readers
+//! borrow the store, and objects are shared through `Arc`, so keeping one is cheap. Watchers receive the [`Event`]s
+//! that each proposal produces. The log, disk and network are handled elsewhere.
 
 mod action;
 mod apply;
@@ -22,7 +22,7 @@ pub use action::{Event, Proposal, ProposalId, Refused, StoreAction, SwarmEvent};
 pub use apply::Applied;
 pub use table::{Stored, Table};
 
-/// All objects of the swarm at one index of the raft log.
+/// All objects of the swarm at one index of the Raft log.
 #[derive(Debug, Clone, Default)]
 pub struct Store {
     version: Version,
@@ -37,72 +37,72 @@ pub struct Store {
     tasks_on_node: BTreeMap<NodeId, BTreeSet<TaskId>>,
 }
 
-/// A store as plain data: what a raft snapshot holds and a new manager receives.
+/// The contents of a store as plain data, as held in a Raft snapshot and sent to new managers.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
 pub struct StoreSnapshot {
-    /// The index that it stands at.
+    /// The index of the last applied proposal.
     pub version: Version,
-    /// All objects, by kind and id.
+    /// All objects, sorted by kind and ID.
     pub objects: Vec<Object>,
 }
 
 impl Store {
-    /// The index of the last applied proposal.
+    /// Returns the index of the last applied proposal.
     pub fn version(&self) -> Version {
         self.version
     }
 
-    /// The swarm itself, once it is initialised.
+    /// Returns the cluster object, once the swarm is initialized.
     pub fn cluster(&self) -> Option<&Arc<Cluster>> {
         self.clusters.iter().next()
     }
 
-    /// The nodes.
+    /// Returns the table of nodes.
     pub fn nodes(&self) -> &Table<Node> {
         &self.nodes
     }
 
-    /// The services.
+    /// Returns the table of services.
     pub fn services(&self) -> &Table<Service> {
         &self.services
     }
 
-    /// The tasks.
+    /// Returns the table of tasks.
     pub fn tasks(&self) -> &Table<Task> {
         &self.tasks
     }
 
-    /// The networks.
+    /// Returns the table of networks.
     pub fn networks(&self) -> &Table<Network> {
         &self.networks
     }
 
-    /// The secrets.
+    /// Returns the table of secrets.
     pub fn secrets(&self) -> &Table<Secret> {
         &self.secrets
     }
 
-    /// The configs.
+    /// Returns the table of configs.
     pub fn configs(&self) -> &Table<Config> {
         &self.configs
     }
 
-    /// A service's tasks in the order of their ids, history included.
+    /// Returns a service's tasks, including history, sorted by ID.
     pub fn service_tasks(&self, service: ServiceId) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks_of_service.get(&service).into_iter().flatten().filter_map(|id| self.tasks.get(*id))
     }
 
-    /// How many tasks a service has, history included.
+    /// Returns the number of tasks that a service has, including history.
     pub fn count_service_tasks(&self, service: ServiceId) -> usize {
         self.tasks_of_service.get(&service).map_or(0, BTreeSet::len)
     }
 
-    /// The tasks that were given to a node, history included.
+    /// Returns the tasks assigned to a node, including history.
     pub fn node_tasks(&self, node: NodeId) -> impl Iterator<Item = &Arc<Task>> {
         self.tasks_on_node.get(&node).into_iter().flatten().filter_map(|id| self.tasks.get(*id))
     }
 
-    /// The store as plain data.
+    /// Returns a snapshot of the store.
     pub fn snapshot(&self) -> StoreSnapshot {
         let mut objects = Vec::with_capacity(self.tasks.len() + self.nodes.len() + self.services.len() + 8);
         objects.extend(self.clusters.iter().cloned().map(Object::Cluster));
@@ -115,7 +115,7 @@ impl Store {
         StoreSnapshot { version: self.version, objects }
     }
 
-    /// The store that a snapshot describes.
+    /// Creates a store from a snapshot.
     pub fn restore(snapshot: StoreSnapshot) -> Self {
         let mut store = Self { version: snapshot.version, ..Self::default() };
         for object in snapshot.objects {
@@ -132,7 +132,7 @@ impl Store {
         move_in(&mut self.tasks_on_node, node(old), node(new), id);
     }
 
-    /// Puts an object in as it is, metadata included, and returns the one that it replaces.
+    /// Inserts an object without changing its metadata, and returns the object that it replaces.
     fn put(&mut self, object: Object) -> Option<Object> {
         match object {
             Object::Cluster(o) => self.clusters.put(o).map(Object::Cluster),
@@ -150,7 +150,7 @@ impl Store {
     }
 }
 
-/// Brings an index up to date with a task that stood at `from` and now stands at `to`.
+/// Moves a task from key `from` to key `to` in a secondary index.
 fn move_in<K: Ord>(index: &mut BTreeMap<K, BTreeSet<TaskId>>, from: Option<K>, to: Option<K>, task: TaskId) {
     if from == to {
         return;

@@ -1,26 +1,26 @@
-//! One kind of object, by id and by name.
+//! A table of objects of one kind, indexed by ID and name.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use swarm_types::*;
 
-/// What the store needs to know of a kind of object.
+/// An object that can be stored in a [`Table`].
 pub trait Stored: Sized {
-    /// The kind of its id.
+    /// The marker type of the object's ID.
     type Kind: 'static;
 
-    /// Its id.
+    /// Returns the object's ID.
     fn id(&self) -> Id<Self::Kind>;
-    /// Its metadata.
+    /// Returns the object's metadata.
     fn meta(&self) -> &Meta;
-    /// Its metadata, to be set by the store.
+    /// Returns the object's metadata for the store to update.
     fn meta_mut(&mut self) -> &mut Meta;
-    /// The name that no other of its kind may have, if it has one.
+    /// Returns the object's name, if names of this kind must be unique.
     fn unique_name(&self) -> Option<&str>;
-    /// As any object.
+    /// Converts the object to an [`Object`].
     fn wrap(this: Arc<Self>) -> Object;
-    /// Its id as any object's.
+    /// Converts the ID to an [`ObjectId`].
     fn wrap_id(id: Id<Self::Kind>) -> ObjectId;
 }
 
@@ -52,7 +52,7 @@ stored! {
 #[derive(Debug, Clone)]
 pub struct Table<T: Stored> {
     objects: BTreeMap<Id<T::Kind>, Arc<T>>,
-    // Lower case: swarmkit's names differ by more than case.
+    // The keys are lowercase, because SwarmKit's names are case-insensitive.
     names: BTreeMap<String, Id<T::Kind>>,
 }
 
@@ -63,44 +63,44 @@ impl<T: Stored> Default for Table<T> {
 }
 
 impl<T: Stored> Table<T> {
-    /// The object of this id.
+    /// Returns the object with this ID.
     pub fn get(&self, id: Id<T::Kind>) -> Option<&Arc<T>> {
         self.objects.get(&id)
     }
 
-    /// The object of this name; case does not count.
+    /// Returns the object with this name, ignoring case.
     pub fn by_name(&self, name: &str) -> Option<&Arc<T>> {
         self.names.get(&name.to_lowercase()).and_then(|id| self.objects.get(id))
     }
 
-    /// All objects in the order of their ids.
+    /// Returns all objects, sorted by ID.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<T>> {
         self.objects.values()
     }
 
-    /// How many there are.
+    /// Returns the number of objects.
     pub fn len(&self) -> usize {
         self.objects.len()
     }
 
-    /// Whether there are none.
+    /// Returns whether the table is empty.
     pub fn is_empty(&self) -> bool {
         self.objects.is_empty()
     }
 
-    /// Another object with the same name.
+    /// Returns the ID of another object with the same name, if there is one.
     pub(super) fn name_holder(&self, object: &T) -> Option<Id<T::Kind>> {
         let name = object.unique_name().filter(|name| !name.is_empty())?;
         self.names.get(&name.to_lowercase()).copied().filter(|holder| *holder != object.id())
     }
 
-    /// The names that are taken.
+    /// Returns the names in use.
     #[cfg(test)]
     pub(super) fn names(&self) -> impl Iterator<Item = &String> {
         self.names.keys()
     }
 
-    /// A stored object, to be replaced by one of the same id and name.
+    /// Returns an object for replacement. The replacement must have the same ID and name.
     pub(super) fn get_mut(&mut self, id: Id<T::Kind>) -> Option<&mut Arc<T>> {
         self.objects.get_mut(&id)
     }

@@ -1,4 +1,4 @@
-//! What holds for any store: proposals apply as a whole or not at all, stale ones not, and snapshots are complete.
+//! Tests of the store's invariants: atomicity, rejection of stale updates, and complete snapshots.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -205,7 +205,7 @@ fn action() -> impl Strategy<Value = StoreAction> {
     ]
 }
 
-/// The indices say what the tables say.
+/// Asserts that the indexes agree with the tables.
 fn indices_hold(store: &Store) {
     for service in store.services().iter() {
         let named = store.services().by_name(&service.spec.annotations.name).unwrap();
@@ -224,7 +224,7 @@ fn indices_hold(store: &Store) {
     }
 }
 
-/// How proposals were written before they had runs.
+/// The legacy encoding of a proposal, which lists every action in full.
 #[derive(serde::Serialize)]
 struct Former {
     id: ProposalId,

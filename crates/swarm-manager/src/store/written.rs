@@ -1,11 +1,12 @@
-//! How a proposal's actions stand in the raft log: what actions of one kind have in common once, and of each its own.
+//! The compact encoding of proposals in the Raft log.
 //!
-//! A service's tasks are made, allocated and assigned by the thousand and differ in little more than their ids. The first
-//! action of a kind is written as a whole, of each action only what tells it from that one: some 50 bytes in place of 1,500.
-//! Who reads the log gets back equal actions, and tasks that share one spec in memory.
+//! A service's tasks are created, allocated and assigned by the thousand, and differ in little but their IDs. The first
+//! action of each *kind* is written in full as a template, and each action then stores only its differences: about 50
+//! bytes instead of 1,500. Decoding yields equal actions, and tasks that share one spec in memory.
 //!
-//! Logs of before have each action as a whole; they are read as ever. A manager of before that meets a proposal of now stops
-//! for the missing field, as it must: it would else apply less than the others.
+//! The legacy encoding, which lists every action in full, can still be read. A manager that only knows that encoding
+//! stops on a compact proposal because `actions` is missing. That is intended, since it would otherwise apply less than
+//! the other managers.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,14 +17,14 @@ use swarm_types::*;
 
 use super::{Proposal, ProposalId, StoreAction};
 
-/// An action is compared with so many kinds, the newest first, before it counts as a kind of its own.
+/// The number of recent templates that an action is compared with before it becomes a new template.
 const COMPARED: usize = 200;
 
-/// An action: the index of its kind, and what it has of its own. An action that is not about a task has nothing.
+/// An encoded action: the index of its template and its own fields. Only task actions have their own fields.
 #[derive(Serialize, Deserialize)]
 struct Each<'a>(usize, Option<Own<'a>>);
 
-/// Task and slot, node, networks, ids as their bits; empty where the kind of action does not name them.
+/// An action's own fields: task ID, slot, node ID and networks. IDs are raw bits, and unused fields are empty.
 #[derive(Serialize, Deserialize)]
 struct Own<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
 
@@ -53,7 +54,7 @@ impl Serialize for Proposal {
     }
 }
 
-/// A proposal as any log has it: with `kinds` and `each`, or from before with `actions`.
+/// A proposal in either encoding: compact with `kinds` and `each`, or legacy with `actions`.
 #[derive(Deserialize)]
 pub(super) struct Written {
     id: ProposalId,
@@ -73,19 +74,19 @@ impl TryFrom<Written> for Proposal {
             (Some(kinds), Some(each), None) => each
                 .into_iter()
                 .map(|Each(index, own)| {
-                    let kind = kinds.get(index).ok_or("an action of a kind that is not there")?;
+                    let kind = kinds.get(index).ok_or("an action refers to a missing entry of `kinds`")?;
                     own.map_or_else(|| Some(kind.clone()), |own| with_own(kind, own))
-                        .ok_or("not an action about a task")
+                        .ok_or("an action's task fields don't match its entry in `kinds`")
                 })
                 .collect::<Result<_, _>>()?,
             (None, None, Some(actions)) => actions,
-            _ => return Err("a proposal has `kinds` and `each`, or `actions`"),
+            _ => return Err("a proposal must have either `kinds` and `each`, or `actions`"),
         };
         Ok(Self { id, now, atomic, actions })
     }
 }
 
-/// What an action about a task does not share with others of its kind.
+/// Returns the fields that a task action doesn't share with its template.
 fn own(action: &StoreAction) -> Option<Own<'_>> {
     let own = |id: TaskId, slot, node: Option<NodeId>, networks| {
         Some(Own(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks)))
@@ -101,7 +102,7 @@ fn own(action: &StoreAction) -> Option<Own<'_>> {
     }
 }
 
-/// Whether two actions about tasks differ in no more than what they have of their own.
+/// Returns whether two task actions differ only in their own fields.
 fn is_of_kind(kind: &StoreAction, action: &StoreAction) -> bool {
     use StoreAction::{AllocateTask, AssignTask, Create, Remove, SetDesiredState, SetTaskStatus};
     match (kind, action) {
@@ -121,7 +122,7 @@ fn is_of_kind(kind: &StoreAction, action: &StoreAction) -> bool {
     }
 }
 
-/// The action of this kind that has this of its own. `None`: actions of this kind have nothing.
+/// Rebuilds an action from its template and its own fields. Returns `None` if the fields don't fit the template.
 fn with_own(kind: &StoreAction, Own(own_id, own_slot, own_node, own_networks): Own<'static>) -> Option<StoreAction> {
     let mut action = kind.clone();
     let own_id = TaskId::from_bits(own_id);
@@ -143,8 +144,8 @@ fn with_own(kind: &StoreAction, Own(own_id, own_slot, own_node, own_networks): O
     Some(action)
 }
 
-/// Whether two tasks differ in no more than [`Own`] has room for. Lists all fields, so that none is forgotten that is added
-/// one day.
+/// Returns whether two tasks differ only in the fields that [`Own`] holds. The exhaustive pattern ensures that a new
+/// field isn't overlooked.
 fn alike(kind: &Task, task: &Task) -> bool {
     let Task {
         id: _,

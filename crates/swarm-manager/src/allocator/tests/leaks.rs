@@ -1,4 +1,4 @@
-//! Nothing is given twice, and nothing is kept that nobody has: over long lives, and over random ones.
+//! Checks that nothing is allocated twice or leaked, in both long and random sequences of operations.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// What happens to a swarm. Numbers choose among what is there.
+/// An operation on the swarm. The numbers select among the existing objects.
 #[derive(Debug, Clone)]
 enum Op {
     CreateNetwork {
@@ -39,9 +39,9 @@ enum Op {
     },
     AddNode,
     RemoveNode(u8),
-    /// Another manager leads: what its allocator knows follows from the store alone.
+    /// Leadership changes, and the new allocator rebuilds its state from the store.
     NewLeader,
-    /// A proposal of the allocator's never gets into the log.
+    /// One of the allocator's proposals is dropped before it reaches the log.
     LoseProposal,
 }
 
@@ -67,7 +67,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// A swarm that ops happen to.
+/// A swarm that operations are applied to.
 struct Life {
     swarm: Swarm,
     next: u128,
@@ -119,7 +119,7 @@ impl Life {
                 let mut new = network(bits, &format!("n{bits}"));
                 new.spec.ipv6 = *ipv6;
                 if *small {
-                    // Seven hosts: it fills up soon.
+                    // Use a tiny subnet so that it fills up quickly.
                     let subnet = format!("192.168.{}.0/29", bits % 256);
                     let configs = vec![IpamConfig { subnet, ..IpamConfig::default() }];
                     new.spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
@@ -127,7 +127,7 @@ impl Life {
                 self.create(Object::Network(new.into()));
             }
             Op::RemoveNetwork(number) => {
-                // The control API keeps those that are asked for by a service or an attachment.
+                // The control API refuses to remove a network that a service or attachment uses.
                 let used: BTreeSet<String> = self
                     .services()
                     .iter()
@@ -225,7 +225,7 @@ impl Life {
         }
     }
 
-    /// Who has which address, from the store alone.
+    /// Computes the owners of each address from the store alone.
     fn holders(&self) -> BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> {
         let store = &self.swarm.store;
         let mut holders: BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> = BTreeMap::new();
@@ -250,7 +250,7 @@ impl Life {
                     hold(attachment.network_id, cidr.address, format!("task {}", task.id));
                 }
             }
-            // what it was made with, also when its service has another or none by now
+            // A task holds the virtual IPs that it was created with, even if its service no longer has them.
             for vip in task.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips) {
                 let service = task.service_id.map(|service| service.to_string()).unwrap_or_default();
                 hold(vip.network_id, vip.address.address, format!("service {service}"));
@@ -293,7 +293,7 @@ impl Life {
         }
     }
 
-    /// Everything goes; what is left in use afterwards was leaked.
+    /// Removes all tasks and services, and checks that no address leaked.
     fn end(&mut self) {
         let tasks = self.tasks().into_iter().map(|task| ObjectId::Task(task.id));
         let services = self.services().into_iter().map(|service| ObjectId::Service(service.id));
@@ -326,8 +326,8 @@ proptest! {
     }
 }
 
-/// Services on three networks (one with IPv6), with ports that are assigned and ports that are named, one of round
-/// robin without virtual addresses, and containers that are attached; all of them gone again in the end.
+/// Creates and removes services on three networks, one of them with IPv6. Covers dynamic and fixed ports, DNS round
+/// robin and attached containers.
 #[test]
 fn ten_thousand_tasks_and_services_leave_nothing_behind() {
     let mut life = Life::new();
@@ -344,7 +344,7 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
         let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
         if round.is_multiple_of(5) {
-            // Round robin goes without the routing mesh.
+            // DNS round robin can't be used with the routing mesh.
             web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
         }
         life.create(Object::Service(web.clone().into()));
@@ -369,7 +369,7 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
             life.happen(&Op::NewLeader);
             life.happen(&Op::LoseProposal);
         }
-        // Some end before they are removed, some while they run; the services go before the last tasks do.
+        // Remove some tasks after they terminate and others while they run. Remove the service before its last tasks.
         let ended = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
             id: TaskId::from_bits(*bits),
             status: TaskStatus { state: TaskState::Failed, ..TaskStatus::default() },

@@ -1,4 +1,4 @@
-//! What networks ask for of their addresses, and get.
+//! Tests for subnets, ranges, gateways and requested addresses.
 
 use super::*;
 
@@ -7,7 +7,7 @@ fn config(subnet: &str, range: &str, gateway: &str) -> IpamConfig {
     IpamConfig { subnet, range, gateway, ..IpamConfig::default() }
 }
 
-/// A swarm with a network `front` (2) of these subnets, a service on it and as many tasks.
+/// Creates a swarm with a `front` network (ID 2) that has the given subnets, and a service on it with `tasks` tasks.
 fn swarm(configs: Vec<IpamConfig>, ipv6: bool, tasks: u128) -> Swarm {
     let mut front = network(2, "front");
     front.spec.ipv6 = ipv6;

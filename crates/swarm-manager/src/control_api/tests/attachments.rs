@@ -1,4 +1,4 @@
-//! Containers that nodes attach for their own users.
+//! Tests for attaching standalone containers to swarm networks.
 #![allow(clippy::unwrap_used)]
 
 use swarm_types::*;
@@ -43,7 +43,7 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
     assert_eq!(task.spec.networks[0].addresses, ["10.0.1.9"]);
     assert_eq!(task.name(), "c0ffee");
 
-    assert_eq!(attached(&mut leader, &attach(node, "open", "c0ffee")), id, "asked again after a lost answer");
+    assert_eq!(attached(&mut leader, &attach(node, "open", "c0ffee")), id, "a retry should return the same ID");
     assert_ne!(attached(&mut leader, &attach(node, "open", "c0ffef")), id);
     let listed = leader.ask(&ControlRequest::ListTasks(TaskFilters::default())).unwrap();
     assert_eq!(listed, ControlResponse::Objects(Vec::new()), "Docker lists no attachments");

@@ -46,7 +46,7 @@ fn id(leader: &Leader, name: &str) -> NodeId {
 fn the_swarms_keys_are_not_shown() {
     let mut leader = Leader::of(1, 0);
     let Ok(ControlResponse::Object(Object::Cluster(cluster))) = leader.ask(&ControlRequest::GetCluster) else {
-        panic!("the swarm")
+        panic!("expected the cluster")
     };
     assert_eq!(cluster.root_ca.key, SecretString::default());
     assert_eq!(cluster.root_ca.certificate, "the certificate");
@@ -113,7 +113,7 @@ fn autolock_makes_a_key_and_unlocking_forgets_it() {
 fn managers_show_their_place_in_the_raft_group() {
     let mut leader = Leader::of(2, 1);
     let Ok(ControlResponse::Objects(nodes)) = leader.ask(&ControlRequest::ListNodes(NodeFilters::default())) else {
-        panic!("a list")
+        panic!("expected a list")
     };
     let leaders: Vec<Option<bool>> = nodes
         .iter()
@@ -125,7 +125,7 @@ fn managers_show_their_place_in_the_raft_group() {
     assert_eq!(leaders, [Some(true), Some(false), None]);
     let filters = NodeFilters { roles: vec![NodeRole::Worker], ..NodeFilters::default() };
     let Ok(ControlResponse::Objects(workers)) = leader.ask(&ControlRequest::ListNodes(filters)) else {
-        panic!("a list")
+        panic!("expected a list")
     };
     assert_eq!(workers.len(), 1);
 }
@@ -163,7 +163,9 @@ fn a_node_is_promoted_labelled_and_drained_by_its_spec() {
     leader.ask(&request).unwrap();
     assert_eq!(leader.refused(&request), "rpc error: code = Unknown desc = update out of sequence");
     let filters = NodeFilters { node_labels: vec!["zone=a".into()], ..NodeFilters::default() };
-    let Ok(ControlResponse::Objects(found)) = leader.ask(&ControlRequest::ListNodes(filters)) else { panic!("a list") };
+    let Ok(ControlResponse::Objects(found)) = leader.ask(&ControlRequest::ListNodes(filters)) else {
+        panic!("expected a list")
+    };
     assert_eq!(found.len(), 1);
 }
 
@@ -196,7 +198,7 @@ fn only_nodes_that_are_down_are_removed_unless_forced_and_managers_never() {
     leader.now = Timestamp::from_secs(2_000_000 + 8 * 24 * 3600);
     leader.ask(&remove("w2", false)).unwrap();
     let revoked: Vec<NodeId> = leader.store.cluster().unwrap().revoked_nodes.iter().map(|(id, _)| *id).collect();
-    assert_eq!(revoked, [second], "the first one's certificate ended long ago");
+    assert_eq!(revoked, [second], "the first node's certificate expired long ago");
 }
 
 #[test]

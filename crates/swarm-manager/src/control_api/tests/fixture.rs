@@ -1,4 +1,4 @@
-//! A leader without a network: requests are decided, and what they propose is applied at once.
+//! A leader without Raft or networking, which applies each request's actions immediately.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -16,7 +16,7 @@ pub struct Leader {
 }
 
 impl Leader {
-    /// A swarm of managers `m1`... and workers `w1`..., all ready and reachable.
+    /// Creates a swarm with managers `m1`, `m2`, ... and workers `w1`, `w2`, ..., all ready and reachable.
     pub fn of(managers: u64, workers: u64) -> Self {
         let mut leader = Self {
             store: Store::default(),
@@ -70,7 +70,7 @@ impl Leader {
         let decision = handle(self.now, &mut self.ids, request, &self.store, &self.view)?;
         match decision {
             Decision::Answer(response) => {
-                // An attachment that is there already is answered without a change.
+                // A request for an existing attachment succeeds without changing the store.
                 assert!(request.is_read() || request.own_node().is_some());
                 Ok(response)
             }
@@ -85,7 +85,7 @@ impl Leader {
         }
     }
 
-    /// The message of a refusal.
+    /// Sends a request that must fail without changing the store, and returns the error message.
     pub fn refused(&mut self, request: &ControlRequest) -> String {
         let before = self.store.snapshot();
         let message = self.ask(request).unwrap_err().message;
@@ -104,7 +104,7 @@ impl Leader {
         self.store.services().by_name(name).unwrap().clone()
     }
 
-    /// The request that updates a service as it is now.
+    /// Builds a request that applies `edit` to a service's current spec.
     pub fn update_of(&self, name: &str, edit: impl FnOnce(&mut ServiceSpec)) -> ControlRequest {
         let service = self.service(name);
         let mut spec = service.spec.clone();

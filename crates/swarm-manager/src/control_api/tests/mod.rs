@@ -1,4 +1,4 @@
-//! Requests against a store, and Docker's words for what is refused.
+//! Tests that send requests to a store and compare the errors with Docker's.
 
 mod attachments;
 mod cluster_and_nodes;

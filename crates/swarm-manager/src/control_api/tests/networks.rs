@@ -1,4 +1,4 @@
-//! Networks: what may be created, in Docker's words.
+//! Tests for network validation and its Docker-compatible error messages.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -191,12 +191,12 @@ fn a_network_in_use_stays() {
     let message = leader.refused(&ControlRequest::RemoveNetwork("n".into()));
     assert!(message.ends_with(&format!("is in use by service {web}")), "{message}");
     leader.ask(&ControlRequest::RemoveService("web".into())).unwrap();
-    // its task still runs, and will end: `docker stack rm` does not wait for that
+    // The task is still running, but `docker stack rm` doesn't wait for it to stop.
     leader.ask(&ControlRequest::RemoveNetwork("n".into())).unwrap();
 }
 
-/// Each is refused with nothing half created ([`Leader::refused`] compares the store). The messages are those of a Docker
-/// 20.10 that was asked the same, or, for subnets, of Docker 28, which checks more.
+/// Each request must fail without changing the store, which [`Leader::refused`] checks. The messages come from Docker
+/// 20.10, except those for subnets, which come from the stricter Docker 28.
 #[test]
 fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
     let mut leader = Leader::of(1, 1).with_ingress();
@@ -223,7 +223,7 @@ fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
         addresses: Vec::new(),
     };
     let Ok(ControlResponse::Created { id: ObjectId::Task(attached), .. }) = leader.ask(&attach("open")) else {
-        panic!("attached")
+        panic!("expected an attachment")
     };
     let web = leader.create(&publishing("web", 82, PublishMode::Ingress));
     let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
@@ -279,7 +279,7 @@ fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
             format!("{wrong}name must be 63 characters or fewer"),
         ),
         (driver("weave"), format!("{wrong}error during lookup of plugin weave")),
-        // In use.
+        // Networks in use.
         (remove("used"), format!("{failed}network {used} is in use by service {on}")),
         (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
         (
@@ -287,7 +287,7 @@ fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
             format!("{failed}ingress network cannot be removed because service {web} depends on it"),
         ),
         (remove("none-such"), "network none-such not found".into()),
-        // Ports. (65536 does not get this far: it is no number of a port.)
+        // Ports. 65536 isn't a valid port number, so it never reaches this layer.
         (
             target_0(publishing("late", 81, PublishMode::Ingress)),
             format!("{wrong}EndpointSpec: a published port needs a target port between 1 and 65535"),
@@ -317,7 +317,7 @@ fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
         assert_eq!(leader.refused(&request), message);
     }
     assert_eq!(leader.store.networks().by_name("ingress").unwrap().id, ingress);
-    // Port 0 is one that is assigned.
+    // Port 0 requests a dynamically assigned port.
     leader.create(&publishing("any", 0, PublishMode::Ingress));
 }
 

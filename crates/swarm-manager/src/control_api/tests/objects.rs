@@ -24,7 +24,7 @@ fn config(name: &str, data: &[u8]) -> ControlRequest {
     }))
 }
 
-/// A service that reads the secret and the config.
+/// Returns a service spec that references every secret and config in the store.
 fn reader(leader: &Leader, name: &str) -> ServiceSpec {
     let target = FileTarget { name: "file".into(), ..FileTarget::default() };
     let mut spec = spec(name);
@@ -66,12 +66,12 @@ fn a_secrets_value_is_never_told() {
             ControlResponse::Objects(objects) => objects,
             other => panic!("{other:?}"),
         };
-        let [Object::Secret(secret)] = objects.as_slice() else { panic!("one secret") };
+        let [Object::Secret(secret)] = objects.as_slice() else { panic!("expected one secret") };
         assert!(secret.spec.data.0.is_empty());
     }
     leader.ask(&config("c", b"value")).unwrap();
     let Ok(ControlResponse::Object(Object::Config(config))) = leader.ask(&ControlRequest::GetConfig("c".into())) else {
-        panic!("a config")
+        panic!("expected a config")
     };
     assert_eq!(config.spec.data, b"value");
 }

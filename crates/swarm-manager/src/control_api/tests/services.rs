@@ -1,4 +1,4 @@
-//! Requests about services: what is refused, and how names, ports, versions and filters are judged.
+//! Tests for service requests: validation, names, ports, versions and filters.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -95,7 +95,7 @@ fn templates_that_no_task_could_fill_in_are_refused() {
         change(&mut Arc::make_mut(&mut spec.task).container);
         create(spec)
     };
-    // as Docker 20.10 words them
+    // These messages come from Docker 20.10.
     for (env, why) in [
         ("A={{.Nope}}", "1:2: executing \"expansion\" at <.Nope>: can't evaluate field Nope in type *template.Context"),
         (
@@ -142,7 +142,7 @@ fn a_name_is_given_once_also_when_two_requests_race() {
     let late = handle(leader.now, &mut leader.ids, &create(spec("web")), &leader.store, &leader.view).unwrap();
     leader.create(&spec("web"));
     assert_eq!(leader.refused(&create(spec("web"))), taken);
-    let Decision::Propose { actions, .. } = late else { panic!("a write") };
+    let Decision::Propose { actions, .. } = late else { panic!("expected a proposal") };
     let applied = leader.apply(actions);
     let error = refusal(&create(spec("web")), &applied.refused[0].1);
     assert_eq!((error.kind, error.message.as_str()), (ControlErrorKind::AlreadyExists, taken));
@@ -165,7 +165,7 @@ fn published_ports_belong_to_one_service() {
         leader.refused(&create(publishing("dns3", 53, PublishMode::Ingress))),
         format!("{prefix}port '53' is already in use by service 'dns' ({dns}) as a host-published port")
     );
-    // Not its own, nor one that is to be assigned.
+    // A service doesn't conflict with its own ports, and dynamic ports don't conflict at all.
     let update = leader.update_of("web", |spec| {
         let ports = &mut spec.endpoint.as_mut().unwrap().ports;
         ports.push(PortConfig { target_port: 443, published_port: 443, ..PortConfig::default() });
@@ -303,7 +303,7 @@ fn a_service_is_found_by_id_name_and_unambiguous_prefix() {
         assert_eq!(found.id, ids[7]);
     }
     let same = ids.iter().filter(|id| id.to_string().starts_with('a')).count();
-    assert!(same > 1, "the seed gives several ids with an a");
+    assert!(same > 1, "the seed should produce several IDs that start with 'a'");
     let error = leader.ask(&get("a")).unwrap_err();
     assert_eq!(error.message, format!("service a is ambiguous ({same} matches found)"));
     let error = leader.ask(&get("nonesuch")).unwrap_err();
@@ -324,7 +324,7 @@ fn lists_are_narrowed_by_all_filters_together() {
     }
     let mut names = |filters: ServiceFilters| -> Vec<String> {
         let response = leader.ask(&ControlRequest::ListServices(filters)).unwrap();
-        let ControlResponse::Objects(objects) = response else { panic!("a list") };
+        let ControlResponse::Objects(objects) = response else { panic!("expected a list") };
         let mut names: Vec<String> = objects
             .iter()
             .map(|object| match object {
@@ -344,7 +344,7 @@ fn lists_are_narrowed_by_all_filters_together() {
     assert_eq!(names(ServiceFilters { modes: text("global"), ..Default::default() }), ["db"]);
 }
 
-/// Stores a task of `web` as the orchestrator makes it from the spec of now.
+/// Stores a task created from the current spec of `web`, as the orchestrator would.
 fn add_task(leader: &mut Leader, bits: u128, desired: DesiredState) {
     use crate::store::StoreAction;
     let service = leader.service("web");
@@ -387,7 +387,7 @@ fn a_task_is_up_to_date_when_it_is_as_its_service_wants_it_now() {
     let scale = leader.update_of("web", |spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
     leader.ask(&scale).unwrap();
     let current = || TaskFilters { up_to_date: true, ..Default::default() };
-    // more replicas change nothing in those that there are
+    // Scaling doesn't make the existing tasks outdated.
     assert_eq!(listed(&mut leader, current()), Ok(vec![TaskId::from_bits(1)]));
     let image = leader.update_of("web", |spec| Arc::make_mut(&mut spec.task).container.image = "nginx:2".into());
     leader.ask(&image).unwrap();

@@ -1,4 +1,4 @@
-//! Global services: one task on every node that is eligible, and no other.
+//! Tests that a global service runs exactly one task on every eligible node.
 
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
-//! A swarm in virtual time: the orchestrator's components against a store, and nodes that do what they are told.
+//! A test harness that runs the orchestrator's components against a store and fake nodes in virtual time.
 //!
-//! Proposals apply at once. A stand-in for scheduler and agents gives each new task to the least loaded node and drives
-//! it to its desired state; images say how a task behaves: `crash` fails right after its start, `bad` cannot be
-//! prepared, `done` completes, `slow` stays in STARTING, everything else runs.
+//! Proposals are applied immediately. A fake scheduler assigns each new task to the least loaded node, and a fake agent
+//! drives it to its desired state. The image name selects the behaviour: `crash` fails right after starting, `bad` is
+//! rejected, `done` completes, `slow` stays in `STARTING`, and anything else keeps running.
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -18,12 +18,12 @@ pub struct World {
     pub store: Store,
     pub now: Timestamp,
     components: Vec<Box<dyn Component>>,
-    /// Proposals under way, by component, where they do not apply at once.
+    /// Each component's in-flight proposal, used when `lagging` is set.
     in_flight: Vec<Vec<StoreAction>>,
-    /// Whether a round applies all proposals, or leaves a random part of them under way.
+    /// Whether each round randomly leaves some proposals in flight.
     pub lagging: bool,
     ids: IdSource,
-    /// Tasks told to stop go on running.
+    /// Whether tasks ignore requests to stop.
     pub stubborn: bool,
 }
 
@@ -32,7 +32,7 @@ pub fn secs(secs: u64) -> Duration {
 }
 
 impl World {
-    /// A swarm of `count` ready nodes `n1`...
+    /// Creates a swarm of `count` ready nodes named `n1`, `n2` and so on.
     pub fn with_nodes(count: usize) -> Self {
         let mut world = Self {
             store: Store::default(),
@@ -52,7 +52,7 @@ impl World {
         world
     }
 
-    /// Other components take over, knowing nothing but the store.
+    /// Simulates a leader change by starting fresh components from the store.
     pub fn new_leader(&mut self) {
         self.components = vec![
             Box::new(ServiceOrchestrator::new(IdSource::from_seed(self.ids.next_u64()))),
@@ -62,11 +62,11 @@ impl World {
         for component in &mut self.components {
             component.start(self.now, &self.store);
         }
-        // What the old leader had under way is lost.
+        // The old leader's in-flight proposals are lost.
         self.in_flight = vec![Vec::new(); self.components.len()];
     }
 
-    /// Sets the clock ahead, or back.
+    /// Adjusts the clock by `by` nanoseconds.
     pub fn set_clock(&mut self, by: i64) {
         self.now = self.now.moved(by);
         self.components.iter_mut().for_each(|component| component.clock_set(by));
@@ -104,7 +104,7 @@ impl World {
         self.edit_node(name, |node| node.spec.availability = availability);
     }
 
-    /// A replicated service of an image; `edit` makes it another one.
+    /// Creates a replicated service that runs `image`, after applying `edit` to its spec.
     pub fn create(&mut self, name: &str, image: &str, replicas: u64, edit: impl FnOnce(&mut ServiceSpec)) {
         let mut spec = ServiceSpec {
             annotations: Annotations::named(name),
@@ -136,7 +136,7 @@ impl World {
         self.store.services().by_name(name).unwrap().clone()
     }
 
-    /// As the control API updates a service.
+    /// Updates a service as the control API would.
     pub fn update(&mut self, name: &str, edit: impl FnOnce(&mut ServiceSpec)) {
         let mut service = Service::clone(&self.service(name));
         service.previous_spec = Some(Box::new(service.spec.clone()));
@@ -162,7 +162,7 @@ impl World {
         self.apply(vec![StoreAction::Remove(ObjectId::Service(id))]);
     }
 
-    /// The running task of a slot (or of a node, for global services) ends.
+    /// Terminates the running task in a slot, or on a node for a global service.
     pub fn end(&mut self, service: &str, position: &str, state: TaskState) {
         let task = self
             .tasks_of(service)
@@ -177,8 +177,8 @@ impl World {
         self.apply(vec![StoreAction::SetTaskStatus { id: task.id, status }]);
     }
 
-    /// Applies actions and tells the components. Nothing that they propose may be refused: each sees its own
-    /// proposals applied before it is asked again.
+    /// Applies actions and notifies the components. Unless `lagging` is set, no action may be rejected, because each
+    /// component sees its own proposals before it is polled again.
     pub fn apply(&mut self, actions: Vec<StoreAction>) {
         assert!(actions.len() <= MAX_ACTIONS || self.components.is_empty());
         let index = self.store.version().0 + 1;
@@ -192,13 +192,13 @@ impl World {
         }
     }
 
-    /// One round of the components: what they propose, applied.
+    /// Polls each component once and applies its proposal. Returns the number of actions.
     pub fn poll(&mut self) -> usize {
         let mut count = 0;
         for position in 0..self.components.len() {
             if self.in_flight[position].is_empty() {
                 let actions = self.components[position].poll_actions(self.now, &self.store);
-                assert!(actions.len() <= MAX_ACTIONS, "{} proposes too much", self.components[position].name());
+                assert!(actions.len() <= MAX_ACTIONS, "{} proposed too many actions", self.components[position].name());
                 self.in_flight[position] = actions;
             }
             count += self.in_flight[position].len();
@@ -211,17 +211,17 @@ impl World {
         count
     }
 
-    /// Lets everybody act until nothing changes any more; no time passes.
+    /// Runs the components and nodes until nothing changes, without advancing time.
     pub fn settle(&mut self) -> &mut Self {
         for _ in 0..10_000 {
             if self.poll() + self.nodes_act() == 0 {
                 return self;
             }
         }
-        panic!("never quiet:\n{}", self.show_all());
+        panic!("the swarm did not converge:\n{}", self.show_all());
     }
 
-    /// Lets time pass, stopping wherever a component wants to be woken.
+    /// Advances time, stopping at each deadline that a component requests.
     pub fn pass(&mut self, by: Duration) -> &mut Self {
         let end = self.now.plus(by);
         self.settle();
@@ -237,7 +237,10 @@ impl World {
                 return self;
             }
             let wake = self.components.iter().filter_map(|component| component.poll_timeout()).min();
-            assert!(wake.is_none_or(|wake| wake > self.now), "a component asks again for a wake that it had");
+            assert!(
+                wake.is_none_or(|wake| wake > self.now),
+                "a component requested a deadline that has already passed"
+            );
         }
     }
 
@@ -323,7 +326,8 @@ impl World {
         if task.slot == 0 { node } else { format!("{} {node}", task.slot) }
     }
 
-    /// A service's tasks: slot, node, image, desired and observed state; by slot or node, oldest first.
+    /// Formats a service's tasks as slot, node, image, and desired and observed state. Sorted by slot or node, oldest
+    /// first.
     pub fn show(&self, service: &str) -> Vec<String> {
         let mut lines: Vec<(u64, String, String)> = self
             .tasks_of(service)
@@ -339,7 +343,7 @@ impl World {
         lines.into_iter().map(|(_, _, line)| line).collect()
     }
 
-    /// The same, of tasks that are meant to run.
+    /// Like `show`, but only for tasks that are meant to run.
     pub fn active(&self, service: &str) -> Vec<String> {
         let active = |line: &String| !line.contains(" shutdown/") && !line.contains(" remove/");
         self.show(service).into_iter().filter(active).collect()

@@ -1,4 +1,4 @@
-//! Replicated and global jobs: how often they run, at once and in all.
+//! Tests for replicated and global jobs: concurrency, completions and reruns.
 
 use std::sync::Arc;
 
@@ -39,7 +39,7 @@ fn a_completed_job_is_not_run_again_by_a_new_leader_but_by_an_update() {
     world.update("job", |spec| Arc::make_mut(&mut spec.task).force_update += 1);
     world.pass(secs(60));
     let (old, new): (Vec<_>, Vec<_>) = world.tasks_of("job").into_iter().partition(|task| first.contains(&task.id));
-    assert_eq!((old.len(), new.len(), completed(&world)), (3, 3, 6), "the run before stays as history");
+    assert_eq!((old.len(), new.len(), completed(&world)), (3, 3, 6), "the previous run is kept as history");
     assert!(new.iter().all(|task| task.job_iteration == Some(Version(1))));
 }
 

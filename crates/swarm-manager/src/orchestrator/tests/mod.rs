@@ -1,4 +1,4 @@
-//! Facts about the orchestrator, each as a small scenario in virtual time. See [`harness`] for the words.
+//! Orchestrator tests, each a small scenario in virtual time. See [`harness`] for the conventions.
 
 mod global;
 mod harness;

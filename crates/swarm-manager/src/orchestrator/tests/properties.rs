@@ -1,4 +1,4 @@
-//! Whatever happens, in the end the service is as it was asked for.
+//! Property tests that a service converges to its spec after any sequence of events.
 
 use proptest::prelude::*;
 use swarm_types::*;
@@ -70,7 +70,7 @@ fn take(world: &mut World, step: &Step) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Where proposals apply at once, the harness itself asserts that none is ever refused.
+    /// Without `lagging`, the harness also asserts that no proposal is rejected.
     #[test]
     fn a_service_ends_as_it_was_asked_for(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
         let mut world = World::with_nodes(4);
@@ -83,7 +83,7 @@ proptest! {
             take(&mut world, &Step::Up(node));
             take(&mut world, &Step::Activate(node));
         }
-        // An update that failures paused stays as it is: a last one without failures.
+        // A paused update stays paused, so finish with an update that succeeds.
         world.set_image("web", "last");
         world.pass(secs(900));
         let service = world.service("web");

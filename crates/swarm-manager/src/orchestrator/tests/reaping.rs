@@ -1,4 +1,4 @@
-//! Task history: which ended tasks are kept and which are dropped.
+//! Tests for which terminated tasks are kept as history and which are deleted.
 
 use std::sync::Arc;
 
@@ -33,7 +33,7 @@ fn no_history_keeps_just_what_is_needed() {
     set_limit(&mut world, 0);
     world.create("web", "crash", 2, |_| {});
     world.pass(secs(301));
-    // What waits for its restart still shows what it follows on.
+    // A task that is waiting to restart keeps its predecessor.
     let waiting = ["1 n1 crash shutdown/failed", "1 n1 crash ready/ready"];
     assert_eq!(world.show("web")[..2], waiting);
     world.set_image("web", "web");
@@ -65,7 +65,7 @@ fn a_new_leader_reaps_what_the_old_one_left() {
     assert_eq!(world.store.tasks().len(), 0);
 }
 
-/// A container that the node's own user attached to a network.
+/// Creates the attachment task for a standalone container on a node.
 fn attach(world: &mut World, bits: u128, node: &str) -> TaskId {
     let id = TaskId::from_bits(bits);
     let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
@@ -96,7 +96,7 @@ fn attached_containers_are_forgotten_as_soon_as_they_end_and_not_before() {
     world.set_availability("n1", NodeAvailability::Drain);
     world.pass(secs(60));
     let there = |world: &World| world.store.tasks().iter().map(|task| task.id).collect::<Vec<_>>();
-    assert_eq!(there(&world), [first, second, third], "draining a node is not for its user's containers");
+    assert_eq!(there(&world), [first, second, third], "draining a node doesn't affect standalone containers");
     let end = |id, state| StoreAction::SetTaskStatus { id, status: TaskStatus { state, ..TaskStatus::default() } };
     world.apply(vec![end(first, TaskState::Complete)]);
     world.settle();

@@ -48,7 +48,7 @@ fn scaling_up_fills_the_lowest_free_slots() {
     world.scale("web", 3);
     world.settle();
     assert_eq!(world.show("web"), ["1 n1 web running/running", "2 n2 web running/running", "3 n1 web running/running"]);
-    assert_eq!(world.update_state("web"), None, "scaling is no update");
+    assert_eq!(world.update_state("web"), None, "scaling doesn't start an update");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Restart policies: which ends bring a new task, when, and how many times.
+//! Tests for restart policies: conditions, delays and attempt limits.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +40,7 @@ fn a_clock_that_is_set_back_holds_up_no_restart_and_no_update() {
         world.set_clock(-3_600_000_000_000);
         world.pass(secs(10));
         assert_eq!(world.active("web"), ["1 n1 web running/running"]);
-        assert_eq!(world.show("web").last(), Some(&"1 n1 web running/running".into()), "the newest is the last");
+        assert_eq!(world.show("web").last(), Some(&"1 n1 web running/running".into()), "the newest task sorts last");
     }
     world.set_image("web", "web2");
     world.set_clock(-3_600_000_000_000);
@@ -91,7 +91,7 @@ fn a_task_that_always_fails_is_restarted_up_to_max_attempts_also_by_a_new_leader
     world.pass(secs(600));
     let failed = "1 n1 crash shutdown/failed";
     assert_eq!(world.show("web"), [failed; 4]);
-    // A new spec is a new chance.
+    // A new spec resets the attempt count.
     world.set_image("web", "crash2");
     world.pass(secs(600));
     assert_eq!(world.show("web"), ["1 n1 crash2 shutdown/failed"; 4]);

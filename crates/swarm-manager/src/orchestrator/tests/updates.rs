@@ -1,4 +1,4 @@
-//! Rolling updates and rollbacks: order, parallelism, failures, and what needs none.
+//! Tests for rolling updates and rollbacks: order, parallelism, failures, and changes that replace no tasks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use swarm_types::*;
 
 use super::harness::{World, secs};
 
-/// A service of `replicas` tasks `v1` that runs, about to be updated to `image` by this configuration.
+/// Creates a running service with `replicas` tasks of image `v1`, and requests an update to `image` with `config`.
 fn updating(replicas: u64, image: &str, config: UpdateConfig) -> World {
     let mut world = World::with_nodes(3);
     world.create("web", "v1", replicas, |_| {});
@@ -78,7 +78,7 @@ fn a_failing_update_pauses_and_leaves_the_rest_alone() {
     assert_eq!(world.update_state("web"), Some(UpdateState::Paused));
     assert!(message(&world).starts_with("update paused due to failure or early termination of task "));
     assert_eq!((count(&world, "v1"), count(&world, "crash")), (2, 1));
-    // The way out: another update.
+    // Another update recovers from the pause.
     world.set_image("web", "v3");
     world.pass(secs(60));
     assert_eq!((count(&world, "v3"), world.running("web")), (3, 3));
@@ -151,7 +151,7 @@ fn a_new_leader_goes_on_where_the_old_one_stopped() {
         assert_eq!(count(&world, "v2"), done);
         world.new_leader();
         world.pass(secs(9));
-        assert_eq!(count(&world, "v2"), done, "the delay holds for a new leader too");
+        assert_eq!(count(&world, "v2"), done, "a new leader also honours the delay");
         world.pass(secs(1));
     }
     world.pass(secs(30));
