@@ -1,4 +1,4 @@
-//! Images of what is there: `docker commit` of a container, `docker import` of an archive of files.
+//! Creates images from containers (`docker commit`) and from tar archives (`docker import`).
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -12,20 +12,20 @@ use serde_json::Value;
 use super::Engine;
 use super::draft::{Draft, now};
 
-/// Name and settings of an image that is to be made.
+/// The name and metadata for a new image.
 #[derive(Debug, Clone, Default)]
 pub struct Naming {
-    /// Its name; none for an image that has only an id.
+    /// The name, or `None` for an untagged image.
     pub name: Option<ImageReference>,
-    /// Remarks.
+    /// The commit message.
     pub comment: String,
-    /// Who made it.
+    /// The image's author.
     pub author: String,
-    /// Instructions that change its settings.
+    /// Dockerfile instructions to apply to the image's configuration.
     pub changes: Vec<String>,
 }
 
-/// What a container can say of an image's settings.
+/// The image configuration fields that are taken from the container.
 const SETTINGS: [&str; 11] = [
     "Cmd",
     "Entrypoint",
@@ -46,8 +46,8 @@ fn changed(settings: &mut Settings, changes: &[String]) -> Result<()> {
 }
 
 impl Engine {
-    /// Makes an image of a container: its own layer upon those of its image. With `pause`, a running one stands still meanwhile, so
-    /// that its files fit each other.
+    /// Creates an image from a container's writable layer and its image's layers. With `pause`, a running container is
+    /// paused during the commit, so that its files are consistent.
     pub async fn commit(&self, id: &ContainerId, naming: Naming, pause: bool) -> Result<String> {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;
@@ -65,7 +65,7 @@ impl Engine {
         let paused = pause && inspect.state.status == Status::Running && runtime.pause(id).await.is_ok();
         let layer = runtime.add_layer(id, parcel, None).await;
         if paused {
-            // it may have ended
+            // The container may have exited in the meantime.
             let _ = runtime.unpause(id).await;
         }
         let (parcel, layer) = layer?;
@@ -79,7 +79,7 @@ impl Engine {
         Ok(image)
     }
 
-    /// Makes an image of an archive of files. To be called on a thread that may wait.
+    /// Creates an image from a tar archive of a filesystem. This function blocks.
     pub fn import(&self, archive: impl Read, naming: &Naming) -> Result<String> {
         let mut parcel = self.inner.runtime.images().parcel()?;
         let mut draft = Draft { author: naming.author.clone(), ..Draft::default() };
@@ -92,7 +92,7 @@ impl Engine {
         Ok(image)
     }
 
-    /// Adds an image as it is drafted; its new layers are in the parcel.
+    /// Adds a draft to the store as an image, together with its newly staged layers.
     pub(super) fn store_image(
         &self,
         mut parcel: Parcel,

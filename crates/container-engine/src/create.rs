@@ -1,4 +1,4 @@
-//! From a request to a container that can be started.
+//! Creates a container from a request.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -15,7 +15,7 @@ use super::request::CreateContainer;
 use super::{Attachment, Engine, Entry};
 
 impl Engine {
-    /// Makes a container. When anything is refused, nothing is left behind.
+    /// Creates a container and returns its ID and any warnings. On failure, nothing is left behind.
     pub async fn create(
         &self,
         mut request: CreateContainer,
@@ -47,7 +47,8 @@ impl Engine {
         }
     }
 
-    /// Makes the container's volumes, which are named in `made`, and then the container with all that is known of it.
+    /// Creates the container's volumes and then the container. New volumes are listed in `made`, so that the caller can
+    /// roll back.
     async fn make(
         &self,
         mut request: CreateContainer,
@@ -90,10 +91,12 @@ impl Engine {
         Ok(self.inner.runtime.create_with(request.config, Arc::new(Entry::new(record))).await?.id)
     }
 
-    /// The attachments that were asked for. Whether their networks exist is checked at the start.
+    /// Validates the network mode and attachments. Whether the networks exist is only checked when the container
+    /// starts.
     fn check_mode(&self, request: &mut CreateContainer) -> Result<()> {
         if let Some(other) = request.network.strip_prefix("container:") {
-            // the name may be another's by the time of the start; one that is nobody's shows then, as with Docker
+            // Resolve the name now, because it may refer to another container later. As in Docker, an unknown name only
+            // fails at start.
             if let Ok(other) = self.resolve(other) {
                 request.network = format!("container:{other}");
                 if !request.host_json.is_null() {
@@ -113,7 +116,7 @@ impl Engine {
         )
     }
 
-    /// Warnings for limits that this node cannot enforce.
+    /// Returns warnings for the limits that this node can't enforce.
     pub fn discarded_limits(&self, memory: bool, processors: bool, processes: bool) -> Vec<String> {
         let mut warnings = Vec::new();
         if self.inner.runtime.enforces_limits() {
@@ -133,7 +136,7 @@ impl Engine {
         warnings
     }
 
-    /// Makes volumes and directories, and turns the mounts into the runtime's.
+    /// Creates volumes and bind directories, and converts the mounts to the runtime's type.
     fn resolve_mounts(
         &self,
         request: &mut CreateContainer,
@@ -233,7 +236,8 @@ fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<Mou
     Ok(MountSource::Bind(path))
 }
 
-/// What of an image's settings counts for a container, as inspect shows it: entrypoint and command only where it was given none.
+/// Adds the image's defaults to the configuration that `inspect` shows. The entrypoint and command are only inherited
+/// if unset.
 fn fill_config_json(shown: &mut Value, config: &ContainerConfig, image: &ImageConfig) {
     if config.entrypoint.is_none() {
         if config.cmd.is_none() && !image.cmd.is_empty() {

@@ -1,4 +1,4 @@
-//! An image that is being made: its settings, history and layers as they are so far, and the configuration file that says them.
+//! An image under construction: its settings, history and layers so far, and the configuration file built from them.
 
 use container_runtime::image::{Image, architecture};
 use container_runtime::{hex, now_nanos};
@@ -7,30 +7,30 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use swarm_types::Timestamp;
 
-/// An image on the way. Steps change it, and each step's state is an image's.
+/// An image under construction. After each step, it describes a valid image.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Draft {
-    /// What containers of it get.
+    /// The default settings for containers.
     pub settings: Settings,
-    /// Who made it.
+    /// The image's author.
     pub author: String,
-    /// When the last step was made, RFC 3339.
+    /// The time of the last step, in RFC 3339 format.
     pub created: String,
-    /// Steps, as they stand in the file.
+    /// The history entries, as they appear in the configuration file.
     pub history: Vec<Value>,
-    /// Layers, lowest first.
+    /// The diff IDs of the layers, base layer first.
     pub layers: Vec<String>,
-    /// The image that it still is, until a step changes it.
+    /// The ID of the base image, as long as no step has changed the draft.
     pub same_as: Option<String>,
 }
 
-/// Now, as image files tell times.
+/// Returns the current time in the format that image configurations use.
 pub(super) fn now() -> String {
     Timestamp::from_nanos(now_nanos()).to_string()
 }
 
 impl Draft {
-    /// What is made upon an image.
+    /// Starts a draft on top of an existing image.
     pub fn upon(image: &Image) -> Self {
         let file: Value = serde_json::from_str(&image.config_json).unwrap_or_default();
         Self {
@@ -43,7 +43,7 @@ impl Draft {
         }
     }
 
-    /// Adds a step; `more` is a field of the history's entry beyond those that all engines know.
+    /// Appends a step. `more` is an extra, non-standard field for the history entry.
     pub fn step(
         &mut self,
         created: String,
@@ -70,7 +70,7 @@ impl Draft {
         self.created = created;
     }
 
-    /// The configuration file.
+    /// Serializes the image's configuration file.
     pub fn file(&self) -> Vec<u8> {
         let mut file = json!({
             "architecture": architecture(),
@@ -86,7 +86,7 @@ impl Draft {
         file.to_string().into_bytes()
     }
 
-    /// The id that an image of this file has.
+    /// Returns the ID of the image that this draft describes.
     pub fn id(&self) -> String {
         if let Some(id) = &self.same_as {
             return id.clone();

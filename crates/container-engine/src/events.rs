@@ -1,5 +1,5 @@
-//! All that happens on this node, as `docker events` tells it: the last ones kept, the next ones sent to who listens, the engine
-//! itself among them.
+//! The node's events, as shown by `docker events`. Recent events are buffered, and new ones are broadcast to
+//! subscribers, including the engine itself.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,29 +10,29 @@ use tokio::sync::broadcast;
 
 use super::{Engine, lock};
 
-/// So many past events are kept for `--since`, as many as Docker keeps.
+/// The number of past events kept for `--since`, the same as in Docker.
 const KEPT: usize = 256;
 
-/// Something that happened.
+/// An event in Docker's event model.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DockerEvent {
-    /// Nanoseconds since 1970.
+    /// The time of the event, in nanoseconds since the Unix epoch.
     pub at: i64,
-    /// `container`, `image`, `volume`, `network`, `service`, `node`, `secret`, `config`.
+    /// The object type: `container`, `image`, `volume`, `network`, `service`, `node`, `secret` or `config`.
     pub kind: &'static str,
-    /// `create`, `start`, `exec_create: ls`, ...
+    /// The action, such as `create`, `start` or `exec_create: ls`.
     pub action: String,
-    /// The id of what it happened to.
+    /// The ID of the affected object.
     pub id: String,
-    /// Name, image, labels, and what belongs to the action.
+    /// The name, image, labels and action-specific attributes.
     pub attributes: BTreeMap<String, String>,
-    /// `local` or `swarm`.
+    /// The scope: `local` or `swarm`.
     pub scope: &'static str,
-    /// What the runtime said, for those who act on it.
+    /// The runtime event that caused this one, for subscribers that act on it.
     pub cause: Option<EventKind>,
 }
 
-/// Past and coming events.
+/// Buffers recent events and broadcasts new ones.
 #[derive(Debug)]
 pub struct EventHub {
     sender: broadcast::Sender<Arc<DockerEvent>>,
@@ -47,7 +47,7 @@ impl Default for EventHub {
 }
 
 impl EventHub {
-    /// Tells everybody.
+    /// Sends an event to all subscribers.
     pub fn publish(&self, event: DockerEvent) {
         self.told.fetch_add(1, Ordering::Relaxed);
         let event = Arc::new(event);
@@ -56,11 +56,11 @@ impl EventHub {
             recent.pop_front();
         }
         recent.push_back(event.clone());
-        // nobody listening is no error
+        // Sending fails if there are no subscribers, which is fine.
         let _ = self.sender.send(event);
     }
 
-    /// Tells of something of the node that happens now.
+    /// Publishes a local event with the current time.
     pub(super) fn tell(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
         self.publish(DockerEvent {
             at: now_nanos(),
@@ -73,7 +73,7 @@ impl EventHub {
         });
     }
 
-    /// Tells what the runtime says.
+    /// Converts a runtime event and publishes it.
     pub(super) fn heard(&self, event: Event) {
         let mut attributes = event.labels;
         let image = event.image.as_str();
@@ -139,12 +139,12 @@ impl EventHub {
         self.publish(event);
     }
 
-    /// How many events there were, and how many listen now.
+    /// Returns the total number of events published and the current number of subscribers.
     pub fn counts(&self) -> (u64, usize) {
         (self.told.load(Ordering::Relaxed), self.sender.receiver_count())
     }
 
-    /// The events that are kept and, without a gap, a receiver of those to come.
+    /// Returns the buffered events and a receiver for new ones, with no gap between them.
     pub fn subscribe(&self) -> (Vec<Arc<DockerEvent>>, broadcast::Receiver<Arc<DockerEvent>>) {
         let recent = lock(&self.recent);
         (recent.iter().cloned().collect(), self.sender.subscribe())
@@ -152,7 +152,7 @@ impl EventHub {
 }
 
 impl Engine {
-    /// An event of a container from outside the runtime (`stop`, `restart`, `rename`).
+    /// Emits a container event that doesn't come from the runtime, such as `stop`, `restart` or `rename`.
     pub fn tell(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
         let Ok(inspect) = self.inner.runtime.inspect(id) else { return };
         let mut attributes = inspect.labels.clone();
@@ -170,7 +170,7 @@ impl Engine {
         });
     }
 
-    /// An event of something that is no container.
+    /// Emits an event for an object other than a container.
     pub fn tell_of(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
         self.events().tell(kind, action, id, attributes);
     }

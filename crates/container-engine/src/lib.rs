@@ -1,11 +1,12 @@
-//! The container engine behind Docker's API, and below a swarm's tasks.
+//! The container engine that backs the Docker API and runs swarm tasks.
 //!
-//! [`Engine`] joins `container-runtime` (processes, images, logs) and `overlay-network` (cables) into what Docker
-//! calls a container: with restart policy, removal at its end, volumes, endpoints on networks, and events. What it
-//! adds to the runtime's own record is its [`Record`], which the runtime keeps in the same file: a restarted daemon goes
-//! on where it was.
+//! [`Engine`] combines `container-runtime` (processes, images and logs) with `overlay-network` (interfaces) to provide
+//! Docker's containers, with restart policies, auto-removal, volumes, network endpoints and events. The extra state is
+//! a [`Record`], which the runtime stores in the container's state file, so a restarted daemon resumes where it left
+//! off.
 //!
-//! Left out: the Docker API's JSON, and the swarm with its tasks and networks, of which the engine needs [`SwarmNetworks`].
+//! The Docker API's JSON and the swarm are implemented in other crates. The engine reaches the swarm's networks through
+//! [`SwarmNetworks`].
 
 mod build;
 mod commit;
@@ -54,69 +55,69 @@ pub use wait::WaitCondition;
 
 use registry::Registries;
 
-/// The container engine of one node. Clones share it.
+/// The container engine of one node. Clones share the same state.
 #[derive(Clone)]
 pub struct Engine {
     inner: Arc<Inner>,
 }
 
 struct Inner {
-    /// Has the containers, each with its [`Entry`].
+    /// Holds the containers, each with its [`Entry`].
     runtime: Runtime,
-    /// The node's own networks.
+    /// The node's local networks.
     networks: Arc<Networks>,
     /// The swarm's networks.
     swarm: Arc<dyn SwarmNetworks>,
-    /// What the operator says of the node; nothing unless set.
+    /// The node's labels and generic resources. Empty unless configured.
     offer: OnceLock<Offer>,
-    /// Set before anybody can ask for an image.
+    /// The registry settings, which are set before the first pull or push.
     registries: OnceLock<Registries>,
     volumes: Volumes,
-    /// Held while one is mounted or taken back.
+    /// Locked while a volume is mounted or unmounted.
     mounted: tokio::sync::Mutex<mounted::Mounted>,
-    /// By which builds know their own steps.
+    /// The key that authenticates this node's build cache entries.
     build_secret: build::Secret,
-    /// Images that builds need on their way, and how many of them.
+    /// The intermediate images of running builds, with their reference counts.
     underway: Mutex<BTreeMap<String, usize>>,
-    /// Images of builds up to a command that failed.
+    /// The images kept from builds in which a command failed.
     unfinished: Mutex<BTreeSet<String>>,
-    /// Hears how long it took to create, start and remove containers.
+    /// Receives the time taken to create, start and remove containers.
     clock: OnceLock<ActionClock>,
 }
 
-/// Hears of each action on a container that succeeded, in Docker's word for it, and how long it took.
+/// A callback that receives Docker's name and the duration of each successful container action.
 pub type ActionClock = Box<dyn Fn(&'static str, Duration) + Send + Sync>;
 
-/// Where a container stands, roughly.
+/// A simplified container state, for statistics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LocalState {
-    /// Its program runs.
+    /// The container is running.
     Running,
-    /// Paused.
+    /// The container is paused.
     Paused,
-    /// Not running.
+    /// The container is not running.
     Stopped,
 }
 
-/// The runtime, which keeps an [`Entry`] with each container.
+/// The container runtime, with an [`Entry`] stored for each container.
 pub type Runtime = container_runtime::Runtime<Arc<Entry>>;
 
-/// What the engine knows of one container beyond the runtime. Its record is in the container's file.
+/// The engine's state for one container. Its record is persisted in the container's state file.
 pub struct Entry {
     record: Mutex<Record>,
-    /// One change of its state at a time.
+    /// Serializes state changes of this container.
     busy: tokio::sync::Mutex<()>,
-    /// It ended and waits to be started again; a stop cancels that.
+    /// Set while the container is waiting to be restarted. Notifying it cancels the restart.
     restarting: Mutex<Option<Arc<Notify>>>,
     /// Clients that attached before the start.
     waiting: Mutex<Vec<PendingAttach>>,
-    /// A user restarts it: its end is not what `--rm` waits for.
+    /// Set during a user-requested restart, so that the exit doesn't trigger `--rm`.
     stays: AtomicBool,
-    /// Set once it is removed.
+    /// Set once the container has been removed.
     gone: watch::Sender<bool>,
 }
 
-/// A client that attached before the start, and the streams that it wants.
+/// A client that attached before the start, and the streams that it requested.
 struct PendingAttach {
     stdin: bool,
     stdout: bool,
@@ -161,8 +162,9 @@ impl<'de> Deserialize<'de> for Entry {
     }
 }
 
-/// Opens what a node has for containers without any swarm: the runtime, and the node's own networks. [`Engine::open`] goes on from
-/// there. Must be called within a tokio runtime.
+/// Opens the parts of the engine that don't depend on a swarm: the runtime and the local networks.
+///
+/// Pass them to [`Engine::open`]. This function must be called from within a Tokio runtime.
 pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, Arc<Networks>)> {
     let events = Arc::<EventHub>::default();
     let told = events.clone();
@@ -170,14 +172,16 @@ pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, 
     Ok((runtime, Networks::open(state_dir, events).await?))
 }
 
-// A panic elsewhere does not make these values wrong: each is changed in one step.
+// Ignore poisoning. Each value is updated in a single step, so a panic can't leave it inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Engine {
-    /// Takes over the containers that the runtime has found, and starts what should run. `networks` are the node's own, `swarm` those
-    /// of the swarm. Must be called within a tokio runtime.
+    /// Adopts the containers that the runtime found, and starts those whose restart policy requires it.
+    ///
+    /// `networks` are the node's local networks and `swarm` provides the swarm's. This function must be called from
+    /// within a Tokio runtime.
     pub async fn open(
         state_dir: &Path,
         runtime: Runtime,
@@ -199,7 +203,7 @@ impl Engine {
             clock: OnceLock::new(),
         };
         let engine = Self { inner: Arc::new(inner) };
-        // listen before looking, so that no end falls in between
+        // Subscribe before inspecting the containers, so that no exit is missed.
         let (_, events) = engine.events().subscribe();
         engine.forget_builds().await;
         engine.adopt_records(&state_dir.join("engine"));
@@ -209,32 +213,32 @@ impl Engine {
         Ok(engine)
     }
 
-    /// The runtime below.
+    /// Returns the underlying runtime.
     pub fn runtime(&self) -> &Runtime {
         &self.inner.runtime
     }
 
-    /// The events of this node.
+    /// Returns this node's event hub.
     pub fn events(&self) -> &EventHub {
         self.inner.networks.events()
     }
 
-    /// Says what the node offers; once, before it takes part in a swarm.
+    /// Sets the node's labels and generic resources. Call this once, before the node joins a swarm.
     pub fn set_offer(&self, offer: Offer) {
         let _ = self.inner.offer.set(offer);
     }
 
-    /// Says which registries may be spoken to without encryption; once, before the first is.
+    /// Sets which registries may be accessed without TLS. Call this once, before the first registry access.
     pub fn set_registries(&self, registries: Registries) {
         let _ = self.inner.registries.set(registries);
     }
 
-    /// Dealings with registries.
+    /// Returns the registry settings.
     pub fn registries(&self) -> &Registries {
         self.inner.registries.get_or_init(Registries::default)
     }
 
-    /// Has the time of actions told; once.
+    /// Sets the callback for action durations. Only the first call has an effect.
     pub fn set_clock(&self, clock: ActionClock) {
         let _ = self.inner.clock.set(clock);
     }
@@ -245,27 +249,27 @@ impl Engine {
         }
     }
 
-    /// The engine's labels and generic resources.
+    /// Returns the engine's labels and generic resources.
     pub fn offer(&self) -> Offer {
         self.inner.offer.get().cloned().unwrap_or_default()
     }
 
-    /// The node's volumes.
+    /// Returns the node's volumes.
     pub fn volumes(&self) -> &Volumes {
         &self.inner.volumes
     }
 
-    /// The container of a task.
+    /// Returns the container that runs a task.
     pub fn of_task(&self, task: &str) -> Option<ContainerId> {
         self.inner.runtime.find_kept(|entry| entry.record().task.as_deref() == Some(task))
     }
 
-    /// The container of this name, id or unique id prefix.
+    /// Finds a container by name, ID or unique ID prefix.
     pub fn resolve(&self, name: &str) -> Result<ContainerId> {
         self.inner.runtime.resolve(name)
     }
 
-    /// One container: the runtime's part, the engine's, whether it will be started again.
+    /// Returns a container's runtime state, its engine record, and whether it is waiting to be restarted.
     pub fn inspect(&self, id: &ContainerId) -> Result<(Inspect, Record, bool)> {
         let inspect = self.inner.runtime.inspect(id)?;
         let entry = self.entry(id)?;
@@ -273,14 +277,14 @@ impl Engine {
         Ok((inspect, record, entry.is_restarting()))
     }
 
-    /// All containers, newest first.
+    /// Returns all containers, newest first.
     pub fn list(&self) -> Vec<(Inspect, Record, bool)> {
         let mut all: Vec<_> = self.inner.runtime.list().iter().filter_map(|one| self.inspect(&one.id).ok()).collect();
         all.sort_by_key(|(inspect, ..)| std::cmp::Reverse(inspect.created_at));
         all
     }
 
-    /// Where each container stands, for counting.
+    /// Returns the simplified state of every container, for statistics.
     pub fn count(&self) -> Vec<LocalState> {
         let state = |one: Inspect| match one.state.status {
             Status::Running if one.state.paused => LocalState::Paused,
@@ -290,12 +294,13 @@ impl Engine {
         self.inner.runtime.list().into_iter().map(state).collect()
     }
 
-    /// Whether the node is an ordinary user's: with the machine's root behind it, limits are enforced.
+    /// Returns whether the node was started without root. A node started by root enforces limits, even in a user
+    /// namespace.
     pub fn rootless(&self) -> bool {
         self.inner.runtime.is_confined() && !self.inner.runtime.enforces_limits()
     }
 
-    /// Bytes of a container's own layer, and of it with its image's.
+    /// Returns the size in bytes of a container's writable layer, and its total size including the image.
     pub fn sizes(&self, id: &ContainerId) -> (u64, u64) {
         let image = self.inner.runtime.inspect(id).and_then(|one| self.inner.runtime.images().resolve(&one.image_id));
         let own = self.inner.runtime.own_bytes(id);
@@ -310,7 +315,7 @@ impl Engine {
         self.inner.runtime.save(id)
     }
 
-    /// Takes over the records of an earlier version, which kept them in a folder of their own.
+    /// Migrates records from earlier versions, which stored them in a separate directory.
     fn adopt_records(&self, folder: &Path) {
         if !folder.exists() {
             return;
@@ -321,11 +326,11 @@ impl Engine {
                 continue;
             }
             let record = durable::read(&folder.join(format!("{id}.json"))).unwrap_or_else(|error| {
-                tracing::warn!(container = %id, "{error}; going on with defaults");
+                tracing::warn!(container = %id, "{error}; continuing with default settings");
                 None
             });
             if let Err(error) = self.inner.runtime.keep(id, Arc::new(Entry::new(record.unwrap_or_default()))) {
-                // it is asked for again at the next start
+                // Keep the directory, so that the migration is retried at the next start.
                 tracing::error!(container = %id, "{error}");
                 return;
             }

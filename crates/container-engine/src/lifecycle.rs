@@ -1,4 +1,4 @@
-//! Starting, stopping, killing, renaming, removing, attaching.
+//! Starts, stops, kills, renames, removes and attaches to containers.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -9,11 +9,11 @@ use tokio::sync::oneshot;
 
 use super::{Engine, Entry, PendingAttach, lock};
 
-/// How long a killed container may take to end before the caller is answered; Docker's figure.
+/// How long `kill` waits for the container to exit before returning, the same as in Docker.
 const KILL_PATIENCE: Duration = Duration::from_secs(10);
 
 impl Engine {
-    /// Starts a container; false when it runs already.
+    /// Starts a container. Returns `false` if it is already running.
     pub async fn start(&self, id: &ContainerId) -> Result<bool> {
         let entry = self.entry(id)?;
         let result = {
@@ -33,17 +33,18 @@ impl Engine {
             self.save(id)?;
             self.run(id, &entry).await
         };
-        // `docker run --rm` waits for the removal even when nothing was started
+        // `docker run --rm` waits for the removal even if the start failed.
         if result.is_err()
             && entry.goes_at_its_end()
             && let Err(error) = self.remove(id, true, true).await
         {
-            tracing::warn!(container = %id, "removing it after a start that failed: {error}");
+            tracing::warn!(container = %id, "failed to remove the container after a failed start: {error}");
         }
         result.map(|()| true)
     }
 
-    /// Namespaces, network, clients that wait, program. Undone as a whole when a step fails.
+    /// Sets up the namespaces and networks, attaches waiting clients, and starts the command. Rolls back if a step
+    /// fails.
     pub(super) async fn run(&self, id: &ContainerId, entry: &Arc<Entry>) -> Result<()> {
         let began = Instant::now();
         let started = async {
@@ -60,7 +61,7 @@ impl Engine {
         };
         let result = started.await;
         if result.is_err() {
-            // clients that wait see their connection end
+            // This closes the connections of waiting clients.
             lock(&entry.waiting).clear();
             let _ = self.inner.runtime.stop(id, None, Some(Duration::ZERO)).await;
             self.release(id, entry).await;
@@ -71,7 +72,7 @@ impl Engine {
         result
     }
 
-    /// Stops a container; false when it does not run.
+    /// Stops a container. Returns `false` if it isn't running.
     pub async fn stop(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<bool> {
         let entry = self.entry(id)?;
         entry.record().stopped_by_user = true;
@@ -83,16 +84,16 @@ impl Engine {
             return Ok(false);
         }
         self.inner.runtime.stop(id, signal, grace).await?;
-        // its addresses and ports are free once the caller hears of it
+        // Release the addresses and ports before returning, so that the caller can reuse them.
         self.unplug_ended(id, &entry).await;
         self.tell(id, "stop", &[]);
         Ok(true)
     }
 
-    /// Stops and starts.
+    /// Stops a container and starts it again.
     pub async fn restart(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<()> {
         let entry = self.entry(id)?;
-        // `--rm` must not take it away in between
+        // Keep `--rm` from removing the container between the stop and the start.
         entry.stays.store(true, Ordering::Relaxed);
         let restarted = async {
             self.stop(id, signal, grace).await?;
@@ -105,7 +106,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Sends a signal. KILL is awaited, as Docker does, so that whoever looks next sees that the container ended.
+    /// Sends a signal to a container. As in Docker, SIGKILL waits for the exit, so that later calls see a stopped
+    /// container.
     pub async fn kill(&self, id: &ContainerId, signal: i32) -> Result<()> {
         let entry = self.entry(id)?;
         let inspect = self.inner.runtime.inspect(id)?;
@@ -121,18 +123,18 @@ impl Engine {
         }
         self.inner.runtime.kill(id, signal).await?;
         if signal == 9 {
-            // one that hangs in the kernel is not awaited for ever; its end is reported when it comes
+            // Don't wait forever for a process that is stuck in the kernel. Its exit is still reported when it happens.
             let _ = tokio::time::timeout(KILL_PATIENCE, self.inner.runtime.wait(id, false)).await;
         }
         Ok(())
     }
 
-    /// Parses a signal; empty is KILL.
+    /// Parses a signal name or number. An empty string means SIGKILL.
     pub fn signal(text: &str) -> Result<i32> {
         if text.is_empty() { Ok(9) } else { signal::parse(text) }
     }
 
-    /// Another name.
+    /// Renames a container.
     pub fn rename(&self, id: &ContainerId, name: &str) -> Result<()> {
         let old = self.inner.runtime.inspect(id)?.name;
         if name.trim_start_matches('/').is_empty() {
@@ -150,7 +152,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Removes a container; a running one only by force. With `volumes`, its anonymous volumes too.
+    /// Removes a container. A running container requires `force`. With `volumes`, its anonymous volumes are removed
+    /// too.
     pub async fn remove(&self, id: &ContainerId, force: bool, volumes: bool) -> Result<()> {
         let entry = self.entry(id)?;
         let inspect = self.inner.runtime.inspect(id)?;
@@ -177,11 +180,12 @@ impl Engine {
         self.cancel_restart(&entry);
         let _busy = entry.busy.lock().await;
         if running {
-            // so that events tell of its end
+            // Kill it explicitly, so that the `kill` and `die` events are emitted.
             let _ = self.inner.runtime.kill(id, 9).await;
             let _ = self.inner.runtime.wait(id, false).await;
         }
-        // while there is a record: of a daemon that dies here the next one finds a container without networks, not the reverse
+        // Detach the networks while the record still exists. If the daemon crashes here, it leaves a container without
+        // endpoints rather than endpoints without a container.
         match running {
             true => self.unplug(id, &entry).await,
             false => self.release(id, &entry).await,
@@ -200,7 +204,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Connects to a container's streams: now if it runs, else at its start. The receiver fails when that start does.
+    /// Attaches to a container's streams, immediately if it is running or otherwise when it starts. The receiver fails
+    /// if that start fails.
     pub async fn attach(
         &self,
         id: &ContainerId,
@@ -224,7 +229,7 @@ impl Engine {
         Ok(self.inner.runtime.inspect(id)?.state.status)
     }
 
-    /// Whether a restart was waiting; it no longer is.
+    /// Cancels a pending restart. Returns whether there was one.
     pub(super) fn cancel_restart(&self, entry: &Entry) -> bool {
         match lock(&entry.restarting).take() {
             Some(waiting) => {
@@ -235,7 +240,7 @@ impl Engine {
         }
     }
 
-    /// The containers that use a volume.
+    /// Returns the IDs of the containers that use a volume.
     pub fn volume_users(&self, name: &str) -> Vec<String> {
         self.list()
             .into_iter()

@@ -1,11 +1,11 @@
-//! What the machine has for containers.
+//! The CPU and memory available to containers.
 
-/// Processors that this process may use.
+/// Returns the number of CPUs that this process may use.
 pub fn processors() -> i64 {
     std::thread::available_parallelism().map_or(1, |n| i64::try_from(n.get()).unwrap_or(1))
 }
 
-/// Bytes of the machine's memory.
+/// Returns the machine's total memory in bytes.
 pub fn memory_bytes() -> i64 {
     let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let kib = text

@@ -1,5 +1,7 @@
-//! Volumes with options, as Docker's local driver has them: memory, a folder of the node, or a share of another machine is mounted on
-//! the volume's folder while containers use it. Leaves out devices and quotas.
+//! Volumes with mount options, as in Docker's `local` driver.
+//!
+//! A tmpfs, a directory on the node or a network share is mounted on the volume's directory while containers use it.
+//! Block devices and quotas are not supported.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::ToSocketAddrs;
@@ -12,13 +14,13 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use super::registry::blocking;
 use super::{Engine, Entry};
 
-/// Options of a volume.
+/// The driver options of a volume.
 type Options = BTreeMap<String, String>;
 
-/// Volumes that are mounted, and the containers that they are mounted for.
+/// The mounted volumes, each with the containers that use it.
 pub(super) type Mounted = BTreeMap<String, BTreeSet<ContainerId>>;
 
-/// Refuses options that say nothing, or not enough.
+/// Rejects unknown or incomplete volume options.
 pub(super) fn check(options: &Options) -> Result<()> {
     let invalid = |why: String| Err(Error::new(Kind::InvalidArgument, why));
     if let Some(odd) = options.keys().find(|name| !["type", "o", "device", "size"].contains(&name.as_str())) {
@@ -33,7 +35,7 @@ pub(super) fn check(options: &Options) -> Result<()> {
     }
 }
 
-/// What `mount -o` means by its words: flags, and the rest for the file system.
+/// Parses a `mount -o` option string into mount flags and filesystem-specific options.
 fn read(words: &str) -> (MsFlags, String) {
     let (mut flags, mut rest) = (MsFlags::empty(), Vec::new());
     for word in words.split(',').filter(|word| !word.is_empty()) {
@@ -55,20 +57,20 @@ fn read(words: &str) -> (MsFlags, String) {
     (flags, rest.join(","))
 }
 
-/// The kernel looks up no names: `addr=` gets the machine's address.
+/// Resolves a hostname in an `addr=` option, because the kernel only accepts IP addresses.
 fn named(word: &str) -> String {
     let host = word.strip_prefix("addr=").filter(|host| host.parse::<std::net::IpAddr>().is_err());
     let found = host.and_then(|host| (host, 0).to_socket_addrs().ok()?.find(std::net::SocketAddr::is_ipv4));
     found.map_or_else(|| word.to_owned(), |found| format!("addr={}", found.ip()))
 }
 
-/// Mounts on a folder of the host, to be called there.
+/// Mounts a volume on `to`. The caller must be in the host's mount namespace.
 fn put(options: &Options, to: &Path) -> Result<()> {
     let option = |name: &str| options.get(name).map_or("", String::as_str);
     let (kind, device) = (option("type"), option("device"));
     let (flags, data) = read(option("o"));
     let done = if flags.contains(MsFlags::MS_BIND) {
-        // with all that is mounted below: the kernel lets nobody uncover what somebody above has covered
+        // Always bind recursively, because the kernel forbids exposing paths covered by mounts from a parent namespace.
         let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
         let further = flags - bind;
         mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match further.is_empty() {
@@ -82,15 +84,15 @@ fn put(options: &Options, to: &Path) -> Result<()> {
         let flags = flags | MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some(device), to, Some(kind), flags, Some(data.as_str()).filter(|data| !data.is_empty()))
     } else {
-        // others would show the daemon's machine: its processes, its disks
+        // Other filesystem types could expose the processes or disks of the daemon's machine.
         Err(Errno::ENODEV)
     };
     done.map_err(|error| {
         let data = if data.is_empty() { String::new() } else { format!(", data: {data}") };
         let target = to.display();
         let hint = match error {
-            Errno::EPERM => "; only root's machines mount this",
-            Errno::ENODEV => "; of file systems there are tmpfs, nfs and cifs as far as the kernel has them, and folders with o=bind",
+            Errno::EPERM => "; this mount requires a lab that runs as root",
+            Errno::ENODEV => "; use type tmpfs, nfs or cifs (if the kernel supports it), or a directory with o=bind",
             _ => "",
         };
         let why = error.desc().to_lowercase();
@@ -101,13 +103,13 @@ fn put(options: &Options, to: &Path) -> Result<()> {
     })
 }
 
-/// Takes back all that is mounted on a folder of the host, to be called there.
+/// Unmounts everything on `from`. The caller must be in the host's mount namespace.
 pub(super) fn take(from: &Path) {
     while umount2(from, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW).is_ok() {}
 }
 
 impl Engine {
-    /// The volumes with options that a container has.
+    /// Returns those of a container's volumes that have mount options.
     fn to_mount(&self, entry: &Entry) -> Vec<(String, Options)> {
         let record = entry.record();
         let names = record.mounts.iter().filter(|mount| mount.kind == "volume").map(|mount| &mount.name);
@@ -115,7 +117,8 @@ impl Engine {
         volumes.filter(|volume| !volume.options.is_empty()).map(|volume| (volume.name, volume.options)).collect()
     }
 
-    /// The containers that a volume is mounted for; after a start of the daemon, those that run.
+    /// Returns the containers that a volume is mounted for. After a daemon restart, these are initially its running
+    /// users.
     fn users<'a>(&self, mounted: &'a mut Mounted, name: &str) -> &'a mut BTreeSet<ContainerId> {
         mounted.entry(name.to_owned()).or_insert_with(|| {
             let runs = |id: &ContainerId| self.status(id).is_ok_and(|status| status == Status::Running);
@@ -123,7 +126,7 @@ impl Engine {
         })
     }
 
-    /// Mounts a container's volumes that nobody uses yet.
+    /// Mounts those of a container's volumes that aren't mounted yet.
     pub(super) async fn mount_volumes(&self, id: &ContainerId, entry: &Entry) -> Result<()> {
         for (name, options) in self.to_mount(entry) {
             let mut mounted = self.inner.mounted.lock().await;
@@ -143,7 +146,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes back those that nobody uses any more.
+    /// Unmounts those of a container's volumes that no other container uses.
     pub(super) async fn unmount_volumes(&self, id: &ContainerId, entry: &Entry) {
         for (name, _) in self.to_mount(entry) {
             let mut mounted = self.inner.mounted.lock().await;
@@ -151,7 +154,7 @@ impl Engine {
             if users.remove(id) && users.is_empty() {
                 let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
                 if let Err(error) = blocking(move || on_host(host, || take(&path))).await {
-                    tracing::warn!(volume = name, "taking back what is mounted: {error}");
+                    tracing::warn!(volume = name, "failed to unmount the volume: {error}");
                 }
             }
         }

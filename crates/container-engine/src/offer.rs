@@ -1,5 +1,6 @@
-//! What an operator says of a node: the engine's labels, which placement constraints ask for, and generic resources, which
-//! services reserve. Docker's `labels` and `node-generic-resources` in `daemon.json`.
+//! The engine labels and generic resources that an operator configures for a node. Placement constraints match the
+//! labels, and services reserve the resources. They correspond to `labels` and `node-generic-resources` in Docker's
+//! `daemon.json`.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +9,16 @@ use swarm_types::{GenericResource, Labels};
 /// An engine's labels and generic resources.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Offer {
-    /// As given: `disk=ssd`.
+    /// The labels as they were given, such as `disk=ssd`.
     pub labels: Vec<String>,
-    /// In the order of their kinds.
+    /// The generic resources, sorted by kind.
     pub generic: Vec<GenericResource>,
 }
 
 impl Offer {
-    /// Reads labels (`KEY=VALUE`) and resources: `GPU=2` is a number of things alike, `GPU=UUID1` one with a name of its own,
-    /// of which there may be several. Fails on what Docker's daemon refuses, in its words.
+    /// Parses labels (`KEY=VALUE`) and generic resources. The errors match Docker's.
+    ///
+    /// `GPU=2` is a count of identical resources. `GPU=UUID1` is a named resource, and may be repeated.
     pub fn read(labels: &[String], resources: &[String]) -> Result<Self, String> {
         let mut by_key: BTreeMap<&str, &str> = BTreeMap::new();
         for label in labels {
@@ -40,7 +42,7 @@ impl Offer {
         }
         let mut generic = Vec::new();
         for (kind, values) in by_kind {
-            // one number counts; several values are names, even if they look like numbers
+            // A single number is a count. Multiple values are names, even if they look like numbers.
             match values[..] {
                 [one] if one.parse::<i64>().is_ok_and(|count| count < 0) => {
                     return Err(format!("could not parse GenericResource: cannot ask for negative resource {kind}"));
@@ -57,7 +59,7 @@ impl Offer {
         Ok(Self { labels: labels.to_vec(), generic })
     }
 
-    /// The labels that the managers see: those with a value.
+    /// Returns the labels that are reported to the managers. Labels without a value are omitted.
     pub fn engine_labels(&self) -> Labels {
         let pair = |label: &String| label.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned()));
         self.labels.iter().filter_map(pair).collect()

@@ -1,4 +1,4 @@
-//! Which of a container's ports are to be reached by the node's. Leaves out the node's side: `network/publish`.
+//! The ports that a container asks to publish or expose. They are bound on the node in `network/publish`.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -6,43 +6,44 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 use swarm_types::PortProtocol;
 
-/// Most ports that one container may publish or expose: each published one costs sockets and rules.
+/// The maximum number of ports that a container may publish or expose. Each published port needs sockets and firewall
+/// rules.
 pub const MOST_PORTS: usize = 4096;
 
 /// A container's port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Port {
-    /// The number, not 0.
+    /// The port number, which is never 0.
     pub number: u16,
     /// The protocol.
     pub protocol: PortProtocol,
 }
 
-/// A port that is to be reached by one of the node's.
+/// A request to publish a container port on the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PortWish {
-    /// The container's.
+    /// The container's port.
     pub port: Port,
-    /// The address of the node; `None`: all.
+    /// The node address to bind, or `None` for all addresses.
     pub host_ip: Option<IpAddr>,
-    /// The first free one of these of the node's; (0, 0): any.
+    /// The inclusive range of node ports from which the first free one is used. `(0, 0)` means any port.
     pub host_ports: (u16, u16),
 }
 
-/// All that a container asks for.
+/// A container's port configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PortWishes {
-    /// `-p`
+    /// The explicitly published ports (`-p`).
     pub publish: Vec<PortWish>,
-    /// `-P`: each exposed port that is not published otherwise gets any of the node's.
+    /// Whether to publish all other exposed ports on arbitrary node ports (`-P`).
     pub publish_all: bool,
-    /// Ports that are known without being published: the image's and `--expose`.
+    /// The ports exposed by the image or by `--expose`. Exposing a port doesn't publish it.
     pub exposed: BTreeSet<Port>,
 }
 
 impl Port {
-    /// The ports that a text means: `80`, `80/tcp`, `80-82/udp`. `None` when it means none.
+    /// Parses a port or range, such as `80`, `80/tcp` or `80-82/udp`. Returns `None` if it is invalid or too large.
     pub fn parse_all(text: &str) -> Option<Vec<Self>> {
         let (numbers, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
         let protocol = match protocol.to_ascii_lowercase().as_str() {
@@ -64,7 +65,7 @@ impl std::fmt::Display for Port {
 }
 
 impl PortWishes {
-    /// What is to be published, `publish_all` included, by port.
+    /// Returns all ports to publish, including those from `publish_all`, sorted by port.
     pub fn all(&self) -> Vec<PortWish> {
         let mut all = self.publish.clone();
         if self.publish_all {
@@ -75,13 +76,13 @@ impl PortWishes {
         all
     }
 
-    /// Adds ports that an image exposes; those that make no sense are passed over.
+    /// Adds the ports that an image exposes, skipping invalid ones.
     pub fn expose(&mut self, ports: &[String]) {
         self.exposed.extend(ports.iter().filter_map(|text| Port::parse_all(text)).flatten().take(MOST_PORTS));
     }
 }
 
-/// Port numbers: a number, or two in order with a dash. Nothing is (0, 0).
+/// Parses a port number or an ascending range such as `80-82`. An empty string yields `(0, 0)`.
 pub fn port_range(text: &str) -> Option<(u16, u16)> {
     if text.is_empty() {
         return Some((0, 0));

@@ -1,4 +1,4 @@
-//! What the engine keeps of a container beyond the runtime's own record.
+//! The state that the engine stores for a container, in addition to the runtime's record.
 
 use container_runtime::{Healthcheck, Inspect};
 use serde::{Deserialize, Serialize};
@@ -9,46 +9,46 @@ use super::network::{Attachment, Endpoint, Published};
 use super::ports::PortWishes;
 use super::request::RestartPolicy;
 
-/// The engine's part of a container.
+/// The engine's persistent state for a container.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Record {
-    /// When it is started again.
+    /// The restart policy.
     pub restart: RestartPolicy,
-    /// Remove it when it ends.
+    /// Whether to remove the container when it exits.
     pub auto_remove: bool,
-    /// Its network mode: `bridge`, `host`, `none`, `container:<id>`, or a network's name or id.
+    /// The network mode: `bridge`, `host`, `none`, `container:<id>`, or a network's name or ID.
     pub network: String,
-    /// The networks that it is to be on, in the order of its interfaces. `None` (as in records of earlier versions): the
-    /// one of the mode.
+    /// The requested networks, in interface order. Records from earlier versions have `None`, which means only the
+    /// network in `network`.
     pub attachments: Option<Vec<Attachment>>,
-    /// Which of its ports are to be reached by the node's.
+    /// The ports to publish or expose.
     pub ports: PortWishes,
-    /// Where it is while it runs.
+    /// The container's endpoints while it is running.
     pub endpoints: Vec<Endpoint>,
-    /// The ports of the node that lead to it while it runs.
+    /// The container's published ports while it is running.
     pub published: Vec<Published>,
-    /// `Config` as a client of Docker's API wrote it, and what the image added. Fields that nobody wrote are absent.
+    /// The `Config` object from the API request, plus the image's defaults. Fields that were never set are absent.
     pub config_json: Value,
-    /// `HostConfig` as a client wrote it.
+    /// The `HostConfig` object from the API request.
     pub host_json: Value,
     /// Log driver and its options.
     pub log: Driver,
-    /// The mounts that were asked for.
+    /// The requested mounts.
     pub asked_mounts: Vec<Mount>,
-    /// Its mounts as they are.
+    /// The resolved mounts, including the image's volumes.
     pub mounts: Vec<MountPoint>,
-    /// Volumes made for it alone.
+    /// The names of the container's anonymous volumes.
     pub anonymous: Vec<String>,
-    /// How often the restart policy started it again.
+    /// The number of restarts by the restart policy.
     pub restart_count: u64,
-    /// A user stopped it.
+    /// Whether a user stopped the container.
     pub stopped_by_user: bool,
-    /// It belongs to a task of the swarm.
+    /// The ID of the swarm task that the container runs, if any.
     pub task: Option<String>,
-    /// Its attachments to the swarm's networks.
+    /// The container's attachments to swarm networks.
     pub swarm: Vec<SwarmAttachment>,
-    /// The managers' tasks that hold those addresses, if a user attached the container.
+    /// For a standalone container, the IDs of the attachment tasks that hold its addresses on the managers.
     pub swarm_attachments: Vec<String>,
 }
 
@@ -80,23 +80,23 @@ impl Default for Record {
 /// A mount of a container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MountPoint {
-    /// `bind`, `volume`, `tmpfs`.
+    /// The mount type: `bind`, `volume` or `tmpfs`.
     pub kind: String,
-    /// A volume's name.
+    /// The volume's name, if this is a volume mount.
     pub name: String,
     /// The path on the node.
     pub source: String,
-    /// The path inside.
+    /// The path inside the container.
     pub target: String,
-    /// No writing.
+    /// Whether the mount is read-only.
     pub read_only: bool,
-    /// The options of the short form.
+    /// The options in the short `-v` syntax, such as `ro`.
     pub mode: String,
 }
 
 impl Record {
-    /// The container's settings by the names that Docker's API and images' configurations have for them: what was asked for, with
-    /// what the image added.
+    /// Returns the container's effective settings, including the image's defaults, with the field names that the Docker
+    /// API and image configurations use.
     pub fn settings(&self, inspect: &Inspect) -> Value {
         let config = &inspect.config;
         let mut settings = json!({
@@ -109,7 +109,7 @@ impl Record {
         }
         let hostname = config.hostname.clone().unwrap_or_else(|| inspect.id.short().to_owned());
         settings["Hostname"] = json!(hostname);
-        // as the client wrote them, names without a value too, and then what the image adds
+        // List the client's variables first, including those without a value, and then the image's.
         let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
         let own = &config.env;
         let more = inspect.env.iter().filter(|entry| own.iter().all(|known| name(known) != name(entry)));
@@ -121,7 +121,7 @@ impl Record {
         settings
     }
 
-    /// The options of its log driver, as the client wrote them if one did.
+    /// Returns the log driver's options, as given in the API request if there was one.
     pub fn log_options(&self) -> Value {
         match &self.host_json["LogConfig"]["Config"] {
             Value::Null => json!(self.log.options),
@@ -129,7 +129,7 @@ impl Record {
         }
     }
 
-    /// The networks that the container is or is to be on; none with the network of another container.
+    /// Returns the container's requested networks. The list is empty if it shares another container's network.
     pub fn attachments(&self) -> Vec<Attachment> {
         match &self.attachments {
             Some(attachments) => attachments.clone(),
@@ -139,7 +139,7 @@ impl Record {
     }
 }
 
-/// A health check as images' configurations have it; what is absent there is as usual.
+/// Serializes a health check in the image configuration format. Unset fields are omitted, so that their defaults apply.
 fn health(from: &Healthcheck) -> Value {
     let mut shown = json!({"Test": from.test});
     for (key, time) in [

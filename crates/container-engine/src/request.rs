@@ -1,5 +1,5 @@
-//! What is asked for of a container: by the Docker API's clients, by builds, and for a swarm's tasks. Leaves out how it is
-//! read from any of these, and its ports (`ports`) and networks (`network`).
+//! Requests to create or update a container, which come from API clients, builds and swarm tasks. They are parsed
+//! elsewhere. Port and network settings are defined in `ports` and `network`.
 
 use container_runtime::ContainerConfig;
 use container_runtime::config::Resources;
@@ -10,56 +10,56 @@ use swarm_types::{Driver, Mount, SwarmAttachment};
 use super::network::Attachment;
 use super::ports::PortWishes;
 
-/// A container that is to be made.
+/// A request to create a container.
 #[derive(Debug, Clone, Default)]
 pub struct CreateContainer {
-    /// The runtime's part. Its mounts are those of the engine's own files; the others are resolved from `mounts`.
+    /// The runtime configuration. Its mounts are only the engine's own files. All others are resolved from `mounts`.
     pub config: ContainerConfig,
-    /// Volumes, binds and tmpfs.
+    /// Volumes, bind mounts and tmpfs mounts.
     pub mounts: Vec<Mount>,
-    /// When it is started again.
+    /// The restart policy.
     pub restart: RestartPolicy,
-    /// Remove it when it ends.
+    /// Whether to remove the container when it exits.
     pub auto_remove: bool,
-    /// Its network mode: `bridge`, `host`, `none`, `container:<name or id>`, or a network's name or id.
+    /// The network mode: `bridge`, `host`, `none`, `container:<name or id>`, or a network's name or ID.
     pub network: String,
-    /// The task that it is for, if a swarm's and no user's.
+    /// The ID of the swarm task, or `None` for a standalone container.
     pub task: Option<String>,
-    /// Its addresses on the swarm's networks, if it is a task's.
+    /// A task's addresses on swarm networks.
     pub swarm: Vec<SwarmAttachment>,
-    /// The networks that it is to be on, the mode's first; none with another container's.
+    /// The networks to connect to, starting with the one in `network`. Empty when sharing another container's network.
     pub attachments: Vec<Attachment>,
-    /// Its ports that the node's are to lead to.
+    /// The ports to publish or expose.
     pub ports: PortWishes,
-    /// Its log driver and that one's options, which `config.log` has been read from.
+    /// The log driver and its options, from which `config.log` was derived.
     pub log: Driver,
-    /// `Config` as a client of Docker's API wrote it, for those who inspect it. Empty where nobody did.
+    /// The `Config` object from the API request, kept for `inspect`. Empty if there was no API request.
     pub config_json: Value,
-    /// The same for `HostConfig`.
+    /// The `HostConfig` object from the API request, kept for `inspect`.
     pub host_json: Value,
 }
 
-/// When a container that ended is started again.
+/// The policy for restarting a container after it exits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub enum RestartPolicy {
-    /// Never.
+    /// Never restart.
     #[default]
     No,
-    /// When it failed, at most so often (0: no limit).
+    /// Restart after a non-zero exit, at most this many times (0 means no limit).
     OnFailure(u64),
-    /// Always, also after the daemon's restart.
+    /// Always restart, including after a daemon restart.
     Always,
-    /// Always, unless a user stopped it.
+    /// Always restart, unless a user stopped the container.
     UnlessStopped,
 }
 
-/// Other limits and another restart policy for a container that is there.
+/// New resource limits and a new restart policy for an existing container.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Update {
-    /// Those that change.
+    /// The limits to change. Unset fields keep their values.
     pub resources: Resources,
-    /// The policy, if it changes.
+    /// The new restart policy, if any.
     pub restart: Option<RestartPolicy>,
-    /// What of it inspect is to show.
+    /// The `HostConfig` fields to update for `inspect`.
     pub host_json: Map<String, Value>,
 }

@@ -1,4 +1,4 @@
-//! What follows a container's end: its cable taken back, its restart policy, its removal.
+//! Handles container exits: network cleanup, the restart policy and auto-removal.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,17 +10,18 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use super::request::RestartPolicy;
 use super::{DockerEvent, Engine, Entry, lock};
 
-/// Docker's own: the first wait, doubled each time up to the last, and begun anew after a run of so long.
+/// Docker's restart backoff. The delay doubles from the initial value up to the maximum, and resets after a long enough
+/// run.
 const FIRST_WAIT: Duration = Duration::from_millis(100);
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 const GOOD_RUN: Duration = Duration::from_secs(10);
 
-/// How long to wait before the n-th restart in a row (from 0).
+/// Returns the delay before a restart, given the number of consecutive restarts so far.
 fn backoff(restarts: u32) -> Duration {
     FIRST_WAIT.saturating_mul(1u32.checked_shl(restarts).unwrap_or(u32::MAX)).min(LONGEST_WAIT)
 }
 
-/// Whether a container that ended is to be started again.
+/// Returns whether an exited container should be restarted.
 fn restarts(policy: RestartPolicy, code: i32, stopped_by_user: bool, count: u64) -> bool {
     match policy {
         RestartPolicy::No => false,
@@ -31,7 +32,7 @@ fn restarts(policy: RestartPolicy, code: i32, stopped_by_user: bool, count: u64)
 }
 
 impl Engine {
-    /// Sees to containers that end, for as long as the engine lives.
+    /// Handles container exits for the lifetime of the engine.
     pub(super) async fn follow(self, mut events: broadcast::Receiver<Arc<DockerEvent>>) {
         loop {
             match events.recv().await {
@@ -43,7 +44,7 @@ impl Engine {
                     }
                 }
                 Err(RecvError::Lagged(lost)) => {
-                    tracing::warn!(lost, "events came faster than they were read; looking at all containers");
+                    tracing::warn!(lost, "missed some events; checking all containers for exits");
                     for one in self.inner.runtime.list().into_iter().filter(|one| one.state.status == Status::Exited) {
                         if self.entry(&one.id).is_ok_and(|entry| !entry.is_restarting()) {
                             tokio::spawn(self.clone().ended(one.id, one.state.exit_code));
@@ -55,7 +56,7 @@ impl Engine {
         }
     }
 
-    /// A container ended.
+    /// Handles the exit of one container.
     async fn ended(self, id: ContainerId, code: i32) {
         let Ok(entry) = self.entry(&id) else { return };
         if !self.unplug_ended(&id, &entry).await {
@@ -70,11 +71,12 @@ impl Engine {
         } else if entry.goes_at_its_end()
             && let Err(error) = self.remove(&id, false, true).await
         {
-            tracing::warn!(container = %id, "removing it at its end: {error}");
+            tracing::warn!(container = %id, "failed to auto-remove the container: {error}");
         }
     }
 
-    /// Takes a container that has ended from its networks and volumes, unless somebody has. False when it was started again meanwhile.
+    /// Releases an exited container's networks and volumes, unless that has already been done. Returns `false` if it
+    /// has been restarted.
     pub(super) async fn unplug_ended(&self, id: &ContainerId, entry: &Entry) -> bool {
         let _busy = entry.busy.lock().await;
         let ended = self.status(id).is_ok_and(|status| status == Status::Exited);
@@ -102,7 +104,7 @@ impl Engine {
         loop {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
-                // a stop, a start or a removal took over
+                // A stop, start or removal cancelled this restart.
                 () = waiting.notified() => return,
             }
             let _busy = entry.busy.lock().await;
@@ -116,7 +118,7 @@ impl Engine {
             match self.run(&id, &entry).await {
                 Ok(()) => return,
                 Err(error) => {
-                    tracing::warn!(container = %id, "starting it again: {error}");
+                    tracing::warn!(container = %id, "failed to restart the container: {error}");
                     let (policy, count) = (entry.record().restart, entry.record().restart_count);
                     if !restarts(policy, error.exit_code(), false, count) {
                         return;
@@ -128,7 +130,7 @@ impl Engine {
         }
     }
 
-    /// After a start of the daemon: ends that nobody saw are dealt with, containers that always run are started.
+    /// Applies restart policies and auto-removal to exited containers when the daemon starts.
     pub(super) async fn restart_after_boot(&self) {
         for inspect in self.inner.runtime.list() {
             let Ok(entry) = self.entry(&inspect.id) else { continue };

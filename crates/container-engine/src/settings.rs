@@ -1,4 +1,4 @@
-//! Settings that services and single containers have alike, in the runtime's terms.
+//! Converts settings shared by services and standalone containers into the runtime's types.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(Kind::InvalidArgument, message)
 }
 
-/// A health check; zero means "as the image has it".
+/// Converts a health check. Zero values are inherited from the image.
 pub fn healthcheck(from: &HealthConfig) -> Healthcheck {
     let some = |duration: Duration| (!duration.is_zero()).then_some(duration);
     Healthcheck {
@@ -25,14 +25,14 @@ pub fn healthcheck(from: &HealthConfig) -> Healthcheck {
     }
 }
 
-/// A process limit.
+/// Converts a ulimit.
 pub fn ulimit(from: &Ulimit) -> container_runtime::config::Ulimit {
     container_runtime::config::Ulimit { name: from.name.clone(), soft: from.soft, hard: from.hard }
 }
 
-/// A line of /etc/hosts.
+/// Builds an `/etc/hosts` entry for `--add-host`.
 pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
-    // Docker's word for the host as containers of the bridge see it
+    // `host-gateway` is Docker's name for the host's address on the default bridge.
     let address = if address == "host-gateway" { "172.17.0.1" } else { address };
     match address.parse::<IpAddr>() {
         Ok(_) => Ok(HostEntry { address: address.into(), names: vec![name.into()] }),
@@ -40,7 +40,8 @@ pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
     }
 }
 
-/// What a log driver's options mean for the runtime, which keeps logs itself in every case.
+/// Validates a log driver's options and converts them to log limits. The runtime stores the logs itself for every
+/// driver.
 pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<LogLimits> {
     if !["", "json-file", "local"].contains(&driver) {
         return Err(invalid(format!("logger: no log driver named '{driver}' is registered")));
@@ -62,7 +63,8 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
             "max-buffer-size" => {
                 return Err(invalid("logger: max-buffer-size option is only supported with 'mode=non-blocking'"));
             }
-            // how files are kept, and what is noted at each line, which `docker logs --details` shows
+            // These options control compression and the per-line attributes that `docker logs --details` shows, not the
+            // limits.
             "compress" | "env" | "env-regex" | "labels" | "labels-regex" | "tag" => {}
             other => return Err(invalid(format!("unknown log opt '{other}' for json-file log driver"))),
         }
@@ -70,7 +72,7 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
     Ok(limits)
 }
 
-/// `64m` and the like, as options of mounts and logs have it.
+/// Parses a size such as `64m`, as used in mount and log options.
 pub fn bytes(text: &str) -> Option<i64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let unit: i64 = match text[digits.len()..].to_ascii_lowercase().as_str() {

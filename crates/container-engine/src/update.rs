@@ -1,4 +1,4 @@
-//! `docker update`: other limits and another restart policy for a container that is there.
+//! `docker update`: changes the resource limits and restart policy of an existing container.
 
 use container_runtime::{ContainerId, Error, Kind, Result};
 
@@ -6,7 +6,7 @@ use super::Engine;
 use super::request::{RestartPolicy, Update};
 
 impl Engine {
-    /// Changes a container; a running one at once. Answers what cannot be enforced here.
+    /// Updates a container, with immediate effect if it is running. Returns warnings for limits that can't be enforced.
     pub async fn update(&self, id: &ContainerId, change: Update) -> Result<Vec<String>> {
         let entry = self.entry(id)?;
         if entry.record().auto_remove && change.restart.is_some_and(|policy| policy != RestartPolicy::No) {

@@ -1,4 +1,4 @@
-//! Local volumes: a directory each, with a small description beside it.
+//! Local volumes. Each is a data directory with a small metadata file next to it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,18 +12,18 @@ use super::mounted;
 /// A volume.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Volume {
-    /// Its name; 64 hex digits for anonymous ones.
+    /// The name. Anonymous volumes are named with 64 hexadecimal digits.
     pub name: String,
-    /// Nanoseconds since 1970.
+    /// The creation time, in nanoseconds since the Unix epoch.
     pub created_at: i64,
-    /// Its labels.
+    /// The labels.
     pub labels: Labels,
-    /// Options of its driver.
+    /// The driver options.
     pub options: BTreeMap<String, String>,
 }
 
-/// The volumes of a node. People there can change all that is in them, links included: so every path is looked up where
-/// theirs are.
+/// The volumes of a node. Users on the node can modify their contents, including symlinks, so every path is resolved in
+/// the host's mount namespace.
 #[derive(Debug)]
 pub struct Volumes {
     dir: PathBuf,
@@ -32,7 +32,7 @@ pub struct Volumes {
 
 impl Volumes {
     pub(super) fn open(dir: &Path, host: Option<Host>) -> Result<Self> {
-        on_host(host, || std::fs::create_dir_all(dir))?.map_err(|error| failed("making", dir, &error))?;
+        on_host(host, || std::fs::create_dir_all(dir))?.map_err(|error| failed("creating", dir, &error))?;
         Ok(Self { dir: dir.to_owned(), host })
     }
 
@@ -40,7 +40,7 @@ impl Volumes {
         on_host(self.host, work)?
     }
 
-    /// All volumes by name.
+    /// Returns all volumes, sorted by name.
     pub fn list(&self) -> Vec<Volume> {
         let read = || {
             let files = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
@@ -51,7 +51,7 @@ impl Volumes {
         all
     }
 
-    /// One volume.
+    /// Returns the volume with this name.
     pub fn get(&self, name: &str) -> Result<Volume> {
         self.there(|| self.read(name))
     }
@@ -61,15 +61,15 @@ impl Volumes {
         check_name(name).map_err(|_| missing())?;
         let text = std::fs::read(self.dir.join(name).join("volume.json")).map_err(|_| missing())?;
         serde_json::from_slice(&text)
-            .map_err(|error| Error::new(Kind::Corrupt, format!("the description of volume {name} is damaged: {error}")))
+            .map_err(|error| Error::new(Kind::Corrupt, format!("the metadata of volume {name} is damaged: {error}")))
     }
 
-    /// Where its files are.
+    /// Returns the path of a volume's data directory.
     pub fn data(&self, name: &str) -> PathBuf {
         self.dir.join(name).join("_data")
     }
 
-    /// Makes a volume unless it is there; tells whether it was made.
+    /// Creates a volume unless it exists. Returns the volume and whether it was created.
     pub fn ensure(&self, name: &str, labels: Labels, options: BTreeMap<String, String>) -> Result<(Volume, bool)> {
         self.there(|| self.make(name, labels, options))
     }
@@ -82,7 +82,7 @@ impl Volumes {
         mounted::check(&options)
             .map_err(|error| Error::new(error.kind, format!("create {name}: {}", error.message)))?;
         let data = self.data(name);
-        std::fs::create_dir_all(&data).map_err(|error| failed("making", &data, &error))?;
+        std::fs::create_dir_all(&data).map_err(|error| failed("creating", &data, &error))?;
         let volume = Volume { name: name.into(), created_at: now_nanos(), labels, options };
         let file = self.dir.join(name).join("volume.json");
         let text = serde_json::to_vec(&volume).map_err(|error| failed("writing", &file, &error))?;
@@ -90,14 +90,14 @@ impl Volumes {
         Ok((volume, true))
     }
 
-    /// Removes a volume with its files. Whether it is used, the caller has asked.
+    /// Removes a volume and its files. The caller must have checked that it isn't in use.
     pub fn remove(&self, name: &str) -> Result<()> {
         let dir = self.dir.join(name);
         self.there(|| {
             if self.read(name)?.options.is_empty() {
                 return std::fs::remove_dir_all(&dir).map_err(|error| failed("removing", &dir, &error));
             }
-            // whatever may still be mounted there is not the volume's own: no file of it is removed
+            // Don't delete recursively, because anything still mounted here doesn't belong to the volume.
             let data = self.data(name);
             mounted::take(&data);
             std::fs::remove_dir(&data)
@@ -106,7 +106,7 @@ impl Volumes {
         })
     }
 
-    /// Bytes of its files.
+    /// Returns the total size of a volume's files in bytes.
     pub fn size(&self, name: &str) -> u64 {
         self.there(|| Ok(container_runtime::disk::bytes_below(&self.data(name)))).unwrap_or_default()
     }
@@ -116,7 +116,7 @@ fn failed(what: &str, path: &Path, error: &dyn std::fmt::Display) -> Error {
     Error::new(Kind::Internal, format!("{what} {}: {error}", path.display()))
 }
 
-/// Docker's rule for names, which also keeps paths out.
+/// Validates a volume name by Docker's rules, which also rule out path traversal.
 pub fn check_name(name: &str) -> Result<()> {
     if name.len() == 1 {
         let short = "volume name is too short, names should be at least two alphanumeric characters";

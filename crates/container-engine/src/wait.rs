@@ -1,23 +1,23 @@
-//! Waiting for a container to end or to be gone.
+//! Waits for a container to exit or be removed.
 
 use container_runtime::{ContainerId, Error, Kind, Result, State, Status};
 
 use super::Engine;
 
-/// What is waited for.
+/// The condition to wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WaitCondition {
-    /// It does not run: at once if it does not run now.
+    /// The container isn't running. This is met immediately if it is already stopped.
     #[default]
     NotRunning,
-    /// The next end, also of a run that has not begun.
+    /// The container's next exit, even if that run hasn't started yet.
     NextExit,
-    /// Its removal.
+    /// The container has been removed.
     Removed,
 }
 
 impl WaitCondition {
-    /// From the query.
+    /// Parses the `condition` query parameter.
     pub fn parse(text: &str) -> Result<Self> {
         match text {
             "" | "not-running" => Ok(Self::NotRunning),
@@ -28,7 +28,7 @@ impl WaitCondition {
     }
 }
 
-/// A wait that has begun: what happens after [`Engine::begin_wait`] is not missed.
+/// A registered wait. It observes every change after [`Engine::begin_wait`].
 pub struct Wait {
     engine: Engine,
     id: ContainerId,
@@ -39,7 +39,7 @@ pub struct Wait {
 }
 
 impl Engine {
-    /// Begins to wait.
+    /// Registers a wait for `condition`. Call `done` on the result to get the exit code.
     pub fn begin_wait(&self, id: &ContainerId, condition: WaitCondition) -> Result<Wait> {
         let entry = self.entry(id)?;
         let state = self.inner.runtime.watch(id)?;
@@ -49,7 +49,7 @@ impl Engine {
 }
 
 impl Wait {
-    /// The exit code, once the condition holds.
+    /// Waits until the condition is met and returns the exit code.
     pub async fn done(self) -> i32 {
         let Self { engine, id, condition, mut state, mut gone, seen } = self;
         let restarting = engine.entry(&id).is_ok_and(|entry| entry.is_restarting());
@@ -64,13 +64,13 @@ impl Wait {
         let ended = async {
             let code = state.wait_for(reached).await.map(|state| state.exit_code).ok();
             if code.is_none() {
-                // the runtime has dropped the container, the engine is about to
+                // The runtime has removed the container, so wait for the engine to finish the removal.
                 std::future::pending::<()>().await;
             }
             code
         };
         let code = tokio::select! {
-            // a forced removal ends the container first: that code counts
+            // A forced removal kills the container first, so prefer that exit code.
             biased;
             code = ended => code,
             () = removed => None,

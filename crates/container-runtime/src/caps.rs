@@ -1,4 +1,4 @@
-//! Capabilities: Docker's default set, what `--cap-add` and `--cap-drop` make of it, and holding a process to them.
+//! Linux capabilities: Docker's default set, `--cap-add` and `--cap-drop`, and restricting a process to a set.
 
 use nix::errno::Errno;
 use nix::libc;
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 
-/// All that Linux knows, by number.
+/// All Linux capabilities, indexed by capability number.
 const ALL: [&str; 41] = [
     "CHOWN",
     "DAC_OVERRIDE",
@@ -51,7 +51,7 @@ const ALL: [&str; 41] = [
     "CHECKPOINT_RESTORE",
 ];
 
-/// What Docker leaves to a container.
+/// The capabilities that Docker grants a container by default.
 const DEFAULT: [&str; 14] = [
     "CHOWN",
     "DAC_OVERRIDE",
@@ -69,48 +69,48 @@ const DEFAULT: [&str; 14] = [
     "AUDIT_WRITE",
 ];
 
-/// A set of capabilities: a bit for each.
+/// A set of capabilities, stored as a bit mask.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Caps(u64);
 
 const EVERY: Caps = Caps((1 << ALL.len()) - 1);
 
 impl Caps {
-    /// Whether the one of this name is among them.
-    #[cfg_attr(target_arch = "x86", allow(dead_code))] // asked for filters alone
+    /// Returns whether the set contains the named capability.
+    #[cfg_attr(target_arch = "x86", allow(dead_code))] // only used by the seccomp filter
     pub(crate) fn has(self, name: &str) -> bool {
         number(name).is_some_and(|number| self.0 & (1 << number) != 0)
     }
 
-    /// Takes all others from this process and what it starts, whoever it becomes.
+    /// Drops all other capabilities from the bounding set, which limits this process and its children under any user.
     pub(crate) fn bound(self) -> nix::Result<()> {
         for number in 0..u64::BITS {
-            // SAFETY: both calls are without pointers.
+            // SAFETY: neither call takes a pointer.
             match unsafe { libc::prctl(libc::PR_CAPBSET_READ, number, 0, 0, 0) } {
                 1 if self.0 & (1 << number) == 0 => {
                     Errno::result(unsafe { libc::prctl(libc::PR_CAPBSET_DROP, number, 0, 0, 0) })?;
                 }
                 0 | 1 => {}
-                // the kernel knows no more
+                // This is past the last capability that the kernel supports.
                 _ => break,
             }
         }
         Ok(())
     }
 
-    /// Leaves this process with them alone; see capset(2).
+    /// Sets this process's effective and permitted capabilities to exactly this set. See capset(2).
     pub(crate) fn hold(self) -> nix::Result<()> {
         const VERSION_3: u32 = 0x2008_0522;
         let (low, high) = (self.0 as u32, (self.0 >> 32) as u32);
         let header = [VERSION_3, 0];
-        // effective, permitted, inheritable; the lower halves first
+        // The order is effective, permitted, inheritable, with the low 32 bits first.
         let sets = [low, low, 0, high, high, 0];
-        // SAFETY: the kernel reads a header of two words and, for this version, six of data.
+        // SAFETY: the kernel reads a two-word header and, for version 3, six words of data.
         Errno::result(unsafe { libc::syscall(libc::SYS_capset, header.as_ptr(), sets.as_ptr()) }).map(drop)
     }
 }
 
-/// The container's set.
+/// Computes a container's capabilities from `--cap-add`, `--cap-drop` and `--privileged`.
 pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Result<Caps> {
     let bit = |name: &str, which: &str| {
         let unknown = || Error::invalid(format!("invalid {which}: unknown capability: \"{name}\""));
@@ -118,7 +118,7 @@ pub(crate) fn resolve(add: &[String], drop: &[String], privileged: bool) -> Resu
     };
     let default = || DEFAULT.iter().filter_map(|name| number(name)).fold(0, |set, number| set | 1 << number);
     let mut set = if privileged { EVERY.0 } else { default() };
-    // `ALL` first, single names after, so that `--cap-drop ALL --cap-add CHOWN` leaves just CHOWN.
+    // Apply `ALL` before individual names, so that `--cap-drop ALL --cap-add CHOWN` leaves only `CHOWN`.
     let is_all = |s: &String| matches!(s.to_ascii_uppercase().as_str(), "ALL" | "CAP_ALL");
     if add.iter().any(is_all) {
         set = EVERY.0;
@@ -141,7 +141,7 @@ fn number(name: &str) -> Option<usize> {
     ALL.iter().position(|n| *n == bare)
 }
 
-/// What this process could give at all: asking the kernel for more would fail.
+/// Returns this process's bounding set. Requesting a capability outside it would fail.
 fn bounding() -> u64 {
     std::fs::read_to_string("/proc/self/status")
         .ok()

@@ -1,5 +1,6 @@
-//! What a container is to be: the runtime's own type, neutral towards the Docker API's JSON.
-//! Leaves out networks: the caller moves interfaces into the namespace between `set_up` and `start`.
+//! Container configuration, independent of the Docker API's JSON types.
+//!
+//! Networks are not configured here. The caller moves interfaces into the namespace between `set_up` and `start`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -9,44 +10,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 
-/// The full description of a container, as the caller wants it; what is `None` or empty comes from the image.
+/// The requested configuration of a container. Fields that are `None` or empty are inherited from the image.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct ContainerConfig {
-    /// 64 hexadecimal digits; chosen at random when absent.
+    /// The container ID, 64 hexadecimal digits. Defaults to a random ID.
     pub id: Option<String>,
-    /// A unique name; `/` in front is stripped.
+    /// A unique name. A leading `/` is stripped.
     pub name: Option<String>,
-    /// Image reference, digest or id (prefix).
+    /// The image reference, digest, ID or ID prefix.
     pub image: String,
-    /// Replaces the image's entrypoint (and then also its command). `Some([])` clears it.
+    /// Overrides the image's entrypoint, which also discards the image's command. `Some([])` clears the entrypoint.
     pub entrypoint: Option<Vec<String>>,
     /// Replaces the image's command.
     pub cmd: Option<Vec<String>>,
-    /// `NAME=value`; overrides the image's. `NAME` alone removes it.
+    /// `NAME=value` entries that override the image's environment. A bare `NAME` unsets the variable.
     pub env: Vec<String>,
-    /// `user`, `uid`, `user:group`, `uid:gid`.
+    /// The user to run as: `user`, `uid`, `user:group` or `uid:gid`.
     pub user: Option<String>,
     /// Supplementary groups, by name or number.
     pub groups: Vec<String>,
-    /// Working directory, made when missing.
+    /// The working directory. It is created if it doesn't exist.
     pub working_dir: Option<String>,
-    /// Host name; the id's first 12 digits when absent.
+    /// The hostname. Defaults to the first 12 digits of the ID.
     pub hostname: Option<String>,
     /// NIS domain name.
     pub domainname: Option<String>,
-    /// Labels, over the image's.
+    /// Labels, which take precedence over the image's labels.
     pub labels: BTreeMap<String, String>,
-    /// Binds, volumes and tmpfs.
+    /// Bind mounts, volumes and tmpfs mounts.
     pub mounts: Vec<Mount>,
     /// Allocate a terminal.
     pub tty: bool,
-    /// Rows and columns that the terminal has from the start.
+    /// The initial terminal size, as rows and columns.
     #[serde(default)]
     pub console_size: Option<(u16, u16)>,
     /// Keep standard input open.
     pub open_stdin: bool,
-    /// Close standard input when the first attached client leaves.
+    /// Close standard input when the first attached client disconnects.
     pub stdin_once: bool,
     /// Signal for `stop` (`SIGTERM`, `TERM` or `15`).
     pub stop_signal: Option<String>,
@@ -58,67 +59,67 @@ pub struct ContainerConfig {
     pub cap_add: Vec<String>,
     /// Capabilities to drop.
     pub cap_drop: Vec<String>,
-    /// All capabilities, nothing masked.
+    /// Grant all capabilities and don't mask any paths.
     pub privileged: bool,
-    /// Overrides the default, which is on unless privileged.
+    /// Whether to set `no_new_privs`. Defaults to `true` unless the container is privileged.
     pub no_new_privileges: Option<bool>,
-    /// Without the filter of system calls that other containers have.
+    /// Disable the default seccomp filter.
     pub seccomp_unconfined: bool,
-    /// Root filesystem read-only.
+    /// Mount the root filesystem read-only.
     pub read_only: bool,
     /// Namespaced kernel parameters.
     pub sysctls: BTreeMap<String, String>,
-    /// Resource limits per process.
+    /// Per-process resource limits.
     pub ulimits: Vec<Ulimit>,
-    /// Lines for `/etc/hosts`: address and names.
+    /// Extra entries for `/etc/hosts`.
     pub extra_hosts: Vec<HostEntry>,
-    /// What replaces its part of the machine's `/etc/resolv.conf`, each unless empty.
+    /// DNS settings. Each non-empty field overrides the corresponding part of the host's `/etc/resolv.conf`.
     pub dns: Dns,
-    /// Limits, enforced when the runtime has cgroups.
+    /// Resource limits. They are enforced only if the runtime uses cgroups.
     pub resources: Resources,
-    /// Health check; overrides the image's, `Healthcheck::disabled()` turns it off.
+    /// Overrides the image's health check. Use `Healthcheck::disabled()` to turn it off.
     pub healthcheck: Option<Healthcheck>,
-    /// How much log is kept.
+    /// Log rotation limits.
     pub log: LogLimits,
-    /// -1000 to 1000. Lowering it needs privilege, and is refused without.
+    /// The OOM score adjustment, from -1000 to 1000. Lowering it fails without the required privilege.
     pub oom_score_adj: Option<i32>,
-    /// Which network namespace.
+    /// The network namespace to run in.
     pub network: Network,
-    /// Size of `/dev/shm`; 64 MiB when absent.
+    /// The size of `/dev/shm` in bytes. Defaults to 64 MiB.
     pub shm_size: Option<u64>,
 }
 
-/// A filesystem put into the container.
+/// A filesystem mounted into a container.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Mount {
-    /// Absolute path inside.
+    /// The absolute path inside the container.
     pub target: String,
-    /// No writing.
+    /// Whether the mount is read-only.
     pub read_only: bool,
-    /// What is put there.
+    /// The source of the mount.
     pub source: MountSource,
 }
 
-/// What a [`Mount`] shows.
+/// The source of a [`Mount`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum MountSource {
-    /// A file or directory of the node. It must exist.
+    /// A file or directory on the node. It must exist.
     Bind(PathBuf),
-    /// A file of the daemon's, which people on the node need not reach.
+    /// A file that belongs to the daemon and doesn't have to be visible to users on the node.
     Own(PathBuf),
-    /// A volume's directory: as a bind, and if it is empty the image's content at the target is copied in first,
-    /// unless `no_copy`.
+    /// A volume, mounted like a bind mount. Unless `no_copy` is set, an empty volume is first populated with the
+    /// image's content at the target path.
     Volume {
         /// The directory that holds the volume's data.
         path: PathBuf,
-        /// Leave an empty volume empty.
+        /// Don't populate an empty volume from the image.
         no_copy: bool,
     },
-    /// Memory.
+    /// An in-memory filesystem.
     Tmpfs {
-        /// Bytes; unlimited when absent.
+        /// The size limit in bytes, or `None` for no limit.
         size: Option<u64>,
-        /// Permission bits of its root; 1777 when absent.
+        /// The permission bits of the root directory. Defaults to 1777.
         mode: Option<u32>,
     },
 }
@@ -126,7 +127,7 @@ pub enum MountSource {
 /// A `setrlimit` limit.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ulimit {
-    /// `nofile`, `nproc`, ...
+    /// The resource name, such as `nofile` or `nproc`.
     pub name: String,
     /// Soft limit; -1 is unlimited.
     pub soft: i64,
@@ -137,13 +138,13 @@ pub struct Ulimit {
 /// A line of `/etc/hosts`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HostEntry {
-    /// The address.
+    /// The IP address.
     pub address: String,
-    /// Its names.
+    /// The hostnames that resolve to the address.
     pub names: Vec<String>,
 }
 
-/// The resolver's settings.
+/// DNS resolver settings for `/etc/resolv.conf`.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Dns {
@@ -155,60 +156,60 @@ pub struct Dns {
     pub options: Vec<String>,
 }
 
-/// Limits of a container as a whole.
+/// Resource limits that apply to a container as a whole.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Resources {
-    /// Bytes of memory.
+    /// The memory limit in bytes.
     pub memory: Option<i64>,
-    /// Bytes that the kernel aims for under pressure.
+    /// The soft memory limit in bytes, which the kernel applies under memory pressure.
     pub memory_reservation: Option<i64>,
-    /// Billionths of a processor.
+    /// The CPU limit in billionths of a CPU.
     pub nano_cpus: Option<i64>,
-    /// Relative weight, 1024 is normal.
+    /// The relative CPU weight. The default is 1024.
     pub cpu_shares: Option<u64>,
-    /// Processors, as `0-2,4`.
+    /// The CPUs that the container may run on, such as `0-2,4`.
     pub cpuset: Option<String>,
-    /// Number of processes.
+    /// The maximum number of processes.
     pub pids: Option<i64>,
 }
 
-/// How to tell whether a container is well.
+/// A container's health check configuration.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Healthcheck {
-    /// `["CMD", ..]`, `["CMD-SHELL", line]`, `["NONE"]`; empty inherits the image's.
+    /// The test to run: `["CMD", ..]`, `["CMD-SHELL", line]` or `["NONE"]`. If empty, the image's test is used.
     pub test: Vec<String>,
-    /// Between probes; zero or absent is 30 s.
+    /// The time between probes. Zero or `None` means 30 s.
     pub interval: Option<Duration>,
-    /// A probe's patience; 30 s.
+    /// The timeout for one probe. Defaults to 30 s.
     pub timeout: Option<Duration>,
-    /// Failures in a row until unhealthy; 3.
+    /// The number of consecutive failures that make the container unhealthy. Defaults to 3.
     pub retries: Option<u32>,
-    /// Failures in this time after the start do not count.
+    /// The period after startup during which failures don't count.
     pub start_period: Option<Duration>,
-    /// Between probes during the start period; 5 s.
+    /// The time between probes during the start period. Defaults to 5 s.
     pub start_interval: Option<Duration>,
 }
 
 impl Healthcheck {
-    /// The check that overrides an image's with nothing.
+    /// Returns a configuration that disables the image's health check.
     pub fn disabled() -> Self {
         Healthcheck { test: vec!["NONE".into()], ..Default::default() }
     }
 }
 
-/// Bounds of a container's stored output.
+/// Size limits for a container's log.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LogLimits {
-    /// Bytes per file.
+    /// The maximum size of one log file, in bytes.
     pub max_size: u64,
-    /// Files kept.
+    /// The maximum number of log files.
     pub max_files: u32,
 }
 
 impl Default for LogLimits {
-    // 5 x 20 MiB: a runaway container can take 100 MiB of disk, not all of it.
+    // Five files of 20 MiB limit a runaway container to 100 MiB, so it can't fill the disk.
     fn default() -> Self {
         LogLimits { max_size: 20 << 20, max_files: 5 }
     }
@@ -217,18 +218,18 @@ impl Default for LogLimits {
 /// A container's network namespace.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub enum Network {
-    /// A new one, empty but for `lo`, which is up.
+    /// A new namespace that contains only `lo`, which is up.
     #[default]
     New,
-    /// The daemon's own.
+    /// The daemon's network namespace.
     Host,
-    /// That of a container which runs at the start (its id, name or unique id prefix): with its host name, /etc/hosts and
-    /// /etc/resolv.conf.
+    /// The namespace of another container, given by ID, name or unique ID prefix. That container must be running when
+    /// this one starts. Its hostname, `/etc/hosts` and `/etc/resolv.conf` are shared too.
     Container(String),
 }
 
 impl ContainerConfig {
-    /// Refuses what cannot be meant, before anything is created.
+    /// Validates the configuration without creating anything.
     pub fn validate(&self) -> Result<()> {
         if let Some(id) = &self.id
             && (id.len() != 64 || !id.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')))
@@ -246,7 +247,7 @@ impl ContainerConfig {
         }
         let strings = self.env.iter().chain(self.cmd.iter().flatten()).chain(self.entrypoint.iter().flatten());
         if strings.clone().any(|s| s.contains('\0')) {
-            return Err(Error::invalid("command and environment must not hold NUL bytes"));
+            return Err(Error::invalid("command and environment must not contain NUL bytes"));
         }
         if strings.map(|s| s.len()).sum::<usize>() > 1 << 20 {
             return Err(Error::invalid("command and environment together exceed 1 MiB"));
@@ -263,7 +264,7 @@ impl ContainerConfig {
             )));
         }
         if self.hostname.as_ref().is_some_and(|h| h.len() > 63 || h.contains(['/', ' ', '\n'])) {
-            return Err(Error::invalid("invalid hostname: at most 63 characters, no blanks or slashes"));
+            return Err(Error::invalid("invalid hostname: use at most 63 characters, without spaces or slashes"));
         }
         let mut targets = std::collections::BTreeSet::new();
         for m in &self.mounts {
@@ -290,11 +291,11 @@ impl ContainerConfig {
         if let Some(h) = &self.healthcheck {
             let short = |d: Option<Duration>| d.is_some_and(|d| !d.is_zero() && d < Duration::from_millis(1));
             if short(h.interval) || short(h.timeout) || short(h.start_period) || short(h.start_interval) {
-                return Err(Error::invalid("a health check's times cannot be less than 1ms"));
+                return Err(Error::invalid("health check durations cannot be less than 1ms"));
             }
         }
         if self.log.max_files == 0 || self.log.max_size < 4096 {
-            return Err(Error::invalid("log limits: at least one file of at least 4096 bytes"));
+            return Err(Error::invalid("invalid log limits: allow at least one file of at least 4096 bytes"));
         }
         Ok(())
     }

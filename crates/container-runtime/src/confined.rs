@@ -1,4 +1,5 @@
-//! Opening paths that strangers wrote (an image's, a container's) with a directory of ours as `/`: no link leads out.
+//! Opens untrusted paths (from an image or a container) with a given directory as `/`, so that symlinks can't escape
+//! it.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -8,11 +9,11 @@ use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::stat::Mode;
 use nix::sys::statfs::fstatfs;
 
-/// Whenever anything is renamed or mounted on the machine while the kernel follows a `..`, it is not sure to have stayed
-/// inside, and asks to try again (openat2(2), EAGAIN). One try takes microseconds.
+/// The retry limit for `EAGAIN`. openat2(2) returns it if a rename or mount happens anywhere on the machine while the
+/// kernel resolves `..`, because the kernel can't then rule out an escape. Each attempt takes microseconds.
 const TRIES: u32 = 10_000;
 
-/// Opens `path` as if `root` were `/`. `mode` is for files that are made.
+/// Opens `path` as if `root` were `/`. `mode` applies to newly created files.
 pub(crate) fn open(root: impl AsFd, path: &(impl NixPath + ?Sized), flags: OFlag, mode: Mode) -> nix::Result<OwnedFd> {
     let how = OpenHow::new()
         .flags(flags | OFlag::O_CLOEXEC)
@@ -27,7 +28,7 @@ pub(crate) fn open(root: impl AsFd, path: &(impl NixPath + ?Sized), flags: OFlag
     }
 }
 
-/// File systems whose files are the kernel's own doing (`statfs(2)` has their numbers).
+/// The `statfs(2)` magic numbers of kernel pseudo-filesystems.
 const KERNELS: [i64; 15] = [
     0x9fa0,      // proc
     0x6265_6572, // sysfs
@@ -46,10 +47,10 @@ const KERNELS: [i64; 15] = [
     0x1cd1,      // devpts
 ];
 
-/// Whether what is in a folder is data. The kernel's files do what a daemon may do, and not only what those may who bind them into
-/// a container and have them copied.
+/// Returns whether a directory holds ordinary data, as opposed to being on a kernel pseudo-filesystem. Copying kernel
+/// files would access them with the daemon's privileges, not those of the user who bind-mounted them into a container.
 pub(crate) fn has_data(folder: impl AsFd) -> bool {
-    #[allow(clippy::unnecessary_cast)] // of another size elsewhere
+    #[allow(clippy::unnecessary_cast)] // the type's size depends on the target
     fstatfs(folder).is_ok_and(|stat| !KERNELS.contains(&(stat.filesystem_type().0 as i64)))
 }
 

@@ -1,4 +1,4 @@
-//! Descriptors as the kernel numbers them: taking those that it makes, and letting go of those that a fork has copied.
+//! Helpers for raw file descriptors: taking ownership of new ones, and closing those inherited across a fork.
 
 use std::ffi::c_long;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};
@@ -6,14 +6,15 @@ use std::os::fd::{FromRawFd, OwnedFd, RawFd};
 use nix::errno::Errno;
 use nix::libc;
 
-/// The answer of a system call that makes a descriptor.
+/// Converts the return value of a system call that creates a file descriptor into an `OwnedFd`.
 pub(crate) fn made(answer: c_long) -> nix::Result<OwnedFd> {
     let number = RawFd::try_from(Errno::result(answer)?).map_err(|_| Errno::EBADF)?;
-    // SAFETY: the kernel just made this descriptor for us alone.
+    // SAFETY: the kernel has just created this descriptor, so nothing else owns it.
     Ok(unsafe { OwnedFd::from_raw_fd(number) })
 }
 
-/// Closes the other files of this process: a fork, whose copies somebody may wait for to close, or must not see.
+/// Closes all file descriptors except `keep`. Call this in a forked child, whose inherited descriptors could leak or
+/// keep another process waiting for them to close.
 pub fn close_all_but(keep: &[RawFd]) {
     let mut keep: Vec<u32> = keep.iter().filter_map(|fd| u32::try_from(*fd).ok()).collect();
     keep.sort_unstable();
@@ -28,7 +29,7 @@ pub fn close_all_but(keep: &[RawFd]) {
 }
 
 fn close_range(from: u32, to: u32) {
-    // SAFETY: closes descriptors whose owners were copied by fork and are never run again in this process.
+    // SAFETY: the objects that own these descriptors were copied by `fork` and are never used again in this process.
     unsafe {
         libc::syscall(libc::SYS_close_range, from, to, 0);
     }

@@ -1,15 +1,15 @@
-//! How much room files take.
+//! Measures disk usage.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// Files that are looked at: whoever fills a container with more is told a smaller size, and holds up nobody.
+/// The maximum number of files to visit. Larger trees are under-reported, so that they can't stall the daemon.
 const MOST: usize = 1_000_000;
 
-/// The bytes of all files below a folder, as their lengths tell; a file with several names counts once. What cannot be read
-/// counts nothing.
+/// Returns the total apparent size of all files under a directory. Hard-linked files count once, and unreadable entries
+/// are skipped.
 pub fn bytes_below(folder: &Path) -> u64 {
     let mut folders = vec![folder.to_owned()];
     let (mut bytes, mut seen, mut looked) = (0_u64, BTreeSet::new(), 0);

@@ -1,5 +1,7 @@
-//! Small state files that are either whole or detectably broken: a checksum line, then JSON, written beside
-//! and renamed into place. Leaves out locking: each file has one writer (daemon or shim).
+//! Small checksummed state files that are replaced atomically.
+//!
+//! A file is a checksum line followed by JSON. It is written to a temporary file and renamed into place. There is no
+//! locking, because each file has a single writer (the daemon or a shim).
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -11,17 +13,18 @@ use sha2::{Digest, Sha256};
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::hex;
 
-/// Nothing we store is near this; a larger file is damage, not data.
+/// The maximum file size. Real state files are far smaller, so a larger one is treated as corrupt.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Writes `value` so that the death of any process leaves the old content or the new. After a power cut it may also
-/// be broken, which [`read`] then tells: a container's state is worth nothing once its machine has stopped, and
-/// waiting for the disk would double the time that a container takes to start.
+/// Writes `value` atomically, so that a process crash leaves either the old or the new content.
+///
+/// The file isn't synced, so a power failure can corrupt it, which [`read`] detects. Container state is useless once
+/// the machine has stopped, and syncing would double a container's startup time.
 pub fn write<T: Serialize>(path: &Path, value: &T) -> Result<()> {
     replace(path, value, false)
 }
 
-/// The same, and it waits for the disk: after a return the new content survives a power cut.
+/// Like `write`, but syncs to disk, so that the new content survives a power failure.
 pub(crate) fn write_synced<T: Serialize>(path: &Path, value: &T) -> Result<()> {
     replace(path, value, true)
 }
@@ -46,7 +49,7 @@ fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
     write().context(|| format!("writing {}", path.display()))
 }
 
-/// Reads what [`write`] wrote; `None` if the file does not exist.
+/// Reads and verifies a state file. Returns `None` if it doesn't exist.
 pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     let corrupt = |why: String| Error::new(Kind::Corrupt, format!("{} is damaged: {why}", path.display()));
     match fs::metadata(path) {
@@ -60,7 +63,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
         return Err(corrupt("no checksum line".into()));
     };
     let (sum, body) = (&bytes[..split], &bytes[split + 1..]);
-    // networks of before, and what earlier versions kept of containers apart, have a CRC-32 there
+    // Network files and separate container metadata files from earlier versions use a CRC-32 checksum.
     let expected = match sum.len() {
         8 => format!("{:08x}", crc32fast::hash(body)),
         _ => hex(&Sha256::digest(body)),
@@ -71,7 +74,7 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     serde_json::from_slice(body).map(Some).map_err(|e| corrupt(e.to_string()))
 }
 
-/// Nanoseconds since 1970 by the machine's clock.
+/// Returns the system time in nanoseconds since the Unix epoch.
 pub fn now_nanos() -> i64 {
     std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |d| d.as_nanos() as i64)
 }
@@ -99,7 +102,7 @@ mod tests {
     fn a_file_below_a_crc_is_read_as_well() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.network");
-        // `printf '[1,2,3]' | gzip -c | tail -c 8 | od -t x4` says so
+        // The checksum comes from `printf '[1,2,3]' | gzip -c | tail -c 8 | od -t x4`.
         fs::write(&path, "fd6db3e9\n[1,2,3]").unwrap();
         assert_eq!(read::<Vec<u32>>(&path).unwrap(), Some(vec![1, 2, 3]));
         fs::write(&path, "fd6db3e9\n[1,2,4]").unwrap();

@@ -1,6 +1,6 @@
-//! How a later list of environment variables overrides an earlier one.
+//! Merges lists of environment variables.
 
-/// Merges `over` into `base`: `NAME=value` replaces or adds, `NAME` alone removes.
+/// Merges `over` into `base`. `NAME=value` sets a variable, and a bare `NAME` removes it.
 pub(crate) fn merge(base: &mut Vec<String>, over: &[String]) {
     for entry in over {
         let name = entry.split('=').next().unwrap_or(entry);

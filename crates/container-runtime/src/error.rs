@@ -1,5 +1,5 @@
-//! What can go wrong, said so that a caller can choose an HTTP status and a reader can act.
-//! Leaves out the wording of the HTTP answer: `engine-api` maps [`Kind`] to a status in one place.
+//! The runtime's error type. Each error has a message for the user and a [`Kind`], which `engine-api` maps to an HTTP
+//! status.
 
 use std::io;
 
@@ -10,39 +10,39 @@ use image_reference::ReferenceError;
 pub enum Kind {
     /// The named container, image or exec does not exist (404).
     NotFound,
-    /// The request clashes with the present state: name taken, image in use, not running (409).
+    /// The request conflicts with the current state, such as a name or image in use or a stopped container (409).
     Conflict,
-    /// The thing is there and not the user's to change or take (403).
+    /// The object exists, but the user may not modify or take it (403).
     Forbidden,
-    /// The request itself is wrong (400).
+    /// The request is invalid (400).
     InvalidArgument,
     /// The program to run does not exist in the container (exit code 127).
     CommandNotFound,
-    /// The program to run may not be executed (exit code 126).
+    /// The program to run is not executable (exit code 126).
     CommandNotExecutable,
-    /// This machine or this mode cannot do it (501 or 500).
+    /// The operation is not supported on this machine or in this mode (501 or 500).
     Unsupported,
-    /// Stored state fails its checksum.
+    /// Stored state failed its checksum.
     Corrupt,
-    /// The machine failed: disk, kernel, shim (500).
+    /// A disk, kernel or shim failure (500).
     Internal,
 }
 
-/// An error of the runtime: a class and a message that names what, where and, if known, the remedy.
+/// A runtime error: a kind, and a message that says what failed and, if known, how to fix it.
 #[derive(Debug, Clone, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[error("{message}")]
 pub struct Error {
-    /// The class.
+    /// The kind of error.
     pub kind: Kind,
     /// The message.
     pub message: String,
 }
 
-/// The crate's result.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
 impl Error {
-    /// An error of `kind` with a finished message.
+    /// Creates an error from a kind and a complete message.
     pub fn new(kind: Kind, message: impl Into<String>) -> Self {
         Error { kind, message: message.into() }
     }
@@ -63,7 +63,7 @@ impl Error {
         Self::new(Kind::Internal, message)
     }
 
-    /// The exit code that `docker run` shows for a start that failed thus.
+    /// Returns the exit code that `docker run` uses when a start fails with this error.
     pub fn exit_code(&self) -> i32 {
         match self.kind {
             Kind::CommandNotFound => 127,
@@ -79,10 +79,10 @@ impl From<ReferenceError> for Error {
     }
 }
 
-/// Adds "what was being done" to an I/O error. Disk-full and out-of-memory keep their own words, since the
-/// reader must act on them whatever was being done.
+/// Adds context to an I/O error. Disk-full and out-of-memory errors get an extra hint, because the user has to act on
+/// them regardless of which operation failed.
 pub(crate) trait Context<T> {
-    /// Wraps the error with the activity that failed.
+    /// Prefixes the error with the operation that failed.
     fn context(self, what: impl FnOnce() -> String) -> Result<T>;
 }
 
@@ -91,7 +91,7 @@ impl<T, E: Into<io::Error>> Context<T> for std::result::Result<T, E> {
         self.map_err(|e| {
             let e: io::Error = e.into();
             let hint = match e.raw_os_error() {
-                Some(28) => " (the disk is full: free space where the state directory lies)",
+                Some(28) => " (the disk is full: free up space on the state directory's filesystem)",
                 Some(12) => " (out of memory)",
                 _ => "",
             };

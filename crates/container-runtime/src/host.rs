@@ -1,7 +1,11 @@
-//! The host of a node's containers, where the daemon is apart from it: in user, mount and pid namespaces above the host's, so that
-//! nobody there can reach it. They share the network. Whoever makes the host tells the daemon of it by the variable [`HOST`].
+//! The host that a node's containers run on, for a daemon that is isolated from it.
 //!
-//! What people name (the folder to bind, a volume) is looked up there, where their links lead nowhere else.
+//! The daemon runs in user, mount and PID namespaces above the host's, so that processes on the host can't reach it.
+//! Both share the network namespace. The process that creates the host identifies it to the daemon through the [`HOST`]
+//! variable.
+//!
+//! User-supplied paths, such as bind mount sources and volumes, are resolved on the host, so that symlinks can't escape
+//! it.
 
 use std::os::fd::OwnedFd;
 
@@ -13,62 +17,62 @@ use serde::{Deserialize, Serialize};
 use crate::descriptor;
 use crate::error::{Context, Error, Result};
 
-/// The variable that holds the number of the host's first process, in the daemon's pid namespace. Without it the daemon is on
-/// the host itself.
+/// The environment variable that holds the PID of the host's init process, in the daemon's PID namespace. If it is
+/// unset, the daemon runs directly on the host.
 pub const HOST: &str = "SWARMLAB_HOST";
 
-/// A process by a descriptor: it can be read once the process has ended, and `setns` takes the process's namespaces by it.
+/// Opens a pidfd. It becomes readable when the process exits, and can be passed to `setns` to join its namespaces.
 ///
 /// # Errors
-/// `ESRCH` when there is no such process.
+/// Returns `ESRCH` if the process doesn't exist.
 pub fn open_process(pid: i32) -> nix::Result<OwnedFd> {
-    // SAFETY: a system call without pointers.
+    // SAFETY: this system call takes no pointers.
     descriptor::made(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
 }
 
-/// A host below the daemon's namespaces.
+/// A host whose namespaces are nested inside the daemon's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     first: i32,
 }
 
 impl Host {
-    /// What [`HOST`] says.
+    /// Returns the host named by [`HOST`], if the variable is set.
     pub fn from_environment() -> Option<Self> {
         std::env::var(HOST).ok()?.parse().ok().map(|first| Self { first })
     }
 
-    /// The file of its user namespace.
+    /// Returns the path of the host's user namespace.
     pub fn users(self) -> std::path::PathBuf {
         format!("/proc/{}/ns/user", self.first).into()
     }
 
-    /// For `setns`. The number is not another process's by now: without its first process the whole node ends.
+    /// Opens a pidfd for `setns`. The PID can't have been reused, because the whole node stops when this process exits.
     pub(crate) fn open(self) -> nix::Result<OwnedFd> {
         open_process(self.first)
     }
 
-    /// Does something where paths are the host's, with the daemon's powers.
+    /// Runs `work` in the host's mount namespace, with the daemon's privileges.
     ///
     /// # Errors
-    /// When the host has gone.
+    /// Fails if the host no longer exists.
     pub fn on<T: Send>(self, work: impl FnOnce() -> T + Send) -> Result<T> {
         let there = || -> nix::Result<T> {
             let host = self.open()?;
-            // root and working directory are usually all threads'
+            // Threads share their root and working directory by default, so unshare them first.
             unshare(CloneFlags::CLONE_FS)?;
             setns(host, CloneFlags::CLONE_NEWNS)?;
             Ok(work())
         };
         std::thread::scope(|scope| scope.spawn(there).join())
-            .map_err(|_| Error::internal("what was to be done on the host panicked"))?
-            .context(|| "looking at the node's host".into())
+            .map_err(|_| Error::internal("the thread running in the host's mount namespace panicked"))?
+            .context(|| "entering the host's mount namespace".into())
     }
 
-    /// The number there of a process that is `pid` to the daemon: the one that people know.
+    /// Translates `pid` from the daemon's PID namespace to the host's, which is the one that users see.
     pub fn number_of(self, pid: i32) -> i32 {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-        // from the reader's namespace inwards
+        // `NSpid` lists the PIDs from the reader's namespace inwards.
         let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
         numbers.split_whitespace().nth(1).and_then(|number| number.parse().ok()).unwrap_or(pid)
     }
@@ -80,14 +84,15 @@ impl Host {
             .find(|pid| *pid != number && self.number_of(*pid) == number)
     }
 
-    /// Takes a forked process's children to the host. It itself keeps the daemon's files in sight, which nobody there may do by
-    /// looking into it.
+    /// Joins the host's user, PID and IPC namespaces in a forked process, so that its children run on the host. The
+    /// process itself can still see the daemon's files, so it is made non-dumpable to keep the host from inspecting it.
     pub(crate) fn enter(self) -> nix::Result<()> {
         nix::sys::prctl::set_dumpable(false)?;
         setns(self.open()?, CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC)
     }
 
-    /// In such a child: gives it mounts of its own, locked for whoever inherits them, and the host's processes.
+    /// Call this in a child created after `enter`. It creates a mount namespace, whose mounts are locked for any
+    /// process that inherits them, and mounts the host's `/proc`.
     pub(crate) fn settle() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
@@ -95,7 +100,8 @@ impl Host {
     }
 }
 
-/// The process that Docker on this node tells by this number, as this process knows it; none where it has ended.
+/// Translates a PID reported by Docker on this node into the caller's PID namespace. Returns `None` if the process has
+/// exited.
 pub fn process(known_as: i32) -> Option<i32> {
     match Host::from_environment() {
         Some(host) => host.process(known_as),
@@ -103,7 +109,7 @@ pub fn process(known_as: i32) -> Option<i32> {
     }
 }
 
-/// [`Host::on`], or here where there is no such host.
+/// Runs `work` through [`Host::on`], or directly if there is no separate host.
 pub fn on_host<T: Send>(host: Option<Host>, work: impl FnOnce() -> T + Send) -> Result<T> {
     match host {
         Some(host) => host.on(work),

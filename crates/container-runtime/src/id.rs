@@ -1,4 +1,4 @@
-//! Ids of containers, and the digits that they and digests are made of.
+//! Container IDs, and hexadecimal encoding for IDs and digests.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 
-/// 64 hexadecimal digits.
+/// A container ID of 64 hexadecimal digits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Default)]
 pub struct ContainerId(String);
 
@@ -15,12 +15,12 @@ impl ContainerId {
         ContainerId(id)
     }
 
-    /// The digits.
+    /// Returns the full ID.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The first twelve digits, as Docker shows them.
+    /// Returns the first 12 digits, which is the short form that Docker shows.
     pub fn short(&self) -> &str {
         self.0.get(..12).unwrap_or(&self.0)
     }
@@ -32,7 +32,7 @@ impl fmt::Display for ContainerId {
     }
 }
 
-/// 64 random hexadecimal digits. Fails only where the system gives no randomness.
+/// Returns 64 random hexadecimal digits. Fails only if the system's random source is unavailable.
 pub fn random_id() -> Result<String> {
     use std::io::Read;
     let mut bytes = [0; 32];
@@ -42,7 +42,7 @@ pub fn random_id() -> Result<String> {
     Ok(hex(&bytes))
 }
 
-/// Lower-case hexadecimal.
+/// Encodes bytes as lowercase hexadecimal.
 pub fn hex(bytes: &[u8]) -> String {
     use std::fmt::Write;
     bytes.iter().fold(String::with_capacity(bytes.len() * 2), |mut s, b| {

@@ -1,28 +1,31 @@
-//! Containers and images on one machine: what `container-engine` drives, with or without root.
+//! A container runtime and image store for one machine, with or without root. `container-engine` is built on it.
 //!
-//! # The order of calls
+//! # Call order
 //!
-//! 1. [`Runtime::create`] writes a record. Nothing runs; the image must exist.
-//! 2. [`Runtime::set_up`] starts the container's shim. When it returns, the container's namespaces exist and a
-//!    process (its pid is returned, in the daemon's pid namespace) waits inside, with the root filesystem mounted
-//!    and the program checked. **Now** the caller moves interfaces into `/proc/PID/ns/net` (where `lo` is up
-//!    already) and calls [`Runtime::set_hosts`] and [`Runtime::set_name_service`] with what it learnt.
-//! 3. [`Runtime::start`] lets the program run; it is set up first if nobody did that. When it returns, the program has
-//!    been executed, or the error says why not (then the container is back where `create` left it).
-//! 4. [`Runtime::stop`], [`Runtime::kill`], or the program ends by itself; [`Runtime::wait`] and the events tell.
-//! 5. `set_up` and `start` again (same writable layer, new namespaces), or [`Runtime::remove`].
+//! 1. [`Runtime::create`] writes the container's record. The image must exist. Nothing runs yet.
+//! 2. [`Runtime::set_up`] starts the container's shim and returns the init PID in the daemon's PID namespace. The
+//!    namespaces exist, the root filesystem is mounted, the command has been checked, and the init process is waiting.
+//!    **At this point** the caller moves interfaces into `/proc/PID/ns/net` (where `lo` is already up), and calls
+//!    [`Runtime::set_hosts`] and [`Runtime::set_name_service`] with the resulting addresses.
+//! 3. [`Runtime::start`] executes the command, calling `set_up` first if necessary. If that fails, the container
+//!    returns to the created state.
+//! 4. The container exits by itself, or through [`Runtime::stop`] or [`Runtime::kill`]. [`Runtime::wait`] and the event
+//!    listener report the exit.
+//! 5. Call `set_up` and `start` again (same writable layer, new namespaces), or [`Runtime::remove`].
 //!
-//! # Who does what
+//! # Process model
 //!
-//! The daemon keeps no pipe and no process of a container: each has a [`shim`], a process of its own that
-//! survives the daemon. [`Runtime::open`] finds shims and finished containers again from the state directory.
-//! A shim inherits `/dev/null` as input, a pipe for one line as output, `shim.log` as error output, an empty
-//! environment, and the daemon's namespaces and cgroup; nothing else. The container inherits its own three
-//! streams and the environment of its configuration.
+//! The daemon owns none of a container's pipes or processes. Each container has a [`shim`], a separate process that
+//! outlives the daemon. [`Runtime::open`] rediscovers shims and exited containers from the state directory.
 //!
-//! Nothing polls: state changes arrive through the listener of [`Runtime::open`] and [`Runtime::wait`].
+//! A shim gets `/dev/null` as stdin, a pipe for a single status line as stdout, `shim.log` as stderr, an empty
+//! environment, and the daemon's namespaces and cgroup. It inherits nothing else. The container gets only its own three
+//! streams and its configured environment.
 //!
-//! Leaves out networks, volumes' lifecycle, registries, restart policies and the Docker API's JSON.
+//! There is no polling. State changes are delivered through the listener passed to [`Runtime::open`] and through
+//! [`Runtime::wait`].
+//!
+//! Networks, volume management, registries, restart policies and the Docker API's JSON are implemented in other crates.
 
 mod caps;
 pub mod config;
@@ -71,7 +74,7 @@ pub use id::{ContainerId, hex, random_id};
 pub use log::Stream;
 pub use resolution::{NameService, Resolution, own_hosts, resolution};
 
-// A panic elsewhere does not make these tables wrong: each is changed in one step.
+// Ignore poisoning. Each table is updated in a single step, so a panic can't leave it inconsistent.
 pub(crate) fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,9 +1,10 @@
-//! A container's stored output: files of records in order of time, bounded by rotation.
+//! Stores a container's output as timestamped records in rotated files.
 //!
-//! A record is a 16-byte header (magic, stream, flags, length, nanoseconds) and the bytes of one line, or of a part
-//! of a line longer than 16 KiB. Files are numbered upwards and the oldest are deleted, so nothing is ever renamed
-//! under a reader. Each run of the container begins a new file: a record cut short by a crash can only be the
-//! last of its file. Leaves out waiting for more: the shim tells followers when the log has grown.
+//! A record is a 16-byte header (magic, stream, flags, length, time in nanoseconds) followed by one line, or by part of
+//! a line longer than 16 KiB. Files have increasing numbers and the oldest are deleted, so a file is never renamed
+//! under a reader. Each run starts a new file, so a record truncated by a crash is always the last in its file.
+//!
+//! Readers don't wait for new data here. The shim notifies followers when the log grows.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -19,7 +20,7 @@ const HEADER: usize = 16;
 /// A line longer than this is stored in parts.
 const MAX_LINE: usize = 16 << 10;
 
-/// Which output a record came from.
+/// The output stream that a record came from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Stream {
@@ -32,17 +33,17 @@ pub enum Stream {
 /// One stored line, or part of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Where it came from.
+    /// The stream that the line was written to.
     pub stream: Stream,
-    /// Nanoseconds since 1970.
+    /// The time of the write, in nanoseconds since the Unix epoch.
     pub at: i64,
     /// The bytes, with the newline if the line is complete.
     pub bytes: Vec<u8>,
-    /// More of the same line follows.
+    /// Whether the line continues in a later entry.
     pub partial: bool,
 }
 
-/// The shim's side.
+/// Writes a container's log. Used by the shim.
 pub(crate) struct LogWriter {
     dir: PathBuf,
     seq: u32,
@@ -55,7 +56,7 @@ pub(crate) struct LogWriter {
 
 impl LogWriter {
     pub(crate) fn open(dir: &Path, limits: LogLimits) -> Result<LogWriter> {
-        fs::create_dir_all(dir).context(|| format!("making {}", dir.display()))?;
+        fs::create_dir_all(dir).context(|| format!("creating {}", dir.display()))?;
         let seq = files(dir).last().map_or(1, |s| s + 1);
         let file = create(dir, seq).context(|| format!("opening a log in {}", dir.display()))?;
         let mut w =
@@ -64,8 +65,8 @@ impl LogWriter {
         Ok(w)
     }
 
-    /// Stores all complete lines of `bytes`; the rest waits for its newline or for [`LogWriter::flush`].
-    /// Returns whether anything was stored.
+    /// Stores the complete lines in `bytes` and buffers the rest until a newline or [`LogWriter::flush`]. Returns
+    /// whether anything was stored.
     pub(crate) fn write(&mut self, stream: Stream, mut bytes: &[u8], now: i64) -> std::io::Result<bool> {
         let slot = stream as usize - 1;
         let mut stored = false;
@@ -83,7 +84,7 @@ impl LogWriter {
         Ok(stored)
     }
 
-    /// Stores unfinished lines, at the end.
+    /// Stores any incomplete lines. Call this when the container exits.
     pub(crate) fn flush(&mut self, now: i64) -> std::io::Result<()> {
         for slot in 0..2 {
             if !self.pending[slot].is_empty() {
@@ -101,7 +102,7 @@ impl LogWriter {
             self.size = 0;
             self.prune();
         }
-        // One write per record: a reader sees whole records, and only a crash can cut one short.
+        // Use one write per record, so that readers see whole records and only a crash can truncate one.
         self.record.clear();
         self.record.extend_from_slice(&[MAGIC, slot as u8 + 1, if partial { PARTIAL } else { 0 }, 0]);
         self.record.extend_from_slice(&(len as u32).to_le_bytes());
@@ -140,7 +141,7 @@ fn files(dir: &Path) -> Vec<u32> {
     all
 }
 
-/// The daemon's side: reads on from where it was, across files.
+/// Reads a container's log across files, keeping its position between calls. Used by the daemon.
 pub(crate) struct LogReader {
     dir: PathBuf,
     current: Option<(u32, BufReader<File>, u64)>,
@@ -151,7 +152,7 @@ impl LogReader {
         LogReader { dir: dir.into(), current: None }
     }
 
-    /// The next record, or `None` if there is no further whole one now.
+    /// Returns the next record, or `None` if no complete record is available yet.
     pub(crate) fn next(&mut self) -> Result<Option<LogEntry>> {
         self.read(true)
     }
@@ -171,7 +172,7 @@ impl LogReader {
                     return Ok(Some(entry));
                 }
                 None => {
-                    // Step back over a part of a record, then on to the next file if there is one.
+                    // Seek back over any partial record, then move to the next file if there is one.
                     let back = *offset;
                     file.seek(SeekFrom::Start(back)).context(|| "reading logs".into())?;
                     if !self.advance(seq)? {
@@ -189,17 +190,17 @@ impl LogReader {
                     self.current = Some((seq, BufReader::with_capacity(32 << 10, f), 0));
                     return Ok(true);
                 }
-                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {} // rotated away meanwhile
+                Err(e) if e.kind() == std::io::ErrorKind::NotFound => {} // deleted by rotation since it was listed
                 Err(e) => return Err(e).context(|| "opening a log".into()),
             }
         }
         Ok(false)
     }
 
-    /// Skips to the last `lines` lines among those that `keep` accepts.
+    /// Returns a reader positioned at the last `lines` lines that `keep` accepts.
     pub(crate) fn tail(dir: &Path, lines: usize, keep: impl Fn(&LogEntry) -> bool) -> Result<LogReader> {
         let mut scan = LogReader::open(dir);
-        // The starts of the last `lines` + 1 lines; memory is bounded by what was asked for, not by the log.
+        // Track only the start offsets of the last `lines` lines, so that memory use doesn't grow with the log.
         let mut starts: VecDeque<(u32, u64)> = VecDeque::new();
         let mut inside = [false; 2];
         loop {
@@ -212,7 +213,7 @@ impl LogReader {
             }
             let slot = entry.stream as usize - 1;
             if !inside[slot] && lines > 0 {
-                // A record that opened a new file starts at that file's beginning.
+                // The first record of a new file starts at offset 0 of that file.
                 let now = scan.current.as_ref().map_or(0, |(s, _, _)| *s);
                 let start = here.filter(|(s, _)| *s == now).unwrap_or((now, 0));
                 if starts.len() == lines {
@@ -223,7 +224,7 @@ impl LogReader {
             inside[slot] = entry.partial;
         }
         match starts.front() {
-            None => Ok(scan), // at the end: only what comes
+            None => Ok(scan), // The reader is at the end, so it only returns new lines.
             Some((seq, offset)) => {
                 let mut f = File::open(path(dir, *seq)).context(|| "opening a log".into())?;
                 f.seek(SeekFrom::Start(*offset)).context(|| "opening a log".into())?;
@@ -289,7 +290,7 @@ mod tests {
         let mut r = LogReader::open(d.path());
         assert_eq!(all(&mut r), ["err\n", "one\n", "two\n", "last"]);
         w.write(Stream::Stdout, b"more\n", 5).unwrap();
-        assert_eq!(all(&mut r), ["more\n"], "a reader goes on from where it was");
+        assert_eq!(all(&mut r), ["more\n"], "a reader resumes from its last position");
     }
 
     #[test]

@@ -1,17 +1,16 @@
-//! What a process needed only to start, given back to the kernel. There is one shim for every container and three processes for
-//! every node: what each keeps counts many times.
+//! Releases memory that a process only needed during startup. Every container has a shim and every node has three
+//! processes, so retained memory adds up.
 
 use nix::libc;
 
-/// How deep a stack may have been, and how much of it below the caller stays.
+/// The size of the stack range to release, and the margin below the caller's frame that is kept.
 const DEPTH: usize = 512 << 10;
 const KEPT: usize = 16 << 10;
 
-/// Returns the heap's free pages, and those that the main thread's stack no longer reaches. Does the latter only when called there.
-/// Takes some 0.1 ms.
+/// Returns free heap pages to the kernel. On the main thread, it also releases unused stack pages. Takes about 0.1 ms.
 pub fn give_back() {
     #[cfg(target_env = "gnu")]
-    // SAFETY: frees nothing that is in use, and may be called from any thread.
+    // SAFETY: `malloc_trim` only releases unused memory and is thread-safe.
     unsafe {
         libc::malloc_trim(0);
     }
@@ -25,8 +24,8 @@ fn give_back_stack() {
     let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten();
     let page = page.and_then(|size| usize::try_from(size).ok()).unwrap_or(64 << 10);
     let end = ((&raw const here).addr() - KEPT) & !(page - 1);
-    // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. Where the stack ends earlier
-    // there is nothing mapped for another megabyte, the kernel's guard gap, and it says ENOMEM.
+    // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. If the range extends past the
+    // stack, it only reaches the kernel's unmapped 1 MB guard gap, and the call returns `ENOMEM`.
     unsafe { libc::madvise((end - DEPTH) as *mut libc::c_void, DEPTH, libc::MADV_DONTNEED) };
 }
 
@@ -35,14 +34,14 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// What is no file's, in KiB.
+    /// Returns the process's anonymous resident memory in KiB.
     fn resident() -> usize {
         let rollup = std::fs::read_to_string("/proc/self/smaps_rollup").unwrap();
         let line = rollup.lines().find(|line| line.starts_with("Anonymous:")).unwrap();
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
-    /// A child, as tests run in threads: only the main one has its stack seen to.
+    /// Runs in a forked child, because tests run on threads and only the main thread's stack is released.
     #[test]
     fn a_process_gives_back_what_only_its_start_needed() {
         #[inline(never)]
@@ -61,7 +60,7 @@ mod tests {
                 give_back();
                 let freed = before.saturating_sub(resident());
                 drop(last);
-                // SAFETY: ends the child without the test harness's exit.
+                // SAFETY: `_exit` ends the child without running the test harness's exit handlers.
                 unsafe { libc::_exit(i32::from(freed < 700)) }
             }
             nix::unistd::ForkResult::Parent { child } => {

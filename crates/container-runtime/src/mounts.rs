@@ -1,5 +1,5 @@
-//! Mounts by descriptor (Linux 5.12): each is made apart and then put in place. No name is looked up a second time on the way,
-//! so nobody can put a link there meanwhile. Leaves out what goes where.
+//! Wrappers for the descriptor-based mount API (Linux 5.12). Mounts are created detached and then attached. No path is
+//! resolved twice, which rules out symlink races. The callers decide what is mounted where.
 
 use std::ffi::{CStr, CString, c_char};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd, RawFd};
@@ -13,31 +13,31 @@ use nix::sys::stat::{SFlag, fstat};
 
 use crate::descriptor;
 
-/// What is mounted at a path and below it. It is attached nowhere at first, and is gone with this value if that stays so.
+/// A mount and its submounts. It starts out detached, and is unmounted on drop unless it has been attached.
 pub(crate) struct Tree(OwnedFd);
 
 impl Tree {
-    /// A copy of what is mounted at and below a path.
+    /// Recursively clones the mounts at a path.
     pub(crate) fn copy(path: &Path) -> nix::Result<Self> {
         let path = CString::new(path.as_os_str().as_bytes()).map_err(|_| Errno::ENOENT)?;
         open_tree(libc::AT_FDCWD, &path, 0)
     }
 
-    /// A copy of what is mounted at and below an open file or folder.
+    /// Recursively clones the mounts at an open file or directory.
     pub(crate) fn copy_of(path: impl AsFd) -> nix::Result<Self> {
         open_tree(path.as_fd().as_raw_fd(), c"", libc::AT_EMPTY_PATH.cast_unsigned())
     }
 
-    /// A new file system of a kind that needs no disk, with its own options; `attributes` are libc's `MOUNT_ATTR_...`.
+    /// Creates a filesystem that has no backing device, such as tmpfs. `attributes` is a set of `MOUNT_ATTR_*` flags.
     pub(crate) fn new(kind: &CStr, options: &[(&CStr, &str)], attributes: u64) -> nix::Result<Self> {
-        // SAFETY: the name lives through the call.
+        // SAFETY: the name outlives the call.
         let fresh = descriptor::made(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), libc::FSOPEN_CLOEXEC) })?;
         let tell = |command: libc::fsconfig_command, name: *const c_char, value: *const c_char| {
-            // SAFETY: both are null or texts that live through the call, as the command expects.
+            // SAFETY: each pointer is null or a C string that outlives the call, as the command requires.
             let told = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
             Errno::result(told).map(drop)
         };
-        // what `mount` shows as the device
+        // `mount` shows the source in its device column.
         tell(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
         for (name, value) in options {
             let value = CString::new(*value).map_err(|_| Errno::EINVAL)?;
@@ -45,26 +45,26 @@ impl Tree {
         }
         tell(libc::FSCONFIG_CMD_CREATE, null(), null())?;
         let (flags, attributes) = (libc::FSMOUNT_CLOEXEC, attributes as libc::c_uint);
-        // SAFETY: a call without pointers.
+        // SAFETY: this call takes no pointers.
         let made = unsafe { libc::syscall(libc::SYS_fsmount, fresh.as_raw_fd(), flags, attributes) };
         descriptor::made(made).map(Self)
     }
 
-    /// Puts it in place, over what is there.
+    /// Attaches the tree on top of `at`.
     pub(crate) fn attach(&self, at: impl AsFd) -> nix::Result<()> {
         let (tree, at, here) = (self.0.as_raw_fd(), at.as_fd().as_raw_fd(), c"".as_ptr());
         let flags = libc::MOVE_MOUNT_F_EMPTY_PATH | libc::MOVE_MOUNT_T_EMPTY_PATH;
-        // SAFETY: both paths are the empty one, which means the descriptors themselves.
+        // SAFETY: both paths are the empty C string, which refers to the descriptors themselves.
         let moved = unsafe { libc::syscall(libc::SYS_move_mount, tree, here, at, here, flags) };
         Errno::result(moved).map(drop)
     }
 
-    /// Whether it goes over a folder rather than a file.
+    /// Returns whether the root of the tree is a directory.
     pub(crate) fn is_folder(&self) -> nix::Result<bool> {
         Ok(kind(&self.0)? == SFlag::S_IFDIR)
     }
 
-    /// Whether it is a single device.
+    /// Returns whether the root of the tree is a device node.
     pub(crate) fn is_device(&self) -> nix::Result<bool> {
         Ok(matches!(kind(&self.0)?, SFlag::S_IFCHR | SFlag::S_IFBLK))
     }
@@ -82,19 +82,19 @@ impl From<Tree> for OwnedFd {
     }
 }
 
-/// `MS_PRIVATE`, which libc has as a number of another size on 32 bits.
+/// `MS_PRIVATE`, redefined because libc's constant has a different type on 32-bit targets.
 const PRIVATE: u64 = 1 << 18;
 
-/// How far a restriction goes.
+/// The mounts that a restriction applies to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// All mounts at and below the path, which from now on hear of no changes where they were copied from.
+    /// The mount and all its submounts. They also become private, so they stop receiving mount propagation.
     Below,
-    /// The mount at the path.
+    /// Only the mount at the path.
     Here,
 }
 
-/// Adds attributes, libc's `MOUNT_ATTR_...`, to those that mounts have.
+/// Adds `MOUNT_ATTR_*` flags to existing mounts.
 pub(crate) fn restrict(path: impl AsFd, attributes: u64, reach: Reach) -> nix::Result<()> {
     let (flags, propagation) = match reach {
         Reach::Below => (libc::AT_EMPTY_PATH | libc::AT_RECURSIVE, PRIVATE),
@@ -102,18 +102,18 @@ pub(crate) fn restrict(path: impl AsFd, attributes: u64, reach: Reach) -> nix::R
     };
     let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation, userns_fd: 0 };
     let (path, size) = (path.as_fd().as_raw_fd(), size_of_val(&change));
-    // SAFETY: the structure lives through the call and has the size that is told.
+    // SAFETY: the struct outlives the call and has the given size.
     let done = unsafe { libc::syscall(libc::SYS_mount_setattr, path, c"".as_ptr(), flags, &raw const change, size) };
     Errno::result(done).map(drop)
 }
 
-/// What a file is, among the kinds of which it can be but one.
+/// Returns the file type of an open file.
 pub(crate) fn kind(file: impl AsFd) -> nix::Result<SFlag> {
     Ok(SFlag::from_bits_truncate(fstat(file)?.st_mode) & SFlag::S_IFMT)
 }
 
 fn open_tree(at: RawFd, path: &CStr, flags: libc::c_uint) -> nix::Result<Tree> {
     let flags = flags | libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC | libc::AT_RECURSIVE.cast_unsigned();
-    // SAFETY: the path lives through the call.
+    // SAFETY: the path outlives the call.
     descriptor::made(unsafe { libc::syscall(libc::SYS_open_tree, at, path.as_ptr(), flags) }).map(Tree)
 }

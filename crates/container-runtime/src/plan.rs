@@ -1,17 +1,17 @@
-//! The daemon's instructions to a shim, and the files of a container's directory.
+//! The plan that the daemon passes to a shim, and the layout of a container's directory.
 //!
 //! ```text
-//! <state>/containers/<id>/
-//!   record.state   what was asked for, image, layers, past runs; what the runtime's caller keeps (daemon)
-//!   plan.json      this run: command, mounts, limits                   (daemon)
-//!   run.state      this run: shim's and init's pid with start times    (shim)
-//!   exit.state     how this run ended; absent while it runs            (shim; the daemon if the shim was killed)
-//!   shim.sock      control socket, while the shim lives                (shim)
-//!   rootfs/        where the container's overlay is mounted            (shim)
-//!   upper/ work/   the container's writable layer                      (overlayfs)
-//!   host/          what the container has of the node's files (mount points) (shim)
-//!   etc/           hosts, hostname, resolv.conf: bound into the container (daemon)
-//!   logs/          NNNNNN.log                                          (shim)
+//! <state>/containers/<id>/                                                           written by
+//!   record.state   configuration, image, layers, past runs, the caller's metadata    daemon
+//!   plan.json      command, mounts and limits of the current run                     daemon
+//!   run.state      PIDs and start times of the shim and the init process             shim
+//!   exit.state     exit status; absent while running                                 shim (daemon if the shim was killed)
+//!   shim.sock      control socket; exists while the shim is running                  shim
+//!   rootfs/        mount point of the overlay                                        shim
+//!   upper/ work/   the writable layer                                                overlayfs
+//!   host/          mount points for files from the node                              shim
+//!   etc/           hosts, hostname and resolv.conf, bind-mounted into the container  daemon
+//!   logs/          NNNNNN.log                                                        shim
 //! ```
 
 use std::collections::BTreeMap;
@@ -24,11 +24,11 @@ use crate::config::{LogLimits, Mount, Network, Resources, Ulimit};
 use crate::host::Host;
 use crate::powers::Powers;
 
-/// All that a shim needs to know.
+/// Everything that a shim needs to run a container.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Plan {
     pub id: String,
-    /// Directory of the image layers.
+    /// The directory that holds the image layers.
     pub layers_dir: PathBuf,
     /// Names in `layers_dir`, topmost first.
     pub layers: Vec<String>,
@@ -40,9 +40,9 @@ pub(crate) struct Plan {
     pub hostname: String,
     pub domainname: Option<String>,
     pub mounts: Vec<Mount>,
-    /// Bind the machine's own /usr and friends (built-in images).
+    /// Whether to bind-mount the machine's `/usr` and related paths, as built-in images require.
     pub machine_userland: bool,
-    /// The swarmlab binary, bound to [`crate::image::builtin::EXE`] if the image or `init` needs it.
+    /// The swarmlab binary, mounted at [`crate::image::builtin::EXE`] if the image or `init` needs it.
     pub exe: Option<PathBuf>,
     pub tty: bool,
     #[serde(default)]
@@ -58,15 +58,15 @@ pub(crate) struct Plan {
     pub sysctls: BTreeMap<String, String>,
     pub ulimits: Vec<Ulimit>,
     pub resources: Resources,
-    /// Path under the cgroup root; without one, `resources` are not enforced.
+    /// The cgroup path, relative to the cgroup root. If it is `None`, `resources` are not enforced.
     pub cgroup: Option<String>,
     pub oom_score_adj: Option<i32>,
     pub network: Network,
-    /// The network namespace of another container.
+    /// The path of another container's network namespace to join.
     #[serde(default)]
     pub network_path: Option<PathBuf>,
     pub powers: Powers,
-    /// Where the container is made, if not where the shim is.
+    /// The host to create the container on, or `None` to use the shim's own namespaces.
     #[serde(default)]
     pub host: Option<Host>,
     pub log: LogLimits,
@@ -81,7 +81,7 @@ pub(crate) struct RunState {
     pub started_at: Option<i64>,
 }
 
-/// Written by the shim when the container has ended.
+/// Written by the shim when the container exits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ExitState {
     pub code: i32,
@@ -90,7 +90,7 @@ pub(crate) struct ExitState {
     pub error: Option<String>,
 }
 
-/// A process that cannot be mistaken for a later one of the same number.
+/// A PID plus the process's start time, which protects against PID reuse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
     pub pid: i32,
@@ -99,10 +99,10 @@ pub(crate) struct ProcessId {
 }
 
 impl ProcessId {
-    /// The process of this number that lives now.
+    /// Returns the identity of the running process with this PID, if there is one.
     pub(crate) fn of(pid: i32) -> Option<ProcessId> {
         let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The second field is a name in brackets that may itself hold blanks and brackets.
+        // The second field is a name in parentheses, which may itself contain spaces and parentheses.
         let after = &stat[stat.rfind(')')? + 2..];
         if after.starts_with('Z') || after.starts_with('X') {
             return None;
@@ -111,13 +111,13 @@ impl ProcessId {
         Some(ProcessId { pid, start_time })
     }
 
-    /// Whether it still lives.
+    /// Returns whether the process is still running.
     pub(crate) fn alive(self) -> bool {
         ProcessId::of(self.pid) == Some(self)
     }
 }
 
-/// Names in a container's directory.
+/// The file names in a container's directory.
 pub(crate) struct Paths;
 
 impl Paths {
@@ -129,8 +129,8 @@ impl Paths {
     pub(crate) const SOCKET: &str = "shim.sock";
     pub(crate) const LOGS: &str = "logs";
 
-    /// Binds or connects through /proc/self/fd, since a socket's path may have only 107 bytes and a state
-    /// directory plus a 64-digit id easily has more.
+    /// Returns a short socket path that goes through `/proc/self/fd`. Socket paths are limited to 107 bytes, which a
+    /// state directory plus a 64-digit ID can easily exceed.
     pub(crate) fn short_socket(dir: &std::fs::File, name: &str) -> PathBuf {
         use std::os::fd::AsRawFd;
         PathBuf::from(format!("/proc/self/fd/{}/{}", dir.as_raw_fd(), name))

@@ -1,32 +1,32 @@
-//! Whose root the daemon is, and so what it may do.
+//! Detects whether the daemon is real root or root in a user namespace.
 
 use std::fs;
 
 use serde::{Deserialize, Serialize};
 
-/// Ids that images use.
+/// The number of user and group IDs that must be mapped to run ordinary images.
 const USERS: u32 = 1 << 16;
 
-/// Whose root a process is.
+/// The kind of root privilege that a process has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Powers {
-    /// The machine's.
+    /// Real root on the machine.
     Machine,
-    /// That of a user namespace which has further users.
+    /// Root in a user namespace that maps other users too.
     Namespace,
-    /// That of a user namespace in which there is nobody else.
+    /// Root in a user namespace that has no other usable users.
     Alone,
 }
 
 impl Powers {
-    /// This process.
+    /// Detects the privilege of the current process.
     pub fn ours() -> Self {
         let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
         Self::of(&read("uid_map"), &read("gid_map"), &read("setgroups"))
     }
 
     fn of(uid_map: &str, gid_map: &str, setgroups: &str) -> Self {
-        // the machine's has the identity mapping over all 2^32 - 1 ids
+        // The initial user namespace has an identity mapping for all 2^32 - 1 IDs.
         if uid_map.contains("4294967295") {
             return Self::Machine;
         }
@@ -38,18 +38,18 @@ impl Powers {
         }
     }
 
-    /// Whether it is root of a user namespace only.
+    /// Returns whether the process is root only within a user namespace.
     pub fn is_confined(self) -> bool {
         self != Self::Machine
     }
 
-    /// Whether files and processes can belong to others than root.
+    /// Returns whether files and processes can belong to users other than root.
     pub fn has_users(self) -> bool {
         self != Self::Alone
     }
 }
 
-/// The first id inside and the length of every range of a map.
+/// Parses an ID map into the first inner ID and the length of each range.
 fn mapped(map: &str) -> impl Iterator<Item = (u32, u32)> + '_ {
     map.lines().filter_map(|line| {
         let mut numbers = line.split_whitespace().filter_map(|number| number.parse().ok());

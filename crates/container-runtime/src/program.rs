@@ -1,4 +1,4 @@
-//! What a process of a container runs, and as whom. Leaves out how it gets there: see `shim::inside`.
+//! The command, environment and user of a container process. The process itself is set up in `shim::inside`.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,23 +7,23 @@ use crate::error::Result;
 use crate::plan::Plan;
 use crate::rootfs::User;
 
-/// The search path of a process whose environment names none.
+/// The `PATH` to use if the environment doesn't set one.
 pub(crate) const DEFAULT_PATH: &str = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// A program to run.
 #[derive(Debug, Clone)]
 pub(crate) struct Program {
-    /// Its name or path, and its arguments.
+    /// The program's name or path, followed by its arguments.
     pub args: Vec<String>,
     pub env: Vec<String>,
-    /// The directory it begins in.
+    /// The working directory.
     pub cwd: String,
     pub user: User,
     pub caps: Caps,
     pub no_new_privileges: bool,
-    /// With a terminal.
+    /// Whether to allocate a terminal.
     pub tty: bool,
-    /// The terminal's lines and columns.
+    /// The terminal size, as rows and columns.
     pub size: Option<(u16, u16)>,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct ExecSpec {
 }
 
 impl Program {
-    /// The container's own.
+    /// Returns the container's main program.
     pub(crate) fn first(plan: &Plan, user: User) -> Self {
         Self {
             args: plan.args.clone(),
@@ -56,7 +56,7 @@ impl Program {
         }
     }
 
-    /// One that is run in a running container.
+    /// Returns the program for an exec instance.
     pub(crate) fn further(plan: &Plan, exec: &ExecSpec, user: User) -> Result<Self> {
         let mut all = plan.env.clone();
         crate::environment::merge(&mut all, &exec.env);
@@ -72,13 +72,13 @@ impl Program {
         })
     }
 
-    /// The folders in which a program is looked for.
+    /// Returns the program's `PATH`.
     pub(crate) fn path(&self) -> &str {
         self.env.iter().rev().find_map(|entry| entry.strip_prefix("PATH=")).unwrap_or(&DEFAULT_PATH[5..])
     }
 }
 
-/// Adds what Docker adds: a search path, a home, a terminal type.
+/// Adds Docker's defaults for `PATH`, `HOME` and `TERM`.
 fn env(given: &[String], user: &User, tty: bool) -> Vec<String> {
     let mut env = given.to_vec();
     let has = |env: &[String], name: &str| env.iter().any(|e| e.split('=').next() == Some(name));

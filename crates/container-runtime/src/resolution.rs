@@ -1,51 +1,49 @@
-//! What a container's `/etc/resolv.conf` says, and whom its network's own name server asks in turn. Pure.
+//! Generates a container's `/etc/resolv.conf` and the upstream servers of its embedded DNS server. This module does no
+//! I/O.
 //!
-//! The rules are those of Docker (observed with 28.x): the machine's file is the base, `--dns`, `--dns-search` and
-//! `--dns-option` each replace their part of it, and then it depends on who answers ([`NameService`]). The comments at
-//! the end are Docker's too, since they tell the reader where the lines come from.
+//! The rules are Docker's, as observed with 28.x. The host's file is the base, and `--dns`, `--dns-search` and
+//! `--dns-option` each replace their part of it. The rest depends on the [`NameService`]. Docker's trailing comments
+//! are reproduced too, because they show where the lines come from.
 //!
-//! Leaves out: what a user wrote into the file of a running container (Docker keeps it over a restart, here it is
-//! written anew at each start).
+//! Docker preserves a user's edits to the file across restarts. This runtime rewrites it on every start.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::config::{Dns, HostEntry};
 
-/// Where Docker sends those whose machine only has name servers that a container cannot reach.
+/// Docker's fallback DNS servers, used if none of the host's servers is reachable from a container.
 const FALLBACK: [IpAddr; 2] =
     [IpAddr::V4(std::net::Ipv4Addr::new(8, 8, 8, 8)), IpAddr::V4(std::net::Ipv4Addr::new(8, 8, 4, 4))];
-/// The same by IPv6, if the network has it.
+/// The additional fallback servers for networks with IPv6.
 const FALLBACK_V6: [IpAddr; 2] = [
     IpAddr::V6(std::net::Ipv6Addr::new(0x2001, 0x4860, 0x4860, 0, 0, 0, 0, 0x8888)),
     IpAddr::V6(std::net::Ipv6Addr::new(0x2001, 0x4860, 0x4860, 0, 0, 0, 0, 0x8844)),
 ];
-/// Where networks with names of their own answer, in each of their containers.
+/// The address of the embedded DNS server inside each container.
 const EMBEDDED: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 11));
 
-/// Who answers a container's questions for names.
+/// The DNS service that a container uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameService {
-    /// Whoever answers the machine's own: the container shares its network (`--network host`).
+    /// The host's own resolver configuration, for a container that shares its network (`--network host`).
     Machine,
-    /// The machine's name servers, asked by the container itself: Docker's `bridge` and `none`. Those at a loopback
-    /// address are left out, being the machine's loopback; so are those that only IPv6 reaches, unless the network
-    /// has it.
+    /// The host's DNS servers, queried directly, as on Docker's `bridge` and `none` networks. Loopback addresses are
+    /// omitted because they refer to the host. IPv6 addresses are omitted unless the network has IPv6.
     Direct {
         /// Whether the container's network has IPv6.
         ipv6: bool,
     },
-    /// The server at 127.0.0.11 of user-defined networks and overlays.
+    /// The embedded DNS server at 127.0.0.11, used on user-defined and overlay networks.
     Embedded,
 }
 
-/// How a container finds what names mean.
+/// A container's DNS configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Resolution {
-    /// Its `/etc/resolv.conf`.
+    /// The contents of `/etc/resolv.conf`.
     pub resolv_conf: String,
-    /// [`NameService::Embedded`]: whom the server asks, from the node, for names that the networks do not know.
-    /// Otherwise empty.
+    /// For [`NameService::Embedded`], the servers that unknown names are forwarded to, from the node. Otherwise empty.
     pub upstream: Vec<SocketAddr>,
 }
 
@@ -70,7 +68,7 @@ impl Settings {
             match (keyword, values.first()) {
                 ("nameserver" | "domain" | "search" | "options", None) => {}
                 ("nameserver", Some(address)) => settings.add_server(address),
-                // resolv.conf(5): of several, the last one counts
+                // If there are several, the last one wins. See resolv.conf(5).
                 ("domain" | "search", Some(_)) => settings.search = values,
                 ("options", Some(_)) => settings.options.extend(values),
                 _ => settings.other.push(line.to_owned()),
@@ -91,8 +89,8 @@ impl Settings {
     }
 }
 
-/// Makes a container's `resolv.conf` from the machine's (its text; empty when there is none) and from what its
-/// configuration gives.
+/// Builds a container's DNS configuration from the text of the host's `resolv.conf` (empty if there is none) and the
+/// container's overrides.
 pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolution {
     let nothing_given = given.servers.is_empty() && given.search.is_empty() && given.options.is_empty();
     if service == NameService::Machine && nothing_given {
@@ -107,7 +105,7 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
         overrides.push("nameservers");
     }
     if !given.search.is_empty() {
-        // `--dns-search .` means none
+        // `--dns-search .` clears the search list.
         settings.search = given.search.iter().filter(|domain| *domain != ".").cloned().collect();
         overrides.push("search");
     }
@@ -134,7 +132,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
         NameService::Embedded => {
             kind = " (internal resolver)";
             let servers = std::mem::replace(&mut settings.servers, vec![EMBEDDED]);
-            // given, it would be the container's own server; on the machine it is one like any other
+            // With `--dns`, 127.0.0.11 would be the embedded server itself. In the host's file it is an ordinary
+            // server.
             let usable = |address: &IpAddr| *address != EMBEDDED || given.servers.is_empty();
             upstream = servers.iter().copied().filter(usable).map(|address| SocketAddr::new(address, 53)).collect();
             if servers.is_empty() {
@@ -147,7 +146,7 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
                 let shown: Vec<String> = servers.iter().map(shown).collect();
                 _ = writeln!(notes, "# ExtServers: [{}]", shown.join(" "));
             }
-            // names without a dot are names here, and must be asked for as they are
+            // Container and service names have no dot and must be queried as they are, so default to `ndots:0`.
             settings.options.retain(|option| match option.split_once(':') {
                 Some(("ndots", value)) => value.parse::<u32>().is_ok(),
                 _ => option != "ndots",
@@ -182,9 +181,10 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
     Resolution { resolv_conf: text, upstream }
 }
 
-/// The lines of `/etc/hosts` that say which addresses are the container's own: full name and, if that has dots, the
-/// part before the first. Docker leaves out the addresses on the ingress network and on docker_gwbridge; so must the
-/// caller.
+/// Returns the `/etc/hosts` entries for a container's own addresses, with its full name and, if that has dots, its
+/// first label.
+///
+/// To match Docker, the caller must omit addresses on the ingress network and `docker_gwbridge`.
 pub fn own_hosts(hostname: &str, domain: &str, addresses: &[IpAddr]) -> Vec<HostEntry> {
     let full = if domain.is_empty() { hostname.to_owned() } else { format!("{hostname}.{domain}") };
     let short = full.split_once('.').map(|(short, _)| short.to_owned());
@@ -315,7 +315,7 @@ mod tests {
     }
 
     proptest! {
-        /// The file has no lines but those that it should have, whatever the machine's contains.
+        /// The generated file is well-formed regardless of what the host's file contains.
         #[test]
         fn any_text_makes_a_file_that_says_the_same_when_read_again(text in "(?s).{0,300}", embedded in any::<bool>()) {
             let service = if embedded { NameService::Embedded } else { BRIDGE };

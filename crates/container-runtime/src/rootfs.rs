@@ -1,6 +1,7 @@
-//! The container's root filesystem, made in the shim's own mount namespace: the overlay, and what has to be
-//! looked up or made inside it. Every path inside is resolved by the kernel as if the container's root were `/`,
-//! so an image's symbolic links cannot lead out. Leaves out the mounts on top: see `shim::inside`.
+//! Mounts a container's overlay root filesystem in the shim's mount namespace, and looks up or creates files in it.
+//!
+//! The kernel resolves every path with the container's root as `/`, so an image's symlinks can't escape. Mounts on top
+//! of the overlay are made in `shim::inside`.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -22,28 +23,30 @@ use crate::mounts::Tree;
 use crate::plan::{Paths, Plan};
 use crate::powers::Powers;
 
-/// Enters a mount namespace of the shim's own and mounts the overlay at `dir/rootfs`. The mount lives
-/// exactly as long as the shim and the container: nobody has to unmount it.
+/// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
+/// container, so it never has to be unmounted.
 pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
-    unshare(CloneFlags::CLONE_NEWNS).context(|| "making a mount namespace".into())?;
-    // Slave, not private: when the node unmounts a secret's tmpfs, no copy of the mount here keeps it alive.
+    unshare(CloneFlags::CLONE_NEWNS).context(|| "creating a mount namespace".into())?;
+    // Use slave rather than private propagation, so that a secret's tmpfs is released here too when the node unmounts
+    // it.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
-        .context(|| "separating the mount namespace".into())?;
+        .context(|| "setting mount propagation".into())?;
     let rootfs = dir.join(Paths::ROOTFS);
     for d in [Paths::ROOTFS, "upper", "work"] {
-        fs::create_dir_all(dir.join(d)).context(|| format!("making {d} in {}", dir.display()))?;
+        fs::create_dir_all(dir.join(d)).context(|| format!("creating {d} in {}", dir.display()))?;
     }
     // The root directory of the overlay takes its mode from the upper directory.
-    fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755)).context(|| "chmod of upper".into())?;
-    // Layers by name relative to their directory, and our own directory by descriptor: mount options have one page
-    // in all, and commas or colons in the state directory's path would otherwise need escaping.
+    fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755))
+        .context(|| "setting the permissions of the writable layer".into())?;
+    // Use relative layer names and a descriptor for the container's directory. Mount options are limited to one page,
+    // and commas or colons in the state directory's path would otherwise need escaping.
     let own = File::open(dir).context(|| format!("opening {}", dir.display()))?;
     std::env::set_current_dir(&plan.layers_dir).context(|| format!("entering {}", plan.layers_dir.display()))?;
     let fd = own.as_raw_fd();
     let mut options =
         format!("lowerdir={},upperdir=/proc/self/fd/{fd}/upper,workdir=/proc/self/fd/{fd}/work", plan.layers.join(":"));
-    // A renamed folder is to be in the layer with all its files, not as a note of where they are: an image is made of the layer
-    // alone. Some kernels would leave such notes unless told; none does in a user namespace.
+    // Images are built from the upper layer alone, so a renamed directory must be copied up in full rather than
+    // redirected. Some kernels enable redirects by default, but never in a user namespace.
     options.push_str(if plan.powers.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
     std::env::set_current_dir("/").context(|| "leaving the layer directory".into())?;
@@ -54,10 +57,10 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
                  module that forbids it: run `swarmlab doctor`"
             }
             Errno::EINVAL => {
-                "; the state directory's filesystem may not carry an overlay (another overlay, or NFS): \
+                "; the state directory's filesystem may not support overlayfs (such as NFS or another overlay): \
                  set SWARMLAB_STATE_DIR to a directory on ext4, xfs, btrfs or tmpfs"
             }
-            Errno::ENODEV => "; the kernel has no overlayfs: `modprobe overlay` as root",
+            Errno::ENODEV => "; the kernel has no overlayfs: run `modprobe overlay` as root",
             _ => "",
         };
         Error::new(Kind::Unsupported, format!("mounting the container's overlay filesystem: {e}{hint}"))
@@ -65,14 +68,14 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     Ok(rootfs)
 }
 
-/// Docker's words for a bind that leads nowhere.
+/// Returns Docker's error for a bind mount whose source doesn't exist.
 pub(crate) fn no_such_source(path: &Path) -> Error {
     let path = path.display();
     Error::invalid(format!("invalid mount config for type \"bind\": bind source path does not exist: {path}"))
 }
 
-/// Mounts what the container takes from the host in `dir/host`, and has the plan name it there: the host's paths mean something
-/// else here, and its links would lead to the daemon's files.
+/// Mounts the container's host paths under `dir/host` and rewrites the plan to use them. The original paths would
+/// resolve differently in the shim's namespace, where their symlinks could reach the daemon's files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
     let paths = plan.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
@@ -87,7 +90,7 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let shown = dir.join("host");
     let _ = fs::remove_dir_all(&shown);
     for (number, (path, tree)) in paths.iter_mut().zip(trees).enumerate() {
-        let what = || format!("showing {} of the host", path.display());
+        let what = || format!("mounting {} from the host", path.display());
         let tree = match tree {
             Err(Errno::ENOENT) => return Err(no_such_source(path)),
             tree => tree.context(what)?,
@@ -127,7 +130,7 @@ impl Root {
         confined::open(&self.0, if path.is_empty() { "." } else { path }, flags, Mode::empty())
     }
 
-    /// A file's text, if it exists and is a plain file of reasonable size.
+    /// Reads up to 4 MiB of a file as text. Returns `None` unless it is a regular file.
     fn read(&self, path: &str) -> Option<String> {
         let fd = self.open_at(path, OFlag::O_RDONLY | OFlag::O_NONBLOCK).ok()?;
         let file = File::from(fd);
@@ -139,10 +142,11 @@ impl Root {
         Some(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Makes a directory and its parents, following links inside the root.
+    /// Creates a directory and its parents, resolving symlinks inside the root.
     pub(crate) fn mkdir_all(&self, path: &str, mode: u32) -> Result<OwnedFd> {
         let mut so_far = String::new();
-        let mut dir = self.open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| "opening the root".into())?;
+        let mut dir =
+            self.open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| "opening the container's root".into())?;
         for part in path.split('/').filter(|p| !p.is_empty() && *p != ".") {
             so_far.push('/');
             so_far.push_str(part);
@@ -151,26 +155,26 @@ impl Root {
                 Ok(d) => d,
                 Err(Errno::ENOENT) => mkdirat(dir.as_fd(), part, Mode::from_bits_truncate(mode))
                     .and_then(|()| self.open_at(&so_far, flags))
-                    .context(|| format!("making {so_far} in the container"))?,
+                    .context(|| format!("creating {so_far} in the container"))?,
                 Err(e) => return Err(e).context(|| format!("entering {so_far} in the container")),
             };
         }
         Ok(dir)
     }
 
-    /// Where something is to be mounted: a folder, or else a file. What is missing is made, empty.
+    /// Opens a mount point, creating an empty directory or file if it doesn't exist.
     pub(crate) fn mount_point(&self, path: &str, folder: bool) -> Result<OwnedFd> {
         if folder {
             return self.mkdir_all(path, 0o755);
         }
-        let what = || format!("making {path} in the container");
+        let what = || format!("creating {path} in the container");
         match self.open_at(path, OFlag::O_PATH) {
             Err(Errno::ENOENT) => {}
             there => return there.context(what),
         }
         let (above, name) = path.rsplit_once('/').unwrap_or(("", path));
         let folder = self.mkdir_all(above, 0o755)?;
-        // A link may lead to what is made only when such a system starts, as /etc/resolv.conf often does.
+        // The path may be a symlink whose target is only created at boot, as `/etc/resolv.conf` often is.
         if let Ok(aim) = readlinkat(&folder, name) {
             let aim = aim.to_string_lossy();
             let aim = if aim.starts_with('/') { aim.into_owned() } else { format!("{above}/{aim}") };
@@ -181,7 +185,7 @@ impl Root {
     }
 }
 
-/// Who a process runs as.
+/// The user that a process runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct User {
     pub uid: u32,
@@ -245,7 +249,7 @@ fn lookup_user(passwd: &str, group: &str, spec: &str, extra: &[String]) -> Resul
     let gid = match wanted_group {
         Some(g) if !g.is_empty() => gid_of(g)?,
         _ => {
-            // As login does: the groups that list the user. Given an explicit group, just that one.
+            // As `login` does, add the groups that list the user. This is skipped if a group was given explicitly.
             for f in group.lines().map(|l| l.split(':').collect::<Vec<_>>()) {
                 if f.len() >= 4
                     && name.is_some_and(|n| f[3].split(',').any(|m| m == n))
@@ -285,7 +289,7 @@ fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
     ))
 }
 
-/// Copies an image's content into volumes that are empty, as Docker does at a volume's first use.
+/// Populates empty volumes from the image, as Docker does when a volume is first used.
 pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
     for m in &plan.mounts {
         let MountSource::Volume { path, no_copy: false } = &m.source else {
@@ -296,17 +300,19 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
             continue;
         }
         if let Ok(source) = root.open_at(&m.target, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
-            // From here by descriptor: the copy walks real directory entries and never follows a link.
+            // Use the descriptor from here on, so that the copy walks real directory entries and never follows a
+            // symlink.
             let from = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
             File::open(path)
                 .and_then(|to| copy_tree(&from, &to, 0))
-                .context(|| format!("filling the volume for {}", m.target))?;
+                .context(|| format!("populating the volume for {}", m.target))?;
         }
     }
     Ok(())
 }
 
-/// Copies what is below a folder into another, which somebody else may be changing: nothing there is followed.
+/// Recursively copies a directory's contents. The destination may be modified concurrently, so its symlinks are never
+/// followed.
 fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
     if depth > 256 {
         return Err(std::io::Error::other("directories nested deeper than 256"));
@@ -327,13 +333,13 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
             std::io::copy(&mut File::open(entry.path())?, &mut copy)?;
             copy_owner(&meta, &copy)?;
         }
-        // Sockets, pipes and devices mean nothing in a volume.
+        // Sockets, FIFOs and devices are not copied.
     }
     Ok(())
 }
 
 fn copy_owner(meta: &fs::Metadata, to: &File) -> std::io::Result<()> {
-    // Where other owners cannot exist (one mapped uid) everything belongs to root anyway.
+    // Ignore errors: with only one mapped UID, root owns everything anyway.
     let _ = std::os::unix::fs::fchown(to, Some(meta.uid()), Some(meta.gid()));
     to.set_permissions(fs::Permissions::from_mode(meta.mode() & 0o7777))
 }

@@ -1,9 +1,9 @@
-//! Which system calls a container may not make: those that Docker's default profile refuses
-//! (<https://docs.docker.com/engine/security/seccomp/>), most of all new user namespaces, which open much of the kernel to
-//! whoever has no other way in.
+//! The default seccomp filter. It blocks the system calls that [Docker's default
+//! profile](https://docs.docker.com/engine/security/seccomp/) blocks, most importantly the creation of user namespaces,
+//! which exposes much of the kernel to unprivileged code.
 //!
-//! Docker lists what is allowed; here is what is refused, so that a call which neither knows is allowed. Leaves out profiles of
-//! users' own. Programs for another architecture than the node's cannot run under it.
+//! Docker uses an allowlist and this is a denylist, so a system call that neither knows about is allowed here. Custom
+//! profiles are not supported. Programs built for a different architecture than the node's can't run under the filter.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use seccompiler::{
 
 use crate::caps::Caps;
 
-/// Refused always.
+/// System calls that are always blocked.
 const NEVER: &[c_long] = &[
     libc::SYS_add_key,
     libc::SYS_get_mempolicy,
@@ -34,7 +34,7 @@ const NEVER: &[c_long] = &[
     libc::SYS_userfaultfd,
 ];
 
-/// Refused without this capability.
+/// System calls that are blocked unless the container has the given capability.
 const WITHOUT: [(&str, &[c_long]); 6] = [
     (
         "SYS_ADMIN",
@@ -66,7 +66,7 @@ const WITHOUT: [(&str, &[c_long]); 6] = [
     ("SYS_TIME", &[libc::SYS_clock_settime, libc::SYS_settimeofday]),
 ];
 
-/// Flags of `clone` that make namespaces.
+/// The `clone` flags that create namespaces.
 const NAMESPACES: [i32; 7] = [
     libc::CLONE_NEWCGROUP,
     libc::CLONE_NEWIPC,
@@ -77,10 +77,11 @@ const NAMESPACES: [i32; 7] = [
     libc::CLONE_NEWUTS,
 ];
 
-/// Holds this process, and all that it starts, to it. To be called last, as the filter stands in its own way as well.
+/// Installs the filter for this process and its descendants. Call this last, because it also blocks calls needed for
+/// setup.
 ///
-/// Only a process that may not gain privileges can install it without being an administrator: privileged containers, and those
-/// with `no-new-privileges=false`, go without.
+/// Without `CAP_SYS_ADMIN`, installing a filter requires `no_new_privs`. Privileged containers and those with
+/// `no-new-privileges=false` therefore run unfiltered.
 pub(crate) fn confine(caps: Caps) -> Result<(), Error> {
     filters(caps)?.iter().try_for_each(|filter| seccompiler::apply_filter(filter))
 }
@@ -99,7 +100,8 @@ fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {
             SeccompRule::new(vec![set])
         };
         refused.insert(libc::SYS_clone, NAMESPACES.iter().map(rule).collect::<Result<_, _>>()?);
-        // Its flags lie in memory, where no filter can look. C libraries do without it where it is not there.
+        // `clone3` passes its flags in memory, which seccomp can't inspect. On `ENOSYS`, C libraries fall back to
+        // `clone`.
         filters.push(program(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)?);
     }
     filters.push(program(refused, libc::EPERM)?);

@@ -1,10 +1,10 @@
-//! Signal names as Docker takes them: `SIGTERM`, `term`, `15`, `RTMIN+3`.
+//! Parses signal names in the forms that Docker accepts: `SIGTERM`, `term`, `15` and `RTMIN+3`.
 
 use nix::sys::signal::Signal;
 
 use crate::error::{Error, Result};
 
-/// The number of a signal.
+/// Parses a signal name or number.
 pub fn parse(text: &str) -> Result<i32> {
     let bad = || Error::invalid(format!("Invalid signal: {text}"));
     if let Ok(n) = text.parse::<i32>() {

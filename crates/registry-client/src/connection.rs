@@ -1,4 +1,5 @@
-//! One request over a connection of its own, with a limit on each wait. Leaves out logins and redirections.
+//! Sends one HTTP request on a new connection, with a timeout on every step. Authentication and redirects are handled
+//! in `repository`.
 
 use std::io;
 use std::path::PathBuf;
@@ -23,27 +24,27 @@ use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, Result};
 
-/// Until somebody answers at the address.
+/// The timeout for each of DNS lookup, TCP connect and TLS handshake.
 const CONNECTING: Duration = Duration::from_secs(15);
-/// Until an answer begins, or goes on.
+/// The timeout for the response to start, and for each further read.
 pub(crate) const SILENCE: Duration = Duration::from_secs(60);
-/// An upload is given up when it is slower, in bytes a second.
+/// The minimum upload rate in bytes per second. Slower uploads time out.
 const SLOWEST: u64 = 16 << 10;
 
-/// Hears how many bytes of a blob have come or gone.
+/// A callback that receives the total number of bytes of a blob transferred so far.
 pub type Told = Arc<dyn Fn(u64) + Send + Sync>;
 
-/// What is sent; it can be sent again.
+/// A request body that can be sent more than once.
 #[derive(Clone, Default)]
 pub(crate) enum Body {
     #[default]
     Nothing,
     Bytes(Bytes),
-    /// A file of so many bytes.
+    /// A file, its length, and a progress callback.
     File(PathBuf, u64, Told),
 }
 
-/// A request; `uri` has scheme and authority.
+/// An HTTP request. `uri` must include the scheme and authority.
 pub(crate) struct Request {
     pub method: Method,
     pub uri: Uri,
@@ -56,7 +57,8 @@ impl Request {
         Self { method, uri, headers: HeaderMap::new(), body: Body::Nothing }
     }
 
-    /// `Get "URL"`, as Docker's engine begins its complaints. Without the query, which may hold what opens doors.
+    /// Formats the request as `Get "URL"`, like Docker Engine's errors. The query is omitted because it may contain
+    /// credentials.
     pub fn told(&self) -> String {
         let method = self.method.as_str();
         let method = format!("{}{}", &method[..1], method[1..].to_lowercase());
@@ -69,7 +71,7 @@ impl Request {
     }
 }
 
-/// Sends a request; `tls` is for HTTPS.
+/// Sends a request. `tls` is required for HTTPS.
 pub(crate) async fn exchange(request: &Request, tls: Option<&Arc<ClientConfig>>) -> Result<Response<Incoming>> {
     let secure = request.uri.scheme_str() == Some("https");
     let host = request.uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
@@ -83,12 +85,12 @@ pub(crate) async fn exchange(request: &Request, tls: Option<&Arc<ClientConfig>>)
             let socket = socket.map_err(|error| request.failed(misunderstood(&error)))?;
             over(request, socket).await
         }
-        _ if secure => Err(request.failed("the address needs HTTPS, which this registry is not spoken to by")),
+        _ if secure => Err(request.failed("the URL requires HTTPS, but there are no trusted CA certificates")),
         _ => over(request, socket).await,
     }
 }
 
-/// The commonest mistake has words of its own: a registry in one's own network that speaks without encryption.
+/// Describes a TLS error. The most common mistake, a private registry that only serves HTTP, gets its own message.
 fn misunderstood(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {
@@ -109,7 +111,7 @@ async fn connect(request: &Request, host: &str, port: u16) -> Result<TcpStream> 
                 return Ok(socket);
             }
             Ok(Err(error)) => {
-                // as Go words it: small letters, no number
+                // Match Go's wording: lowercase, and without the error number.
                 let why = error.to_string().to_lowercase();
                 let why = why.split(" (os error").next().unwrap_or_default();
                 last = request.failed(format_args!("dial tcp {address}: connect: {why}"));
@@ -131,7 +133,7 @@ where
     };
     let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(broken)?;
     tokio::spawn(async move {
-        // Its error reaches whoever reads the answer.
+        // Connection errors are reported to the code that reads the response.
         let _ = connection.await;
     });
     let target = request.uri.path_and_query().map_or("/", |target| target.as_str());
@@ -148,7 +150,7 @@ where
         Body::Bytes(bytes) => full(bytes.clone()),
         Body::File(path, length, told) => {
             let file = tokio::fs::File::open(path).await;
-            let file = file.map_err(|error| Error::Here(format!("reading what is to be sent: {error}")))?;
+            let file = file.map_err(|error| Error::Here(format!("opening the file to upload: {error}")))?;
             StreamBody::new(pieces(file.take(*length), told.clone()).map(|piece| piece.map(Frame::data))).boxed_unsync()
         }
     };
@@ -182,12 +184,12 @@ fn pieces(reader: impl AsyncRead + Unpin + Send + 'static, told: Told) -> impl S
     })
 }
 
-/// A short answer's whole body.
+/// Reads a whole response body of at most `limit` bytes.
 pub(crate) async fn small(request: &Request, answer: Incoming, limit: usize) -> Result<Bytes> {
     let all = timeout(SILENCE, Limited::new(answer, limit).collect()).await;
-    let all = all.map_err(|_| request.failed("timeout awaiting the answer"))?;
+    let all = all.map_err(|_| request.failed("timeout awaiting the response body"))?;
     all.map(|all| all.to_bytes()).map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
-        true => request.failed(format_args!("the answer is longer than {limit} bytes")),
+        true => request.failed(format_args!("the response is longer than {limit} bytes")),
         false => request.failed("unexpected EOF"),
     })
 }

@@ -1,4 +1,4 @@
-//! A blob on its way into a file: it may take several connections, and counts only when its digest is right.
+//! Downloads a blob to a file, resuming after broken connections, and verifies its digest.
 
 use std::fs::File;
 use std::io::{Seek, Write};
@@ -16,27 +16,28 @@ use crate::error::{Error, Result};
 use crate::manifest::Descriptor;
 use crate::repository::{Repository, digest};
 
-/// Connections in a row that may bring nothing.
+/// The maximum number of consecutive attempts that make no progress.
 const TRIES: u32 = 4;
-/// Before the next one, times their number.
+/// The base delay between attempts. It is multiplied by the attempt number.
 const PAUSE: Duration = Duration::from_millis(250);
 
 impl Repository {
-    /// Fetches a blob into a new file. Goes on where a connection broke off, if the registry can. `told` hears how many bytes are
-    /// there.
+    /// Downloads a blob to a new file, reporting the bytes received to the callback.
+    ///
+    /// A broken download is resumed if the registry supports range requests.
     ///
     /// # Errors
-    /// The file then holds something unfinished: it is for the caller to remove.
+    /// On failure, the file is incomplete and the caller must remove it.
     pub async fn blob(&self, blob: &Descriptor, to: &Path, told: &Told) -> Result<()> {
         let file = File::create_new(to).map_err(|error| here(blob, &error))?;
         let mut part = Part { blob, file, hash: Sha256::new(), there: 0 };
         let (mut vain, mut furthest) = (0, 0);
         while let Err(error) = part.more(self, told).await {
             match error {
-                // Who gets further each time may go on; who stands still is given up.
+                // Keep retrying as long as each attempt makes progress.
                 Error::Failed { .. } if part.there > furthest => (vain, furthest) = (0, part.there),
                 Error::Failed { .. } if vain + 1 < TRIES && furthest > 0 => vain += 1,
-                // It has no more than came: perhaps that was not right.
+                // The registry has nothing past this offset, so the data received so far may be wrong. Start over.
                 Error::Refused { status: 416, .. } if vain + 1 < TRIES && part.there > 0 => {
                     vain += 1;
                     part.begin_anew()?;
@@ -70,7 +71,7 @@ impl Part<'_> {
         Ok(())
     }
 
-    /// Fetches what is missing, over one connection.
+    /// Downloads the remaining bytes over one connection.
     async fn more(&mut self, repository: &Repository, told: &Told) -> Result<()> {
         let mut request = repository.of("blobs", &self.blob.digest)?;
         if self.there > 0 {
@@ -84,7 +85,7 @@ impl Part<'_> {
         let mut body = answer.into_body();
         while self.there < self.blob.size {
             let frame = timeout(SILENCE, body.frame()).await;
-            let frame = frame.map_err(|_| request.failed("timeout awaiting more of the answer"))?;
+            let frame = frame.map_err(|_| request.failed("timeout awaiting more of the response body"))?;
             let Some(Ok(frame)) = frame else { return Err(request.failed("unexpected EOF")) };
             let Ok(piece) = frame.into_data() else { continue };
             if self.there + piece.len() as u64 > self.blob.size {

@@ -1,52 +1,52 @@
-//! What can go wrong with a registry, in the words of Docker's engine.
+//! Registry errors. The messages match Docker Engine's.
 
 use http::StatusCode;
 
-/// The crate's result.
+/// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// Why a registry could not be used. Never holds a login, nor an address's query, which may be one.
+/// A failed registry operation. It never contains credentials, or URL queries, which may hold credentials.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// It refused: by a code of its own and a sentence, both empty if it only gave a status.
+    /// The registry rejected the request. `code` and `message` are empty if it only sent a status.
     #[error("{}", refusal(*status, code, message))]
     Refused {
         /// HTTP status.
         status: u16,
-        /// As `MANIFEST_UNKNOWN`.
+        /// The registry's error code, such as `MANIFEST_UNKNOWN`.
         code: String,
-        /// Its words.
+        /// The registry's error message.
         message: String,
     },
-    /// It wants a login and there is none; the request is `Get "URL"`.
+    /// The registry requires credentials, but none were given.
     #[error("{request}: no basic auth credentials")]
     NoLogin {
-        /// What was asked.
+        /// The request, formatted as `Get "URL"`.
         request: String,
     },
-    /// It could not be reached, or the connection broke, or took too long.
+    /// The registry was unreachable, or the connection broke or timed out.
     #[error("{request}: {why}")]
     Failed {
-        /// What was asked.
+        /// The request, formatted as `Get "URL"`.
         request: String,
-        /// What happened.
+        /// The cause of the failure.
         why: String,
     },
-    /// What came is not what its digest or its length promised, or makes no sense.
+    /// The response is malformed, or doesn't match its digest or length.
     #[error("{0}")]
     Damaged(String),
-    /// This machine's own trouble: a file that cannot be written.
+    /// A local failure, such as a file that can't be written.
     #[error("{0}")]
     Here(String),
 }
 
 impl Error {
-    /// Whether the registry has no such thing.
+    /// Returns whether the registry responded with 404 Not Found.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { status: 404, .. })
     }
 
-    /// Whether another login, or one at all, may help.
+    /// Returns whether the credentials were missing or rejected.
     pub fn is_unauthorized(&self) -> bool {
         matches!(self, Self::Refused { status: 401, .. } | Self::NoLogin { .. })
     }

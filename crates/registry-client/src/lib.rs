@@ -1,10 +1,10 @@
-//! A client of image registries: Docker's registry API, version 2, which became the OCI distribution specification. It carries
-//! manifests and blobs, checks each by its digest, and logs in as the registry asks it to.
+//! A client for Docker's registry API v2, which became the OCI distribution specification. It transfers manifests and
+//! blobs, verifies their digests, and handles authentication challenges.
 //!
-//! Registries are strangers: all that they send has a limit in size and time, and a login goes to the registry that it is for and to
-//! nobody that it points to.
+//! Registries are untrusted. Every response has size and time limits, and credentials are never forwarded to the target
+//! of a redirect.
 //!
-//! Leaves out what images are made of and where they are kept, and how progress is shown.
+//! Image formats, image storage and progress display are outside the scope of this crate.
 
 mod connection;
 mod download;

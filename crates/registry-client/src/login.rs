@@ -1,4 +1,4 @@
-//! Logging in as a registry asks for it: by name and password with each request, or by a token that its issuer gives for them.
+//! Registry authentication: HTTP Basic credentials on each request, or a bearer token obtained with those credentials.
 
 use std::fmt;
 
@@ -6,15 +6,15 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-/// Longest challenge that is read.
+/// The maximum length of an authentication challenge, in bytes.
 const LONGEST: usize = 8 << 10;
 
-/// A name and a password, kept out of logs.
+/// A username and password. The `Debug` output omits the password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
-    /// Who.
+    /// The username.
     pub user: String,
-    /// The password, or a token in its place.
+    /// The password or access token.
     pub password: String,
 }
 
@@ -24,7 +24,7 @@ impl fmt::Debug for Login {
     }
 }
 
-/// `X-Registry-Auth`, as clients of Docker's engine send it.
+/// The contents of the `X-Registry-Auth` header that Docker clients send.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct Header {
@@ -34,8 +34,9 @@ struct Header {
 }
 
 impl Login {
-    /// Reads the value of `X-Registry-Auth`: JSON in base64. None if it holds no login, or makes no sense, which Docker's engine
-    /// treats alike.
+    /// Parses an `X-Registry-Auth` header, which is base64-encoded JSON.
+    ///
+    /// Returns `None` if it is malformed or has no credentials. Docker Engine treats those two cases alike.
     pub fn from_header(value: &str) -> Option<Self> {
         if value.len() > 64 << 10 {
             return None;
@@ -51,17 +52,17 @@ impl Login {
         Some(Self { user: user.to_owned(), password: password.to_owned() })
     }
 
-    /// The value of `Authorization`.
+    /// Returns the `Authorization` header value for Basic authentication.
     pub(crate) fn basic(&self) -> String {
         format!("Basic {}", STANDARD.encode(format!("{}:{}", self.user, self.password)))
     }
 }
 
-/// How a registry wants to know who asks.
+/// An authentication challenge from a registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Challenge {
     Basic,
-    /// By a token from the address `realm`.
+    /// Bearer authentication, with a token from the URL in `realm`.
     Bearer {
         realm: String,
         service: String,
@@ -70,7 +71,7 @@ pub(crate) enum Challenge {
 }
 
 impl Challenge {
-    /// Reads the values of `WWW-Authenticate`; a token is preferred where both will do.
+    /// Parses `WWW-Authenticate` headers. Bearer is preferred over Basic.
     pub fn read<'a>(values: impl Iterator<Item = &'a str>) -> Option<Self> {
         let mut basic = None;
         for value in values.filter(|value| value.len() <= LONGEST) {
@@ -91,7 +92,7 @@ impl Challenge {
     }
 }
 
-/// One of `a="b",c=d`; a quoted value may hold commas.
+/// Returns one parameter from a list such as `a="b",c=d`. Quoted values may contain commas.
 fn parameter(text: &str, wanted: &str) -> Option<String> {
     let mut rest = text;
     while let Some((name, more)) = rest.split_once('=') {

@@ -1,65 +1,65 @@
-//! Manifests: what an image consists of, and which one of an index is for this machine.
+//! Parses image manifests and indexes, and selects the image for a platform.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 
-/// The kinds of manifests that are understood, newest first: what is asked for.
+/// The `Accept` header for manifest requests: all supported media types, newest first.
 pub(crate) const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
 
-/// A manifest as it came.
+/// A raw manifest, as received from the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Manifest {
-    /// `sha256:` of its bytes.
+    /// The `sha256:` digest of `bytes`.
     pub digest: String,
-    /// Its kind.
+    /// The media type.
     pub media_type: String,
-    /// Its bytes.
+    /// The manifest's JSON.
     pub bytes: Vec<u8>,
 }
 
-/// What a manifest names: a blob, or another manifest.
+/// A reference from a manifest to a blob or another manifest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Descriptor {
-    /// Its kind.
+    /// The media type of the content.
     #[serde(default)]
     pub media_type: String,
-    /// Bytes.
+    /// The size of the content in bytes.
     pub size: u64,
-    /// `sha256:` of its bytes.
+    /// The `sha256:` digest of the content.
     pub digest: String,
-    /// What machines it is for, in an index.
+    /// The image's platform, for entries in an index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<Platform>,
 }
 
-/// What machines an image is for, in Docker's words: `linux`, `amd64`.
+/// The platform that an image runs on, using Docker's names, such as `linux` and `amd64`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Platform {
-    /// The processor.
+    /// The CPU architecture.
     #[serde(default)]
     pub architecture: String,
     /// The operating system.
     #[serde(default)]
     pub os: String,
-    /// Of the processor, as `v7`.
+    /// The CPU variant, such as `v7`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub variant: String,
 }
 
-/// What a manifest says.
+/// A parsed manifest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Document {
-    /// One image.
+    /// A single image.
     Image {
-        /// Its configuration.
+        /// The image's configuration.
         config: Descriptor,
-        /// Its layers, lowest first.
+        /// The image's layers, base layer first.
         layers: Vec<Descriptor>,
     },
-    /// An image for each of several platforms.
+    /// A multi-platform index, with one image per platform.
     Index(Vec<Descriptor>),
 }
 
@@ -73,10 +73,10 @@ struct Fields {
 }
 
 impl Manifest {
-    /// Reads it.
+    /// Parses the manifest.
     ///
     /// # Errors
-    /// It is none of the kinds in use: not JSON, or one of Docker's first version, which ended in 2019.
+    /// Fails if it isn't a valid manifest or index, or uses Docker's schema 1, which was retired in 2019.
     pub fn read(&self) -> Result<Document> {
         let damaged = |why: &str| Error::Damaged(format!("invalid manifest {}: {why}", self.digest));
         let fields: Fields = serde_json::from_slice(&self.bytes).map_err(|error| damaged(&error.to_string()))?;
@@ -86,15 +86,15 @@ impl Manifest {
             Fields { schema_version: Some(1), .. } => {
                 Err(damaged("image format v1 is not supported: push the image again with a newer Docker"))
             }
-            _ => Err(damaged("it names neither layers nor manifests")),
+            _ => Err(damaged("it lists neither layers nor manifests")),
         }
     }
 }
 
-/// The image of an index that is for a platform; an empty variant means any.
+/// Selects the image for a platform from an index. An empty variant matches any variant.
 ///
 /// # Errors
-/// There is none.
+/// Fails if no image matches.
 pub fn choose<'a>(index: &'a [Descriptor], wanted: &Platform) -> Result<&'a Descriptor> {
     let fits = |one: &&Descriptor| {
         one.platform.as_ref().is_some_and(|platform| {

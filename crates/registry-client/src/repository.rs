@@ -1,4 +1,4 @@
-//! One repository of a registry: its manifests and blobs, fetched and sent, each checked by its digest.
+//! Downloads and uploads the manifests and blobs of one repository, verifying their digests.
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
@@ -15,40 +15,40 @@ use crate::login::{Challenge, Login};
 use crate::manifest::{ACCEPTED, Descriptor, Manifest};
 use crate::server::{Server, is_loopback};
 
-/// Longest manifest, as registries have it too.
+/// The maximum manifest size in bytes, which matches the limit that registries use.
 const MANIFEST: usize = 4 << 20;
-/// Longest token, complaint and list of tags.
+/// The maximum size of a token, error or tag list response, in bytes.
 const SMALL: usize = 1 << 20;
-/// Requests in the place of one: redirections and a login.
+/// The maximum number of HTTP requests per operation, counting redirects and authentication.
 const MOST_STEPS: usize = 8;
-/// Pages of a list of tags.
+/// The maximum number of pages in a tag list.
 const PAGES: usize = 100;
 
-/// A repository and who asks.
+/// A client for one repository, with optional credentials.
 pub struct Repository {
     server: Server,
     name: String,
     login: Option<Login>,
-    /// What the registry wanted to see last time.
+    /// The cached `Authorization` header from the last challenge.
     authorization: Mutex<Option<HeaderValue>>,
 }
 
 impl Repository {
-    /// A repository by its path in the registry, `team/app`. Asks nobody.
+    /// Creates a client for a repository path such as `team/app`. This sends no request.
     pub fn new(server: Server, name: &str, login: Option<Login>) -> Self {
         Self { server, name: name.to_owned(), login, authorization: Mutex::default() }
     }
 
-    /// Whether the registry is there, whatever it thinks of who asks.
+    /// Checks that the registry responds, regardless of authentication.
     pub async fn reach(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
         exchange(&request, self.server.tls.as_ref()).await.map(drop)
     }
 
-    /// Whether the registry takes the login.
+    /// Checks that the registry accepts the credentials.
     ///
     /// # Errors
-    /// It does not, in the words of `docker login`.
+    /// A rejection has the same message as in `docker login`.
     pub async fn try_login(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
         let address = request.uri.to_string();
@@ -65,10 +65,10 @@ impl Repository {
         }
     }
 
-    /// The manifest of a tag or a digest.
+    /// Fetches the manifest for a tag or digest.
     ///
     /// # Errors
-    /// There is none; or what came for a digest is not what it promises.
+    /// Fails if the manifest doesn't exist or doesn't match the requested digest.
     pub async fn manifest(&self, reference: &str) -> Result<Manifest> {
         let mut request = self.of("manifests", reference)?;
         request.headers.insert(ACCEPT, HeaderValue::from_static(ACCEPTED));
@@ -83,11 +83,11 @@ impl Repository {
         Ok(Manifest { digest, media_type, bytes })
     }
 
-    /// A small blob, as an image's configuration is.
+    /// Downloads a small blob, such as an image configuration, into memory.
     pub async fn document(&self, blob: &Descriptor) -> Result<Vec<u8>> {
         if blob.size > MANIFEST as u64 {
             return Err(Error::Damaged(format!(
-                "{} has {} bytes: too many for a configuration",
+                "{} is too large for an image configuration ({} bytes)",
                 blob.digest, blob.size
             )));
         }
@@ -99,7 +99,7 @@ impl Repository {
         }
     }
 
-    /// The length of a blob that is there.
+    /// Returns the size of a blob, or `None` if the repository doesn't have it.
     pub async fn has(&self, blob: &str) -> Result<Option<u64>> {
         let request = Request { method: Method::HEAD, ..self.of("blobs", blob)? };
         match self.send_checked(request).await {
@@ -112,7 +112,8 @@ impl Repository {
         }
     }
 
-    /// Asks for a blob of another repository in the same registry, so that it need not be sent; `false` if that cannot be.
+    /// Mounts a blob from another repository in the same registry, to avoid uploading it. Returns `false` if the
+    /// registry declines.
     pub async fn mount(&self, blob: &str, from: &str) -> Result<bool> {
         let request =
             self.request(Method::POST, &format!("/v2/{}/blobs/uploads/?mount={blob}&from={from}", self.name))?;
@@ -120,19 +121,19 @@ impl Repository {
         if answer.status() == StatusCode::CREATED {
             return Ok(true);
         }
-        // It waits for an upload now, which is not to come.
+        // The registry started an upload session instead, so cancel it.
         if let Ok(upload) = location(&request, &answer) {
             let _ = self.send(Request::new(Method::DELETE, upload)).await;
         }
         Ok(false)
     }
 
-    /// Sends a file as a blob. `told` hears how many bytes have gone.
+    /// Uploads a file as a blob, reporting the bytes sent to the callback.
     pub async fn upload(&self, blob: &Descriptor, file: &Path, told: Told) -> Result<()> {
         self.put_blob(&blob.digest, Body::File(file.into(), blob.size, told)).await
     }
 
-    /// Sends a few bytes as a blob.
+    /// Uploads a small blob from memory.
     pub async fn upload_bytes(&self, blob: &str, bytes: Vec<u8>) -> Result<()> {
         self.put_blob(blob, Body::Bytes(bytes.into())).await
     }
@@ -148,7 +149,7 @@ impl Repository {
         self.send_checked(request).await.map(drop)
     }
 
-    /// Stores a manifest, under a tag or its digest.
+    /// Uploads a manifest under a tag or its digest.
     pub async fn put_manifest(&self, reference: &str, media_type: &str, bytes: Vec<u8>) -> Result<()> {
         let mut request = Request { method: Method::PUT, ..self.of("manifests", reference)? };
         let kind = HeaderValue::try_from(media_type).map_err(|error| request.failed(error))?;
@@ -157,7 +158,7 @@ impl Repository {
         self.send_checked(request).await.map(drop)
     }
 
-    /// All tags.
+    /// Lists the repository's tags.
     pub async fn tags(&self) -> Result<Vec<String>> {
         #[derive(Deserialize)]
         struct List {
@@ -183,14 +184,15 @@ impl Repository {
     fn request(&self, method: Method, target: &str) -> Result<Request> {
         let text = format!("{}://{}{target}", self.server.scheme(), self.server.authority);
         let uri = Uri::try_from(&text);
-        Ok(Request::new(method, uri.map_err(|error| Error::Here(format!("{text} is no address: {error}")))?))
+        Ok(Request::new(method, uri.map_err(|error| Error::Here(format!("{text} is not a valid URL: {error}")))?))
     }
 
     pub(crate) fn of(&self, what: &str, reference: &str) -> Result<Request> {
         self.request(Method::GET, &format!("/v2/{}/{what}/{reference}", self.name))
     }
 
-    /// Sends a request; answers it with the last one in its place. A refusal is an error.
+    /// Sends a request and treats a 4xx or 5xx status as an error. Returns a copy of the request, for error messages,
+    /// and the response.
     pub(crate) async fn send_checked(&self, request: Request) -> Result<(Request, Response<Incoming>)> {
         let told = Request::new(request.method.clone(), request.uri.clone());
         let answer = self.send(request).await?;
@@ -200,14 +202,14 @@ impl Repository {
         Err(refusal(&told, answer).await)
     }
 
-    /// Follows redirections and logs in where that is asked for.
+    /// Sends a request, following redirects and answering authentication challenges.
     async fn send(&self, mut request: Request) -> Result<Response<Incoming>> {
         let mut logged_in = false;
         for _ in 0..MOST_STEPS {
             let own = request.uri.scheme_str() == Some(self.server.scheme())
                 && request.uri.authority().is_some_and(|authority| authority.as_str() == self.server.authority);
             request.headers.remove(AUTHORIZATION);
-            // A login is the registry's, not for whom it points to.
+            // Only send credentials to the registry itself, never to a redirect target.
             let known = self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| own);
             if let Some(known) = known {
                 request.headers.insert(AUTHORIZATION, known);
@@ -227,12 +229,13 @@ impl Repository {
         Err(request.failed(format_args!("stopped after {MOST_STEPS} redirects")))
     }
 
-    /// What the registry wants to see.
+    /// Returns the `Authorization` header that answers the registry's challenge.
     async fn authorize(&self, request: &Request, answer: Response<Incoming>) -> Result<HeaderValue> {
         let values = answer.headers().get_all(WWW_AUTHENTICATE);
         let challenge = Challenge::read(values.iter().filter_map(|value| value.to_str().ok()));
         let secret = |text: String| {
-            let mut value = HeaderValue::try_from(text).map_err(|_| request.failed("the login cannot be sent"))?;
+            let mut value = HeaderValue::try_from(text)
+                .map_err(|_| request.failed("the credentials are not valid in an HTTP header"))?;
             value.set_sensitive(true);
             Ok(value)
         };
@@ -251,7 +254,7 @@ impl Repository {
         let issuer = asking.uri.authority().map_or("", |authority| authority.as_str());
         let near = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
         if asking.uri.scheme_str() != Some("https") && !near {
-            return Err(asking.failed("the registry wants the login to be sent without encryption"));
+            return Err(asking.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
         if let Some(login) = &self.login {
             asking.headers.insert(AUTHORIZATION, secret(login.basic())?);
@@ -275,13 +278,13 @@ impl Repository {
     }
 }
 
-/// What has a value.
+/// Builds a query string from the pairs that have a value.
 fn query(pairs: [(&str, &str); 3]) -> String {
     let given = pairs.iter().filter(|(_, value)| !value.is_empty());
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
 }
 
-/// `sha256:` and the digits.
+/// Formats a hash as a `sha256:` digest.
 pub(crate) fn digest(bytes: &[u8]) -> String {
     use std::fmt::Write;
     bytes.iter().fold("sha256:".to_owned(), |mut text, byte| {
@@ -290,7 +293,7 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
     })
 }
 
-/// The registry's own words for its refusal.
+/// Converts an error response into an `Error` with the registry's code and message.
 async fn refusal(request: &Request, answer: Response<Incoming>) -> Error {
     #[derive(Deserialize)]
     struct Complaints {
@@ -307,7 +310,7 @@ async fn refusal(request: &Request, answer: Response<Incoming>) -> Error {
     let told = small(request, answer.into_body(), SMALL).await.unwrap_or_default();
     let told = serde_json::from_slice::<Complaints>(&told).ok().and_then(|told| told.errors.into_iter().next());
     let Complaint { mut code, mut message } = told.unwrap_or(Complaint { code: String::new(), message: String::new() });
-    // An answer to HEAD has no words.
+    // A response to `HEAD` has no body.
     if code.is_empty() && message.is_empty() && status == 401 {
         (code, message) = ("UNAUTHORIZED".into(), "authentication required".into());
     }
@@ -319,7 +322,7 @@ fn parse(request: &Request, text: &str) -> Result<Uri> {
     let uri = Uri::try_from(text)
         .ok()
         .filter(|uri| matches!(uri.scheme_str(), Some("http" | "https")) && uri.host().is_some());
-    uri.ok_or_else(|| request.failed("the registry points to something that is no address"))
+    uri.ok_or_else(|| request.failed("the registry returned an invalid URL"))
 }
 
 fn location(request: &Request, answer: &Response<Incoming>) -> Result<Uri> {

@@ -1,4 +1,4 @@
-//! Which server a registry's name means, and how it is reached: by HTTPS, or plainly where nobody else can listen.
+//! A registry's address and transport: HTTPS, or plain HTTP for loopback and insecure registries.
 
 use std::sync::Arc;
 
@@ -8,31 +8,32 @@ use rustls::{ClientConfig, RootCertStore};
 
 use crate::error::{Error, Result};
 
-/// Whom to trust.
+/// The TLS settings for a registry.
 #[derive(Debug, Clone, Default)]
 pub struct Trust {
-    /// Certificates of those who may vouch for it, in PEM, text after text; what is no certificate is passed over.
+    /// The trusted CA certificates, as PEM bundles. Entries that aren't valid certificates are skipped.
     pub roots: Vec<Vec<u8>>,
-    /// Speaks without encryption; its address is on this machine, or somebody has decided so.
+    /// Whether to use plain HTTP, because the registry is on this machine or is configured as insecure.
     pub plain: bool,
 }
 
 /// A registry's server.
 #[derive(Clone)]
 pub struct Server {
-    /// `HOST` or `HOST:PORT`, as in images' names.
+    /// `HOST` or `HOST:PORT`, as in image names.
     pub(crate) authority: String,
-    /// Without encryption.
+    /// Whether to use plain HTTP.
     plain: bool,
-    /// For HTTPS, which a plain one may point to; none if nobody is trusted.
+    /// The TLS configuration, or `None` if there are no trusted roots. A plain HTTP registry may still redirect to
+    /// HTTPS.
     pub(crate) tls: Option<Arc<ClientConfig>>,
 }
 
 impl Server {
-    /// The server of a registry's name.
+    /// Creates the server for a registry name.
     ///
     /// # Errors
-    /// It is to be reached by HTTPS, and nobody is trusted.
+    /// Fails if HTTPS is required but there are no trusted root certificates.
     pub fn new(name: &str, trust: &Trust) -> Result<Self> {
         let tls = match tls(&trust.roots) {
             Ok(config) => Some(Arc::new(config)),
@@ -47,7 +48,7 @@ impl Server {
     }
 }
 
-/// Whether a name means this very machine, by what it says alone: 127.0.0.0/8, ::1 and localhost.
+/// Returns whether a name is `localhost`, `::1` or in 127.0.0.0/8. No DNS lookup is done.
 pub(crate) fn is_loopback(name: &str) -> bool {
     let host = match name.strip_prefix('[') {
         Some(v6) => v6.split(']').next().unwrap_or(v6),
@@ -57,7 +58,7 @@ pub(crate) fn is_loopback(name: &str) -> bool {
 }
 
 impl Trust {
-    /// That of a registry by its name alone: plain on this machine, HTTPS elsewhere.
+    /// Returns the default settings for a registry name: plain HTTP for loopback, and HTTPS otherwise.
     pub fn by_name(name: &str) -> Self {
         Self { roots: Vec::new(), plain: is_loopback(name) }
     }
@@ -69,7 +70,7 @@ fn tls(roots: &[Vec<u8>]) -> std::result::Result<ClientConfig, String> {
         store.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).flatten());
     }
     if store.is_empty() {
-        return Err("this machine has no certificates to trust (Debian: apt-get install ca-certificates)".into());
+        return Err("this machine has no trusted CA certificates (Debian: apt-get install ca-certificates)".into());
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)

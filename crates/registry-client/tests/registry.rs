@@ -1,4 +1,4 @@
-//! Registries that are honest, broken and sly, over real sockets.
+//! Tests against well-behaved, broken and malicious mock registries, over real sockets.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -10,10 +10,10 @@ use registry_client::{Descriptor, Error, Login, Repository, Server, Told, Trust}
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// What came in: the request's line and its header fields, in small letters.
+/// The received requests, each with its request line, headers and body.
 type Seen = Arc<Mutex<Vec<String>>>;
 
-/// A registry that answers each request by what `answer` makes of it: a whole HTTP answer, perhaps cut.
+/// Starts a mock registry that responds to each request with the raw, possibly truncated, bytes from `answer`.
 fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + 'static) -> (String, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (name, seen) = (listener.local_addr().unwrap().to_string(), Seen::default());
@@ -91,7 +91,7 @@ async fn a_blob_goes_on_where_the_connection_broke_off() {
         let from: usize = from.unwrap_or(0);
         let status = if from > 0 { "206 Partial Content" } else { "200 OK" };
         let mut answer = http(status, "", &all[from..]);
-        // Each connection brings at most 9000 bytes of it.
+        // Each connection delivers at most 9000 bytes of the blob.
         answer.truncate(answer.len() - (all.len() - from).saturating_sub(9000));
         answer
     });
@@ -115,7 +115,7 @@ async fn answer_once(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
     stream.write_all(&http("200 OK", "", b"")).await.unwrap();
 }
 
-/// Speaks TLS if it has a certificate; answers anything with 200.
+/// Starts a server that answers one request with 200, using TLS if a certificate is given.
 async fn secured(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let name = listener.local_addr().unwrap().to_string();

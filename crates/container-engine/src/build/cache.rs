@@ -1,7 +1,8 @@
-//! Steps that need not be done again, found in the histories of the images that are here.
+//! The build cache, which finds reusable steps in the histories of local images.
 //!
-//! An image from elsewhere may claim any step for its layers. So each entry bears a seal over step and layer that only this node can
-//! make, as Docker takes only what it has built itself for its cache.
+//! An image from elsewhere could claim any step for its layers. Each history entry therefore carries a seal, a keyed
+//! hash of the step and its layer that only this node can compute. Docker likewise only uses locally built images as
+//! its cache.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -15,15 +16,15 @@ use sha2::{Digest, Sha256};
 
 use crate::draft::Draft;
 
-/// The field of a history's entry that has the seal.
+/// The field of a history entry that holds the seal.
 pub(super) const SEAL: &str = "cache";
 
-/// The secret of the cache's seals; no other node knows it.
+/// The key for the cache's seals, which is private to this node.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
 impl Secret {
-    /// The node's secret, made when there is none. With a new one, all steps are done anew.
+    /// Loads the node's secret, or creates one if there is none. A new secret invalidates the whole cache.
     pub fn open(file: &Path) -> Result<Self> {
         const DIGITS: u64 = 64;
         let mut text = String::new();
@@ -40,7 +41,7 @@ impl Secret {
     }
 }
 
-/// All that a step depends on but the layers below, in one line.
+/// Hashes a step's inputs, apart from the parent layers, into a cache key.
 pub(super) fn key_of(parts: &[&str]) -> String {
     let mut digest = Sha256::new();
     for part in parts {
@@ -50,7 +51,7 @@ pub(super) fn key_of(parts: &[&str]) -> String {
     hex(&digest.finalize())
 }
 
-/// The images that steps are looked for in.
+/// The local images that are searched for cached steps.
 pub(super) struct Cache {
     images: Vec<Draft>,
     secret: Secret,
@@ -62,13 +63,13 @@ impl Cache {
         Self { images: all.iter().map(|one| Draft::upon(&one.image)).collect(), secret }
     }
 
-    /// Says of a layer that a step has made it, or that a step makes none.
+    /// Computes the seal which proves that the step `key` produced `layer`, or produced no layer.
     pub fn seal(&self, key: &str, layer: Option<&str>) -> String {
         let inner = key_of(&[&self.secret.0, key, layer.unwrap_or_default()]);
         key_of(&[&self.secret.0, &inner])
     }
 
-    /// When the step was done upon the same layers, and the layer that it made, if any.
+    /// Finds the step `key` on top of the same history and layers. Returns its creation time and its layer, if any.
     pub fn find(&self, draft: &Draft, key: &str) -> Option<(String, Option<String>)> {
         let (steps, layers) = (draft.history.len(), draft.layers.len());
         self.images.iter().find_map(|image| {
@@ -114,7 +115,7 @@ mod tests {
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);
-        // somebody else's layer under this node's words
+        // A valid seal must not vouch for a different layer.
         cache.images[0].layers[1] = "forged".into();
         assert_eq!(cache.find(&base, "b"), None);
     }

@@ -1,10 +1,13 @@
-//! `docker build`: a Dockerfile's steps, one after the other, each upon the image that those before have made.
+//! `docker build`: runs the steps of a Dockerfile in order, each on top of the previous step's image.
 //!
-//! Files are copied into a container that never runs, commands run in one that does; what it changed is the step's layer. A step
-//! that an image here has been made by already is not done again: an image's history says which steps made it, so no state is kept
-//! for that. Images that only a step needed are gone at the end. Of a build that fails nothing stays, unless it is for a command's
-//! exit code: then the image before that command does, as with Docker, until a build has come further.
-//! Leaves out HTTP (`http/build.rs`) and what instructions mean (`dockerfile`).
+//! Files are copied into a container that is never started, and commands run in a normal one. The container's changes
+//! become the step's layer. Cached steps are found through the histories of local images, so the cache needs no state
+//! of its own.
+//!
+//! Intermediate images are removed when the build ends. A failed build leaves nothing behind, unless a command exited
+//! with an error. In that case, as in Docker, the image before that command is kept until a later build gets further.
+//!
+//! HTTP handling is in `http/build.rs`, and the semantics of instructions are in the `dockerfile` crate.
 
 mod cache;
 mod steps;
@@ -26,38 +29,38 @@ use super::{Engine, lock};
 use cache::Cache;
 pub(super) use cache::Secret;
 
-/// The label of containers that only a build needs: one that was interrupted with the daemon leaves them.
+/// The label on a build's temporary containers. It identifies those left behind if the daemon stops during a build.
 const LABEL: &str = "org.swarmlab.build";
 
-/// What is to be built.
+/// The parameters of a build.
 #[derive(Debug, Clone, Default)]
 pub struct BuildRequest {
     /// The Dockerfile's path in the context.
     pub dockerfile: String,
-    /// The image's names.
+    /// The names to tag the image with.
     pub names: Vec<ImageReference>,
     /// Values of build arguments.
     pub arguments: BTreeMap<String, String>,
-    /// The stage that is wanted; empty is the last one.
+    /// The target stage. Empty means the last stage.
     pub target: String,
-    /// Logins by registry, for base images.
+    /// Credentials for pulling base images, by registry.
     pub logins: BTreeMap<String, Login>,
-    /// Look for newer base images.
+    /// Always try to pull newer base images.
     pub pull: bool,
-    /// Say nothing of the steps.
+    /// Suppress progress output.
     pub quiet: bool,
-    /// Do every step again.
+    /// Don't use the build cache.
     pub no_cache: bool,
-    /// Further labels.
+    /// Additional labels for the image.
     pub labels: Vec<(String, String)>,
 }
 
-/// Why a build did not succeed once it had begun.
+/// An error that occurred after a build had started.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BuildError {
-    /// In Docker's words.
+    /// The error message, matching Docker's.
     pub message: String,
-    /// A command's exit code.
+    /// The exit code, if a `RUN` command failed.
     pub code: Option<i32>,
 }
 
@@ -73,34 +76,34 @@ impl From<String> for BuildError {
     }
 }
 
-/// Lines of the answer, as the classic builder writes them. A build ends once nobody reads them.
+/// The channel for a build's output, in the classic builder's format. Dropping the receiver cancels the build.
 pub type Told = mpsc::Sender<Value>;
 
-/// A build whose Dockerfile was read.
+/// A build that is ready to run, with its Dockerfile parsed.
 pub struct Build {
     engine: Engine,
     request: BuildRequest,
     file: Dockerfile,
-    /// Has the context, as long as the build lasts.
+    /// Owns the directory that holds the extracted build context.
     parcel: Parcel,
     told: Told,
-    /// Arguments that some `ARG` names.
+    /// The build arguments that have been declared by an `ARG`.
     used: BTreeSet<String>,
-    /// Images that were stored for steps and stages.
+    /// The images that were stored for steps and stages.
     stored: Vec<String>,
-    /// How many of them there were when each stage began.
+    /// The length of `stored` at the start of each stage.
     begun: Vec<usize>,
     cache: Cache,
 }
 
-/// A stage that is done.
+/// A build stage.
 struct Stage {
     name: Option<String>,
     draft: Draft,
 }
 
 impl Engine {
-    /// Takes the context and reads the Dockerfile in it. To be called on a thread that may wait.
+    /// Extracts the build context and parses its Dockerfile. This function blocks.
     pub fn prepare_build(&self, mut request: BuildRequest, context: impl Read, told: Told) -> Result<Build> {
         let parcel = self.inner.runtime.images().parcel()?;
         let folder = parcel.dir().join("context");
@@ -113,7 +116,7 @@ impl Engine {
         if !request.labels.is_empty() {
             let labels = std::mem::take(&mut request.labels);
             let shown: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
-            // as they are: neither quotes nor variables mean anything in them
+            // Quote the labels, so that quotes and variables in them are taken literally.
             let quoted = |text: String| format!("'{}'", text.replace('\'', "'\"'\"'"));
             let labels = labels.into_iter().map(|(name, value)| (quoted(name), quoted(value))).collect();
             let text = format!("LABEL {}", shown.join(" "));
@@ -135,7 +138,7 @@ impl Engine {
     }
 }
 
-/// Leaves out what comes after the stage that is wanted.
+/// Drops all steps after the target stage.
 fn cut(file: &mut Dockerfile, target: &str) -> std::result::Result<(), String> {
     if target.is_empty() {
         return Ok(());
@@ -155,7 +158,8 @@ fn cut(file: &mut Dockerfile, target: &str) -> std::result::Result<(), String> {
 }
 
 impl Build {
-    /// Does all steps; answers the image's id. Whatever was made on the way to a failure is gone.
+    /// Runs the build and returns the image ID. Intermediate images are removed, except the last of each stage if the
+    /// build succeeds or a command fails.
     pub async fn run(mut self) -> std::result::Result<String, BuildError> {
         let done = self.stages().await;
         let kept = match &done {
@@ -188,7 +192,8 @@ impl Build {
         self.told.send(line).await.map_err(|_| "the build was cancelled".to_owned().into())
     }
 
-    /// The image's id, and all images that stay: stages are what the next build finds their steps by.
+    /// Runs all stages. Returns the image ID and the images to keep, which include each stage's image for the build
+    /// cache.
     async fn stages(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
         let steps = std::mem::take(&mut self.file.steps);
         let (mut stages, mut outer): (Vec<Stage>, BTreeMap<String, String>) = (Vec::new(), BTreeMap::new());
@@ -248,7 +253,7 @@ impl Build {
         Ok((id, kept))
     }
 
-    /// The base of a stage: an earlier stage, an image, or nothing.
+    /// Resolves the base of a stage: an earlier stage, an image, or `scratch`.
     async fn base(
         &self,
         image: &str,
@@ -268,7 +273,7 @@ impl Build {
         Ok(self.image(&name).await?)
     }
 
-    /// Does what an image has its builders do first.
+    /// Runs the base image's `ONBUILD` triggers.
     async fn triggers(
         &mut self,
         draft: &mut Draft,
@@ -289,7 +294,7 @@ impl Build {
         Ok(())
     }
 
-    /// An image that is here, or that its registry has.
+    /// Returns a draft based on the named image, pulling it first if necessary.
     async fn image(&self, name: &str) -> Result<Draft> {
         let images = self.engine.runtime().images();
         let far = ImageReference::tagged(name).ok().filter(|image| image.domain != DOCKER_HUB);
@@ -301,7 +306,7 @@ impl Build {
         Ok(Draft::upon(&*images.resolve(name)?))
     }
 
-    /// A build argument's value: the caller's, else the Dockerfile's.
+    /// Returns a build argument's value from the request, falling back to the Dockerfile's default.
     fn argument(
         &mut self,
         name: &str,
@@ -315,13 +320,13 @@ impl Build {
         Ok(default.map(|default| dockerfile::expand(default, self.file.escape, known)).transpose()?)
     }
 
-    /// Has an image of a draft, so that containers can be made of it.
+    /// Stores a draft as an image, so that containers can be created from it.
     fn store(&mut self, draft: &Draft) -> Result<String> {
         let parcel = self.engine.runtime().images().parcel()?;
         self.store_with(parcel, draft)
     }
 
-    /// The same for one whose layers are still in a parcel.
+    /// Like `store`, for a draft whose new layers are staged in a pending import.
     fn store_with(&mut self, parcel: Parcel, draft: &Draft) -> Result<String> {
         let id = draft.id();
         let mut underway = lock(&self.engine.inner.underway);
@@ -338,22 +343,22 @@ impl Build {
 }
 
 impl Engine {
-    /// Removes what builds have left that ended with the daemon.
+    /// Removes containers left behind by builds that were running when the daemon stopped.
     pub(super) async fn forget_builds(&self) {
         let left = self.inner.runtime.list().into_iter().filter(|one| one.labels.contains_key(LABEL));
         for container in left {
             if let Err(error) = self.inner.runtime.remove(&container.id, true).await {
-                tracing::warn!(container = %container.id, "removing what an interrupted build has left: {error}");
+                tracing::warn!(container = %container.id, "failed to remove a container from an interrupted build: {error}");
             }
         }
     }
 
-    /// Whether a build needs an image that has no name.
+    /// Returns whether an image is an intermediate image of a running build.
     pub fn is_underway(&self, image: &str) -> bool {
         lock(&self.inner.underway).contains_key(image)
     }
 
-    /// Removes what builds have left at a command that failed, if these images have the same steps and more.
+    /// Removes the images kept from failed builds that are superseded by `images`, which have the same steps and more.
     fn came_further(&self, images: &[String]) {
         let store = self.inner.runtime.images();
         let further = images.iter().filter_map(|id| store.resolve(id).ok());
@@ -364,12 +369,13 @@ impl Engine {
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
             let is_over = old.tags.is_empty() && !images.contains(id) && further.iter().any(is_part);
-            // one that a container was made of meanwhile stays
+            // Removal fails if a container now uses the image, so it stays in the list.
             !(is_over && self.inner.runtime.remove_image(id, false).is_ok())
         });
     }
 
-    /// A build needs an image no more, which stays if that build was for it, or as long as another one needs it.
+    /// Releases a build's reference to an intermediate image. The image is removed unless `stays` is set or another
+    /// build needs it.
     fn let_go(&self, id: &str, stays: bool) {
         let mut underway = lock(&self.inner.underway);
         let Some(builds) = underway.get_mut(id) else { return };
@@ -379,12 +385,12 @@ impl Engine {
         }
         underway.remove(id);
         let images = self.inner.runtime.images();
-        // somebody may have given it a name
+        // The image may have been tagged in the meantime.
         if !stays
             && images.inspect(id).is_ok_and(|image| image.tags.is_empty())
             && let Err(error) = images.remove(id, false, &BTreeMap::new())
         {
-            tracing::warn!("removing what a build needed on its way: {error}");
+            tracing::warn!("failed to remove an intermediate build image: {error}");
         }
     }
 }

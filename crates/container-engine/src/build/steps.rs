@@ -1,4 +1,4 @@
-//! One step of a build: settings alone, files, or a command.
+//! Runs a single build step: a metadata change, a file copy or a command.
 
 use std::collections::BTreeMap;
 
@@ -64,13 +64,13 @@ impl Build {
         Ok(())
     }
 
-    /// Adds a step, so that the next build finds it.
+    /// Appends a step to the draft, with a seal that lets later builds reuse it.
     fn note(&self, draft: &mut Draft, created: String, by: &str, key: &str, layer: Option<String>) {
         let seal = json!(self.cache.seal(key, layer.as_deref()));
         draft.step(created, by, "", layer, Some((SEAL, seal)));
     }
 
-    /// Takes a step's layer from an image that has it; whether there is one.
+    /// Applies a step from the cache. Returns `false` on a cache miss.
     async fn reuse(&self, draft: &mut Draft, by: &str, key: &str) -> Done<bool> {
         let Some((created, layer)) = self.cache.find(draft, key) else { return Ok(false) };
         if layer.as_ref().is_some_and(|layer| !self.engine.runtime().images().has_layer(layer)) {
@@ -81,16 +81,16 @@ impl Build {
         Ok(true)
     }
 
-    /// Makes what a container changed the layer of a step.
+    /// Commits a container's changes as the layer of a step.
     async fn layer(&mut self, draft: &mut Draft, id: &ContainerId, by: &str, key: &str, latest: Option<i64>) -> Done {
         let parcel: Parcel = self.engine.runtime().images().parcel()?;
         let (parcel, layer) = self.engine.runtime().add_layer(id, parcel, latest).await?;
         self.note(draft, now(), by, key, layer.map(|layer| layer.diff_id));
-        // the layer stays with an image alone
+        // Store an image now, because the store only keeps layers that belong to an image.
         self.store_with(parcel, draft).map(drop).map_err(Into::into)
     }
 
-    /// A container that files are taken from or put into. It never runs.
+    /// Creates a container that is never started, to copy files from or to.
     async fn still(&mut self, draft: &Draft) -> Done<ContainerId> {
         let image = self.store(draft)?;
         let cmd = Some(vec!["#(nop)".to_owned()]);
@@ -101,7 +101,7 @@ impl Build {
 
     async fn forget(&self, id: &ContainerId) {
         if let Err(error) = self.engine.runtime().remove(id, true).await {
-            tracing::warn!(container = %id, "removing what a build copied with: {error}");
+            tracing::warn!(container = %id, "failed to remove a temporary build container: {error}");
         }
     }
 
@@ -130,10 +130,9 @@ impl Build {
         };
         let sources: Vec<String> = step.sources.iter().map(fill).collect::<Result<_, _>>()?;
         if let Some(far) = sources.iter().find(|source| source.contains("://") || source.starts_with("git@")) {
-            return Err(format!(
-                "{word} failed: this engine fetches nothing from {far}: put the file into the context"
-            )
-            .into());
+            return Err(
+                format!("{word} failed: this engine can't download {far}: put the file in the build context").into()
+            );
         }
         let to = absolute(settings.folder(), &fill(&step.to)?);
         let copying = Copying { sources, to, owner: fill(&step.chown)?, mode, unpacks: step.unpacks };
@@ -192,7 +191,7 @@ impl Build {
     async fn command(&mut self, draft: &mut Draft, call: &Call, arguments: &BTreeMap<String, String>) -> Done {
         let program = draft.settings.program(call);
         let line = program.join(" ");
-        // a variable of the image's own is stronger
+        // An `ENV` variable takes precedence over a build argument of the same name.
         let given = arguments.iter().filter(|(name, _)| draft.settings.variable(name).is_none());
         let given: Vec<String> = given.map(|(name, value)| format!("{name}={value}")).collect();
         let by = match given.len() {
@@ -231,7 +230,7 @@ impl Build {
         };
         let done = done.await;
         if let Err(error) = self.engine.remove(&id, true, true).await {
-            tracing::warn!(container = %id, "removing a build's container: {error}");
+            tracing::warn!(container = %id, "failed to remove a build container: {error}");
         }
         if done.is_ok() {
             self.tell(format!(
@@ -243,12 +242,12 @@ impl Build {
         done
     }
 
-    /// Runs a container to its end and tells what it says; its exit code.
+    /// Runs a container, forwards its output, and returns its exit code.
     async fn follow(&self, id: &ContainerId) -> Done<i32> {
         let attached = self.engine.attach(id, false, true, true).await?;
         let wait = self.engine.begin_wait(id, WaitCondition::NextExit)?;
         self.engine.start(id).await?;
-        let mut attached = attached.await.map_err(|_| "the container's output is not to be had".to_owned())?;
+        let mut attached = attached.await.map_err(|_| "failed to attach to the build container".to_owned())?;
         loop {
             let output = tokio::select! {
                 output = attached.output.recv() => output,
@@ -256,7 +255,7 @@ impl Build {
             };
             let text: Value = match output {
                 Some(Output::Stdout(bytes)) => String::from_utf8_lossy(&bytes).into(),
-                // red, as Docker has it
+                // Like Docker, show stderr in red.
                 Some(Output::Stderr(bytes)) => format!("\u{1b}[91m{}\u{1b}[0m", String::from_utf8_lossy(&bytes)).into(),
                 Some(Output::Exit(_)) | None => return Ok(wait.done().await),
             };
@@ -267,7 +266,7 @@ impl Build {
     }
 }
 
-/// Where something is copied to, from the root on; a slash at the end is kept, and put where only a folder can be meant.
+/// Returns the absolute destination of a copy. It ends with a slash if `to` does or can only be a directory.
 fn absolute(folder: &str, to: &str) -> String {
     let path = dockerfile::joined(folder, to);
     let is_folder = to.is_empty() || to.ends_with('/') || matches!(to.rsplit('/').next(), Some("." | ".."));

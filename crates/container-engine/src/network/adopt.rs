@@ -1,5 +1,5 @@
-//! Containers' networks after a start of the daemon: what runs is taken over with its addresses, ports and name server,
-//! the rest is forgotten.
+//! Restores container networking after a daemon restart. Running containers get their addresses, ports and DNS server
+//! back, and all other endpoints are discarded.
 
 use container_runtime::{ContainerId, Status};
 use overlay_network::{EndpointInfo, EndpointWish, Mac};
@@ -7,7 +7,7 @@ use overlay_network::{EndpointInfo, EndpointWish, Mac};
 use super::super::{Engine, Entry};
 
 impl Engine {
-    /// See the module.
+    /// Restores the endpoints of running containers and discards the rest.
     pub(in super::super) async fn adopt_endpoints(&self) {
         let live = |status: Status| matches!(status, Status::Running | Status::SetUp);
         let all = self.inner.runtime.list();
@@ -36,16 +36,16 @@ impl Engine {
         let mut driver = self.inner.networks.driver.lock().await;
         let Ok(driver) = &mut *driver else { return };
         if let Err(error) = driver.reconcile(|_, owner| running.iter().any(|id| id.as_str() == owner)).await {
-            tracing::warn!("tidying the local networks: {error}");
+            tracing::warn!("failed to clean up the local networks: {error}");
         }
         for id in running {
             let Ok(entry) = self.entry(id) else { continue };
             let endpoints = entry.record().endpoints.clone();
             for endpoint in endpoints.iter().filter(|endpoint| endpoint.driver == "bridge") {
                 let Some(info) = &endpoint.info else { continue };
-                // changes something only when the leases were lost
+                // This has no effect unless the leases were lost.
                 if let Err(error) = driver.reserve(&endpoint.network_id, id.as_str(), &wish_of(info)) {
-                    tracing::warn!(container = %id, "its address on {}: {error}", endpoint.network);
+                    tracing::warn!(container = %id, "failed to reserve the container's address on {}: {error}", endpoint.network);
                 }
             }
         }
@@ -64,16 +64,16 @@ impl Engine {
         if !attachments.is_empty()
             && let Err(error) = self.join_swarm(id, entry, pid, attachments, self.is_serving(id)).await
         {
-            tracing::warn!(container = %id, "finding its networks again: {error}");
+            tracing::warn!(container = %id, "failed to restore the container's swarm networks: {error}");
         }
         if let Err(error) = self.start_names(id, entry, pid).await {
-            tracing::warn!(container = %id, "its name server: {error}");
+            tracing::warn!(container = %id, "failed to restart the container's DNS server: {error}");
         }
         self.names_changed(id);
     }
 }
 
-/// The wish that leads to these addresses again.
+/// Returns the endpoint request that reproduces these addresses.
 fn wish_of(info: &EndpointInfo) -> EndpointWish {
     let derived = info.addresses.first().map(|cidr| Mac::of_ip(cidr.address));
     EndpointWish {

@@ -1,4 +1,4 @@
-//! What a container wants of its networks, and where it then is: plain data, kept in its record.
+//! The networks that a container requests, and its actual endpoints. Both are stored in the container's record.
 
 use std::net::IpAddr;
 
@@ -8,32 +8,32 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use swarm_types::{PortProtocol, SwarmAttachment};
 
-/// The routing mesh's network: what it gives a container is for connections from outside alone.
+/// The routing mesh's network. A container's address on it is only used for inbound connections.
 const INGRESS: &str = "ingress";
 
-/// A network that a container is to be on.
+/// A container's requested connection to a network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Attachment {
-    /// The network's name, or what the user called it while no such network was known.
+    /// The network's name, or the user's reference to it if the network didn't exist at the time.
     pub network: String,
-    /// The network's id, once known: a network of the same name that was made later is another one.
+    /// The network's ID, once known. This distinguishes it from a later network with the same name.
     pub network_id: String,
-    /// Further names of the container there.
+    /// Additional DNS names for the container on this network.
     pub aliases: Vec<String>,
-    /// Addresses that it wants.
+    /// The requested addresses.
     pub wish: EndpointWish,
-    /// The network with the highest one is the way out.
+    /// The network with the highest priority provides the default route.
     pub gateway_priority: i64,
 }
 
 impl Attachment {
-    /// An attachment without further wishes.
+    /// Creates an attachment to `network` with default settings.
     pub fn to(network: impl Into<String>) -> Self {
         Self { network: network.into(), ..Self::default() }
     }
 
-    /// The attachment of a task, whose addresses the managers have chosen.
+    /// Creates the attachment for a task, whose addresses are assigned by the managers.
     pub fn to_swarm(given: &SwarmAttachment) -> Self {
         Self {
             network: given.name.clone(),
@@ -43,13 +43,13 @@ impl Attachment {
         }
     }
 
-    /// What to look the network up by.
+    /// Returns the network's ID if it is known, or else its name.
     pub fn key(&self) -> &str {
         if self.network_id.is_empty() { &self.network } else { &self.network_id }
     }
 }
 
-/// Where a container is on a network while it runs.
+/// A running container's endpoint on a network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
     /// The endpoint's id, 64 hexadecimal digits.
@@ -60,60 +60,60 @@ pub struct Endpoint {
     pub network_id: String,
     /// The network's driver.
     pub driver: String,
-    /// Name of the interface inside; empty with the drivers `host` and `null`.
+    /// The interface name in the container. Empty for the `host` and `null` drivers.
     pub interface: String,
-    /// Its addresses; `None` with the drivers `host` and `null`.
+    /// The endpoint's addresses. `None` for the `host` and `null` drivers.
     #[serde(rename = "place")]
     pub info: Option<EndpointInfo>,
-    /// See [`Attachment`].
+    /// See [`Attachment::gateway_priority`].
     pub gateway_priority: i64,
 }
 
 impl Endpoint {
-    /// Whether it is the way out that the engine added, and not one of the container's own networks.
+    /// Returns whether this is the `docker_gwbridge` endpoint that the engine adds for external connectivity.
     pub fn is_added_gateway(&self) -> bool {
         self.network == GATEWAY_BRIDGE
     }
 
-    /// Whether the network is one of the swarm's.
+    /// Returns whether the network is a swarm overlay.
     pub fn is_swarm(&self) -> bool {
         self.driver == "overlay"
     }
 
-    /// Whether the container's own name stands for its addresses there.
+    /// Returns whether the container's hostname resolves to this endpoint's addresses.
     pub fn is_own_address(&self) -> bool {
         !(self.is_added_gateway() || self.is_swarm() && self.network == INGRESS)
     }
 
-    /// Whether names are looked up there: not on the three networks that every node has, as with Docker.
+    /// Returns whether the network provides DNS names. As in Docker, the three predefined networks don't.
     pub fn has_names(&self) -> bool {
         self.info.is_some() && self.network != "bridge" && self.is_own_address()
     }
 
-    /// Whether a container on it has a name server of its own: also one that is on the ingress network alone.
+    /// Returns whether this endpoint gives the container an embedded DNS server. An ingress endpoint does too.
     pub fn has_server(&self) -> bool {
         self.has_names() || self.is_swarm()
     }
 
-    /// The addresses without their prefixes.
+    /// Returns the IP addresses without their prefix lengths.
     pub fn addresses(&self) -> Vec<IpAddr> {
         self.info.iter().flat_map(|info| info.addresses.iter().map(|cidr| cidr.address)).collect()
     }
 }
 
-/// The id of a container's endpoint on a network: derived, since nothing but those two tells it from others.
+/// Derives an endpoint ID from the network and the container, which together identify the endpoint.
 pub fn endpoint_id(network: &str, container: &str) -> String {
     hex(&Sha256::digest(format!("endpoint {network} {container}")))
 }
 
-/// A port of the node that leads to a container.
+/// A port on the node that is forwarded to a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Published {
     /// The container's port.
     pub port: u16,
     /// The protocol.
     pub protocol: PortProtocol,
-    /// The node's address; an unspecified one means all of its family.
+    /// The node's address. An unspecified address means all addresses of its family.
     pub host_ip: IpAddr,
     /// The node's port.
     pub host_port: u16,

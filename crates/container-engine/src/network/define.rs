@@ -1,5 +1,7 @@
-//! From what a user asks of a bridge network to its definition: checks with Docker's messages, options, address pools.
-//! Pure; which subnet is free is told from outside.
+//! Validates a request for a bridge network and builds its definition, including options and address pools. The errors
+//! match Docker's.
+//!
+//! This module doesn't inspect the node. The caller supplies a free subnet.
 
 use std::net::IpAddr;
 
@@ -12,7 +14,7 @@ use super::registry::LocalNetwork;
 
 const PREFIX: &str = "com.docker.network.";
 
-/// Interface names have at most so many bytes.
+/// The maximum length of an interface name, in bytes.
 const LONGEST_NAME: usize = 15;
 
 pub(super) fn invalid(message: impl Into<String>) -> Error {
@@ -23,7 +25,7 @@ pub(super) fn forbidden(message: impl Into<String>) -> Error {
     Error::new(Kind::Forbidden, message)
 }
 
-/// A subnet as the user gave it, parsed.
+/// A parsed subnet configuration from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Given {
     subnet: Cidr,
@@ -32,7 +34,7 @@ struct Given {
     reserved: Vec<IpAddr>,
 }
 
-/// A network that was asked for, checked as far as that is possible without looking at the node.
+/// A requested network that has passed all checks that don't depend on the node's state.
 #[derive(Debug)]
 pub(super) struct Definition {
     network: LocalNetwork,
@@ -42,7 +44,7 @@ pub(super) struct Definition {
 }
 
 impl Definition {
-    /// Reads a spec. `id`: the new network's.
+    /// Parses and validates a spec. `id` is the ID of the new network.
     pub(super) fn read(spec: NetworkSpec, id: String) -> Result<Self> {
         let name = spec.annotations.name;
         if name.trim().is_empty() {
@@ -78,18 +80,18 @@ impl Definition {
         Ok(Self { network, bridge, v4, v6 })
     }
 
-    /// Interface name of the bridge.
+    /// Returns the bridge's interface name.
     pub(super) fn bridge(&self) -> &str {
         &self.bridge.bridge
     }
 
-    /// Whether an IPv4 subnet has to be chosen.
+    /// Returns whether the caller must choose an IPv4 subnet.
     pub(super) fn needs_subnet(&self) -> bool {
         self.v4.is_none()
     }
 
-    /// The network. `chosen`: an IPv4 subnet for one that names none; `random`: hexadecimal digits for an IPv6 one;
-    /// `others`: the networks that there are.
+    /// Builds the network and checks it for conflicts with `others`. If the request has no IPv4 subnet, `chosen` is
+    /// used. `random` supplies hexadecimal digits for a generated IPv6 subnet.
     pub(super) fn complete(self, chosen: Option<Cidr>, random: &str, others: &[LocalNetwork]) -> Result<LocalNetwork> {
         let Self { mut network, mut bridge, v4, v6 } = self;
         let v4 = v4
@@ -122,7 +124,7 @@ impl Definition {
         Ok(network)
     }
 
-    /// The same as asked for, in place of what was chosen: so inspect shows it.
+    /// Restores the IPAM configuration exactly as it was requested, because that is what `inspect` shows.
     pub(super) fn with_asked(mut network: LocalNetwork, asked: &[IpamConfig]) -> LocalNetwork {
         for shown in &mut network.ipam {
             if let Some(asked) = asked.iter().find(|asked| asked.subnet == shown.subnet) {
@@ -140,7 +142,7 @@ fn single(mut given: Vec<Given>) -> Result<Option<Given>> {
     }
 }
 
-/// A random subnet of the kind that is everybody's own (RFC 4193): `fd`, 40 bits, 16 bits.
+/// Builds a random unique local subnet (RFC 4193): `fd`, a 40-bit global ID and a 16-bit subnet ID.
 fn unique_local(random: &str) -> Option<Cidr> {
     let digits: String = random.chars().take(14).collect();
     let (first, rest) = digits.split_at_checked(2)?;
@@ -171,7 +173,7 @@ impl Given {
     }
 }
 
-/// Docker's checks, all of them told at once.
+/// Validates IPAM configurations as Docker does, reporting all errors together.
 fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<Given>> {
     let (mut errors, mut given) = (Vec::new(), Vec::new());
     for config in configs {
@@ -250,7 +252,7 @@ fn check_address(text: &str, subnet: Cidr) -> std::result::Result<IpAddr, String
     }
 }
 
-/// `--opt`, by Docker's names.
+/// The `--opt` values, looked up by Docker's option names.
 struct Options<'a>(&'a Labels);
 
 impl Options<'_> {
@@ -262,7 +264,7 @@ impl Options<'_> {
         invalid(format!("failed to parse {PREFIX}{key} value: {value} ({why})"))
     }
 
-    /// As Go's ParseBool reads it.
+    /// Parses a boolean option like Go's `strconv.ParseBool`.
     fn boolean(&self, key: &str, default: bool) -> Result<bool> {
         match self.get(key) {
             None => Ok(default),
@@ -291,7 +293,7 @@ impl Options<'_> {
                 && name != "..";
             if !fits {
                 return Err(invalid(format!(
-                    "invalid bridge name {name:?}: at most {LONGEST_NAME} characters, without blanks and slashes"
+                    "invalid bridge name {name:?}: use at most {LONGEST_NAME} characters, without spaces or slashes"
                 )));
             }
             bridge.bridge = name.to_owned();
@@ -300,7 +302,7 @@ impl Options<'_> {
             let number: i64 = mtu.parse().map_err(|_| {
                 Self::wrong("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
             })?;
-            // 0 is "as usual" in Docker; the kernel's own bounds for links that carry IPv4
+            // Docker treats 0 as the default. The range is the kernel's limit for IPv4 links.
             match u32::try_from(number) {
                 Ok(0) => {}
                 Ok(number) if (68..=65535).contains(&number) => bridge.mtu = number,
@@ -317,7 +319,7 @@ impl Options<'_> {
 }
 
 impl LocalNetwork {
-    /// Where ports are published that name no address of the node: everywhere unless the network says otherwise.
+    /// Returns the default host address for published ports, or `None` for all addresses.
     pub(super) fn host_binding(&self) -> Option<IpAddr> {
         let ip: IpAddr = Options(&self.options).get("bridge.host_binding_ipv4")?.parse().ok()?;
         (!ip.is_unspecified()).then_some(ip)

@@ -1,12 +1,12 @@
-//! The packet filter of the node's own namespace: bridges, ports of containers, ports of services, put together from
-//! who knows what of it, and applied as a whole.
+//! The nftables rules in the node's network namespace. Rules for bridges, container ports and service ports are set
+//! separately and applied together.
 
 use std::collections::BTreeMap;
 
 use overlay_network::rules::{BridgeRules, IngressRules, NodeRules, PublishedPort};
 use overlay_network::{NetError, NetNamespace};
 
-/// What the filter is made of.
+/// The inputs from which the node's firewall rules are generated.
 #[derive(Default)]
 pub(super) struct Filter {
     namespace: Option<NetNamespace>,
@@ -16,12 +16,12 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// The bridges of the node as they are now.
+    /// Replaces the list of bridges.
     pub fn set_bridges(&mut self, bridges: Vec<BridgeRules>) {
         self.bridges = bridges;
     }
 
-    /// A container's ports; none takes them back. Whether they were others before.
+    /// Sets a container's published ports. An empty list removes them. Returns whether anything changed.
     pub fn set_published(&mut self, container: &str, ports: Vec<PublishedPort>) -> bool {
         match ports.is_empty() {
             true => self.published.remove(container).is_some(),
@@ -29,12 +29,12 @@ impl Filter {
         }
     }
 
-    /// The services' ports; what they were before.
+    /// Sets the ingress rules for service ports and returns the previous ones.
     pub fn set_ingress(&mut self, ingress: Option<IngressRules>) -> Option<IngressRules> {
         std::mem::replace(&mut self.ingress, ingress)
     }
 
-    /// Makes the kernel's rules these. Idempotent.
+    /// Applies the rules to the kernel. This call is idempotent.
     pub async fn apply(&mut self) -> Result<(), NetError> {
         let rules = NodeRules {
             bridges: self.bridges.clone(),

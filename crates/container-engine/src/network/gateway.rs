@@ -1,5 +1,5 @@
-//! docker_gwbridge: the way out of containers that only overlays lead to, and where the ingress network is plugged in.
-//! Made when it is needed first.
+//! Manages `docker_gwbridge`, which gives overlay-only containers external connectivity and connects the ingress
+//! network to the node. It is created on first use.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -15,34 +15,36 @@ use super::attachment::endpoint_id;
 use super::manage::no_bridge;
 use super::{NetworkMember, Networks, internal, of_net};
 
-/// In whose name ports of the ingress network are taken.
+/// The owner name under which ingress ports are reserved.
 const INGRESS: &str = "ingress";
 
 impl Networks {
-    /// Gives a container an interface on docker_gwbridge. Idempotent. The default route is not changed.
+    /// Adds an interface on `docker_gwbridge` to a container, without changing its default route. This call is
+    /// idempotent.
     pub(super) async fn gateway_attach(&self, container: &str, pid: u32, interface: &str) -> Result<EndpointInfo> {
         let network = self.ensure_gateway().await?;
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
-        // before anybody else can have its address
+        // Reserve the ingress address first, so that no container can take it.
         driver.reserve_ingress(&network.id).map_err(of_net)?;
         let wish = EndpointWish::default();
         driver.attach(&network.id, container, &wish, pid, interface).await.map_err(of_net)
     }
 
-    /// Takes it back; nothing when there is none.
+    /// Removes a container's `docker_gwbridge` interface, if it has one.
     pub(super) async fn gateway_detach(&self, container: &str) {
         let known = lock(&self.registry).by_name(GATEWAY_BRIDGE).map(|network| network.id.clone());
         let mut driver = self.driver.lock().await;
         if let (Some(id), Ok(driver)) = (known, &mut *driver)
             && let Err(error) = driver.detach(&id, container).await
         {
-            tracing::warn!(container, "taking it from {GATEWAY_BRIDGE}: {error}");
+            tracing::warn!(container, "failed to detach the container from {GATEWAY_BRIDGE}: {error}");
         }
     }
 
-    /// Where the ingress network's namespace is to be plugged in: 172.18.0.2 as a rule, on docker_gwbridge, which is made on demand.
-    /// From then on that network cannot be removed.
+    /// Returns the ingress namespace's link to `docker_gwbridge`, normally at 172.18.0.2.
+    ///
+    /// The bridge is created if necessary, and can't be removed while the ingress network uses it.
     pub async fn ingress_link(&self) -> Result<IngressLink> {
         self.has_ingress.store(true, Ordering::Relaxed);
         let network = self.ensure_gateway().await?;
@@ -57,13 +59,14 @@ impl Networks {
         }
     }
 
-    /// The node has left the swarm: docker_gwbridge is no more in use than its containers make it.
+    /// Marks `docker_gwbridge` as no longer used by the ingress network. Call this when the node leaves the swarm.
     pub fn release_ingress(&self) {
         self.has_ingress.store(false, Ordering::Relaxed);
     }
 
-    /// What arrives at the node for these ports is handed over to the ingress network; `None`: nothing is. The ports are taken as
-    /// containers' are; one that another has is left to it, with a warning.
+    /// Forwards the ports in `rules` from the node to the ingress network. `None` forwards no ports.
+    ///
+    /// The ports are reserved like container ports. A port that is already in use is left to its owner, with a warning.
     pub async fn hand_over(&self, rules: Option<IngressRules>) -> Result<()> {
         let mut driver = self.driver.lock().await;
         let before = self.filter.lock().await.set_ingress(rules.clone());
@@ -76,7 +79,7 @@ impl Networks {
         for (protocol, port) in new.difference(&old) {
             let (everywhere, wanted) = (PortAllocator::any_address(), HostPorts::Range(*port, *port));
             if let Err(error) = self.ports.reserve(INGRESS, *protocol, &everywhere, wanted) {
-                tracing::warn!("the routing mesh on this node: {error}");
+                tracing::warn!("failed to reserve a port for the routing mesh on this node: {error}");
             } else if let Some(to) = to {
                 self.ports.forward(INGRESS, *protocol, *port, SocketAddr::new(to, *port));
             }
@@ -89,7 +92,7 @@ impl Networks {
 }
 
 impl Engine {
-    /// The endpoints on a network of this node: containers' and, on docker_gwbridge, the ingress network's.
+    /// Returns the endpoints on a local network: those of containers and, on `docker_gwbridge`, the ingress endpoint.
     pub async fn network_members(&self, network_id: &str) -> Vec<NetworkMember> {
         let mut members = self.network_endpoints(network_id);
         let networks = &self.inner.networks;
@@ -121,7 +124,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_gateway_bridge_is_made_on_demand_with_the_ingress_networks_place_and_ports() {
-        // as root: in a network namespace of this thread's own, not on the machine
+        // When running as root, use a separate network namespace to leave the machine's network untouched.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();
         let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
@@ -140,13 +143,13 @@ mod tests {
         };
         let free = |port: u16| std::net::TcpListener::bind(("0.0.0.0", port)).is_ok();
         networks.hand_over(Some(rules(&[8080, 8081]))).await.unwrap();
-        assert!(!free(8080) && !free(8081), "nobody else gets a published port");
+        assert!(!free(8080) && !free(8081), "published ports are reserved");
         networks.hand_over(Some(rules(&[8081]))).await.unwrap();
         assert!(free(8080) && !free(8081));
         networks.hand_over(None).await.unwrap();
         assert!(free(8081));
         drop(networks);
         let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
-        assert_eq!(networks.ingress_link().await.unwrap(), link, "the same after a restart");
+        assert_eq!(networks.ingress_link().await.unwrap(), link, "the link is unchanged after a restart");
     }
 }

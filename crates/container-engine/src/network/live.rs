@@ -1,5 +1,5 @@
-//! `docker network connect` and `disconnect`, on running containers and on others, and what both and the making of a
-//! container refuse. The messages and the order of the checks are Docker's (28.5).
+//! `docker network connect` and `disconnect`, for running and stopped containers, and the validation that they share
+//! with container creation. The messages and the order of the checks match Docker 28.5.
 
 use container_runtime::{ContainerId, Error, Kind, Result, Status};
 
@@ -18,7 +18,7 @@ const WITH_NONE: &str =
     "container cannot be connected to multiple networks with one of the networks in private (none) mode";
 
 impl Engine {
-    /// Connects a container to a network. `wanted.network`: its name, id or unique id prefix.
+    /// Connects a container to a network. `wanted.network` is the network's name, ID or unique ID prefix.
     pub async fn connect_network(&self, container: &str, wanted: Attachment) -> Result<()> {
         let id = self.resolve(container)?;
         let entry = self.entry(&id)?;
@@ -36,7 +36,7 @@ impl Engine {
         let name = local.as_ref().map_or(wanted.network.clone(), |local| local.name.clone());
         check_endpoint(&name, local.as_ref(), &wanted)?;
         if !running {
-            // one that is not known may come to be before the container's start, as with Docker
+            // As in Docker, accept an unknown network, because it may be created before the container starts.
             let wanted = local.map_or(wanted.clone(), |local| Found::Local(local).named(&wanted));
             return self.note(&id, &entry, wanted);
         }
@@ -55,7 +55,7 @@ impl Engine {
         self.join_one(&id, &entry, pid, (found.named(&wanted), found, String::new())).await
     }
 
-    /// Keeps an attachment for the next start; one to a network that is there already stays as it is.
+    /// Records an attachment for the next start. An existing attachment to the same network is left unchanged.
     fn note(&self, id: &ContainerId, entry: &Entry, wanted: Attachment) -> Result<()> {
         {
             let mut record = entry.record();
@@ -75,7 +75,7 @@ impl Engine {
         let (wanted, network_id) = (new.0.clone(), new.1.id());
         let mut all = vec![new];
         if matches!(all[0].1, Found::Swarm(_)) {
-            // the swarm's networks want the container's whole list
+            // Joining a swarm network requires the container's full list of swarm attachments.
             for endpoint in before.endpoints.iter().filter(|one| one.is_swarm()) {
                 let attachment = before.attachments().into_iter().find(|one| one.network_id == endpoint.network_id);
                 let attachment = attachment.unwrap_or_else(|| Attachment::to(&endpoint.network_id));
@@ -118,11 +118,11 @@ impl Engine {
             && driver.lookup(network_id, id.as_str()).is_some()
             && let Err(error) = driver.detach(network_id, id.as_str()).await
         {
-            tracing::warn!(container = %id, "taking its cable back: {error}");
+            tracing::warn!(container = %id, "failed to remove the container's veth pair: {error}");
         }
     }
 
-    /// Takes a container from a network. `force`: also when the network is gone already.
+    /// Disconnects a container from a network. With `force`, this works even if the network no longer exists.
     pub async fn disconnect_network(&self, container: &str, network: &str, force: bool) -> Result<()> {
         let id = self.resolve(container)?;
         let entry = self.entry(&id)?;
@@ -162,7 +162,7 @@ impl Engine {
             record.endpoints.retain(|one| one.id != endpoint.id);
             let kept = record.attachments().into_iter().filter(|one| !is_meant(&one.network, &one.network_id));
             record.attachments = Some(kept.collect());
-            // without overlays nobody needs the way out that was added for them
+            // The `docker_gwbridge` endpoint is only needed while the container is on an overlay network.
             let orphaned = !record.endpoints.iter().any(Endpoint::is_swarm);
             let had = record.endpoints.len();
             record.endpoints.retain(|one| !(orphaned && one.is_added_gateway()));
@@ -183,19 +183,19 @@ impl Engine {
         Ok(())
     }
 
-    /// Takes the users' running containers from the networks of a swarm that this node has left, as Docker does.
+    /// Disconnects standalone containers from overlay networks after the node has left the swarm, as Docker does.
     pub async fn leave_overlays(&self) {
         for (id, entry) in self.inner.runtime.all_kept() {
             let record = entry.record().clone();
             for endpoint in record.endpoints.iter().filter(|one| record.task.is_none() && one.is_swarm()) {
                 if let Err(error) = self.disconnect_network(id.as_str(), &endpoint.network_id, true).await {
-                    tracing::warn!(container = %id, network = endpoint.network, "leaving with the swarm: {error}");
+                    tracing::warn!(container = %id, network = endpoint.network, "failed to disconnect the container after leaving the swarm: {error}");
                 }
             }
         }
     }
 
-    /// Which networks go together.
+    /// Checks that `new` can be combined with the container's network mode and existing attachments.
     fn check_join(&self, mode: &str, attachments: &[Attachment], new: &LocalNetwork) -> Result<()> {
         if mode != "host" && new.driver == "host" {
             return Err(invalid(TO_HOST));
@@ -215,7 +215,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Refuses what a new container wants of its networks, as far as they are known.
+    /// Validates a new container's endpoint settings against the networks that already exist.
     pub(in super::super) fn check_attachments(&self, attachments: &[Attachment]) -> Result<()> {
         for attachment in attachments {
             let known = self.find_network(attachment.key())?;
@@ -227,7 +227,7 @@ impl Engine {
     }
 }
 
-/// Wishes that the network cannot fulfil, all told at once.
+/// Validates endpoint settings against a network, reporting all errors together.
 fn check_endpoint(name: &str, network: Option<&LocalNetwork>, wanted: &Attachment) -> Result<()> {
     let mut errors = Vec::new();
     let (v4, v6) = (wanted.wish.ipv4, wanted.wish.ipv6);

@@ -1,4 +1,4 @@
-//! Making, listing and removing the node's own networks.
+//! Creates, lists and removes the node's local networks.
 
 use std::sync::atomic::Ordering;
 
@@ -12,17 +12,18 @@ use super::registry::{LocalNetwork, PREDEFINED};
 use super::{Networks, internal};
 
 impl Engine {
-    /// The node's own networks.
+    /// Returns the node's local networks.
     pub fn networks(&self) -> Vec<LocalNetwork> {
         self.inner.networks.all()
     }
 
-    /// The local network of this name, id or unique id prefix, if there is one.
+    /// Finds a local network by name, ID or unique ID prefix.
     pub fn find_network(&self, term: &str) -> Result<Option<LocalNetwork>> {
         Ok(lock(&self.inner.networks.registry).find(term)?.cloned())
     }
 
-    /// Makes a bridge network. `spec.driver` names its driver; overlays are made by the managers.
+    /// Creates a bridge network and returns its ID. Other drivers are rejected. Overlay networks are created by the
+    /// managers.
     pub async fn create_network(&self, spec: NetworkSpec) -> Result<String> {
         let name = spec.annotations.name.clone();
         if PREDEFINED.contains(&name.as_str()) || name == "default" {
@@ -43,7 +44,7 @@ impl Engine {
         Ok(self.inner.networks.make(definition, &name, &asked).await?.id)
     }
 
-    /// Removes a network that no running container is on.
+    /// Removes a network. Fails if a running container is connected to it.
     pub async fn remove_network(&self, network: &LocalNetwork) -> Result<()> {
         if network.is_predefined() {
             return Err(forbidden(format!("{} is a pre-defined network and cannot be removed", network.name)));
@@ -80,7 +81,7 @@ impl Networks {
         lock(&self.registry).all()
     }
 
-    /// One at a time, by the driver's lock: no two networks get the same name or subnet.
+    /// Creates a network. Holding the driver's lock ensures that no two networks get the same name or subnet.
     async fn make(&self, definition: Definition, name: &str, asked: &[IpamConfig]) -> Result<LocalNetwork> {
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
@@ -92,7 +93,7 @@ impl Networks {
         let known = others.iter().any(|one| one.bridge.as_ref().is_some_and(|known| known.bridge == bridge));
         if name != GATEWAY_BRIDGE && !known && driver.has_link(bridge).await.map_err(internal)? {
             return Err(forbidden(format!(
-                "cannot create network {name}: the node has an interface {bridge} already that is no network's"
+                "cannot create network {name}: the interface {bridge} already exists on this node and doesn't belong to a network"
             )));
         }
         let chosen = match definition.needs_subnet() {
@@ -102,7 +103,7 @@ impl Networks {
         let network = definition.complete(chosen, &random_id()?, &others)?;
         let network = Definition::with_asked(network, asked);
         if let Some(bridge) = &network.bridge {
-            // on disk before it is in the kernel: what a dying daemon leaves is found again
+            // Persist the network before creating the bridge, so that a crash can't leave an untracked bridge.
             lock(&self.registry).insert(network.clone())?;
             if let Err(error) = driver.ensure(bridge).await {
                 let _ = driver.remove(&network.id).await;
@@ -115,7 +116,7 @@ impl Networks {
         Ok(network)
     }
 
-    /// The network docker_gwbridge, made if it is missing.
+    /// Returns the `docker_gwbridge` network, creating it if necessary.
     pub(super) async fn ensure_gateway(&self) -> Result<LocalNetwork> {
         let known = lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned();
         if let Some(known) = known {
@@ -132,7 +133,7 @@ impl Networks {
         };
         let definition = Definition::read(spec, random_id()?)?;
         match self.make(definition, GATEWAY_BRIDGE, &[]).await {
-            // somebody else was quicker
+            // Another task created it first.
             Err(error) if error.kind == Kind::Conflict => {
                 lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned().ok_or(error)
             }

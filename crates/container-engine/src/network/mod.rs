@@ -1,21 +1,21 @@
-//! Containers and their networks: the node's own bridges, the swarm's overlays, only a loopback, or the node's own
-//! namespace.
+//! Container networking: local bridges, swarm overlays, loopback only (`none`), or the node's namespace (`host`).
 //!
-//! A container has a list of [`Attachment`]s, in the order of its interfaces. When it is set up, [`plug`](Engine::plug)
-//! makes of each an [`Endpoint`]: local ones by the bridge driver, those of the swarm by [`SwarmNetworks`]; then
-//! docker_gwbridge where only overlays would lead out, the default route, published ports, /etc/hosts and names. The endpoints are kept in the container's record, so a restarted daemon knows them.
+//! A container has a list of [`Attachment`]s, in interface order. During setup, [`plug`](Engine::plug) creates an
+//! [`Endpoint`] for each one, using the bridge driver for local networks and [`SwarmNetworks`] for overlays. It then
+//! adds `docker_gwbridge` if the container has only overlays, and sets up the default route, published ports,
+//! `/etc/hosts` and DNS. Endpoints are stored in the container's record, so they survive a daemon restart.
 //!
-//! | file | what |
+//! | module | purpose |
 //! |---|---|
-//! | `attachment` | the data |
-//! | `registry`, `define`, `manage` | the node's networks: kept, checked, made and removed |
-//! | `plug` | at a container's start and end |
-//! | `adopt` | after a start of the daemon |
+//! | `attachment` | data types |
+//! | `registry`, `define`, `manage` | storing, validating, creating and removing local networks |
+//! | `plug` | setup and teardown when a container starts and exits |
+//! | `adopt` | recovery after a daemon restart |
 //! | `live` | `docker network connect` and `disconnect` |
-//! | `publish`, `filter` | the node's ports, and the rules that lead them to containers |
-//! | `naming` | /etc/hosts, resolv.conf, name servers |
-//! | `gateway` | docker_gwbridge, for overlays and the ingress network |
-//! | `swarm` | the swarm's networks, and what the engine needs of them |
+//! | `publish`, `filter` | published ports and their firewall rules |
+//! | `naming` | `/etc/hosts`, `resolv.conf` and DNS servers |
+//! | `gateway` | `docker_gwbridge`, for overlays and the ingress network |
+//! | `swarm` | the interface to the swarm's networks |
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -48,24 +48,24 @@ pub use swarm::{SwarmFuture, SwarmNetworks};
 use filter::Filter;
 use registry::Registry;
 
-/// The node's own networks, shared by the engine and, for docker_gwbridge, the swarm's networks.
+/// The node's local networks. They are shared by the engine and the swarm's networks, which need `docker_gwbridge`.
 pub struct Networks {
-    /// `Err` where the machine allows no bridge: containers with a network are refused then, with the reason.
-    /// Its lock is the one for changes of networks and endpoints; it is taken before any other.
+    /// The bridge driver, or the reason why this machine can't create bridges, which is reported to containers that
+    /// need one. This lock guards all changes to networks and endpoints, and must be taken before any other.
     driver: tokio::sync::Mutex<std::result::Result<BridgeDriver, String>>,
     registry: Mutex<Registry>,
     ports: PortAllocator,
-    /// The packet filter of the node's namespace.
+    /// The firewall rules in the node's namespace.
     filter: tokio::sync::Mutex<Filter>,
-    /// What answers containers' questions for names.
+    /// The containers' embedded DNS servers.
     dns: DnsServers,
     events: Arc<EventHub>,
-    /// Whether the ingress network has an endpoint on docker_gwbridge: as long as the node is in a swarm.
+    /// Whether the ingress network has an endpoint on `docker_gwbridge`, which it does while the node is in a swarm.
     has_ingress: AtomicBool,
 }
 
 impl Networks {
-    /// Reads what networks there are and makes their bridges.
+    /// Loads the stored networks and creates their bridges.
     pub(super) async fn open(state_dir: &Path, events: Arc<EventHub>) -> Result<Arc<Self>> {
         let registry = Registry::open(&state_dir.join("networks"))?;
         let bridges = registry.all().into_iter().filter_map(|network| network.bridge);
@@ -75,8 +75,8 @@ impl Networks {
                 if bridge.bridge == "docker0" {
                     driver.ensure(&bridge).await?;
                 } else if let Err(error) = driver.ensure(&bridge).await {
-                    // the others are of use without it
-                    tracing::error!(bridge = bridge.bridge, "a network's bridge cannot be made: {error}");
+                    // Continue, because the other networks still work without this bridge.
+                    tracing::error!(bridge = bridge.bridge, "failed to create a network's bridge: {error}");
                 }
             }
             Ok::<_, overlay_network::NetError>(driver)
@@ -96,19 +96,20 @@ impl Networks {
         }))
     }
 
-    /// The name servers of the containers, and what names mean.
+    /// Returns the containers' DNS servers and their records.
     pub fn dns(&self) -> &DnsServers {
         &self.dns
     }
 
-    /// What happens on this node.
+    /// Returns this node's event hub.
     pub(super) fn events(&self) -> &Arc<EventHub> {
         &self.events
     }
 }
 
-/// Takes away what a daemon that has ended left in this process's network: its bridges and the packet filter. What it wrote down
-/// stays, for the next one to make them again.
+/// Removes the bridges and firewall rules that a stopped daemon left in this process's network namespace.
+///
+/// The stored networks are kept, so that the next daemon can recreate them.
 pub async fn clear(state_dir: &Path) -> Result<()> {
     let registry = Registry::open(&state_dir.join("networks"))?;
     let here = NetNamespace::current().map_err(of_net)?;
@@ -123,7 +124,7 @@ fn internal(error: impl std::fmt::Display) -> Error {
     Error::new(Kind::Internal, error.to_string())
 }
 
-/// Docker's words for a container's start that fails at its networks.
+/// Adds Docker's prefix to a networking error that made a container's start fail.
 fn setup_failed(error: Error) -> Error {
     let already = error.message.starts_with("failed to set up container networking");
     match already {
@@ -132,7 +133,7 @@ fn setup_failed(error: Error) -> Error {
     }
 }
 
-/// A network failure as the engine's: an address that is taken is the request's fault.
+/// Converts a network error. An address that is in use or outside the subnet is a client error.
 fn of_net(error: overlay_network::NetError) -> Error {
     use overlay_network::NetError;
     use overlay_network::plan::IpamError;

@@ -1,5 +1,5 @@
-//! What a container finds by name: its own lines of /etc/hosts, resolv.conf, and the name server of networks that have
-//! one (users' own, not the default `bridge`, as with Docker).
+//! Name resolution for containers: `/etc/hosts`, `resolv.conf` and the embedded DNS server. As in Docker, user-defined
+//! networks have DNS but the default `bridge` doesn't.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -16,7 +16,7 @@ impl Engine {
         self.inner.networks.dns()
     }
 
-    /// Writes hosts and resolv.conf, starts or changes the name server. After every change of the endpoints.
+    /// Writes `hosts` and `resolv.conf`, and starts or updates the DNS server. Call this whenever the endpoints change.
     pub(super) async fn write_names(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         let own = endpoints.iter().filter(|endpoint| endpoint.is_own_address());
@@ -36,13 +36,13 @@ impl Engine {
         Ok(())
     }
 
-    /// Starts the container's name server, or one for what it is on now.
+    /// Starts the container's DNS server, or updates it for the container's current networks.
     pub(super) async fn start_names(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         if !endpoints.iter().any(Endpoint::has_server) {
             return Ok(());
         }
-        // Docker's order: the swarm's networks before local ones
+        // As in Docker, swarm networks are searched before local ones.
         let named = |swarm: bool| endpoints.iter().filter(move |one| one.has_names() && one.is_swarm() == swarm);
         let networks = named(true).chain(named(false)).map(|one| (one.network_id.clone(), one.network.clone()));
         let view = DnsView {
@@ -53,7 +53,7 @@ impl Engine {
         self.dns().start(id.as_str(), pid, view).await.map_err(internal)
     }
 
-    /// Makes names on a local network mean the containers that are on it now.
+    /// Rebuilds a local network's DNS records from the containers that are connected to it.
     pub(super) fn update_names(&self, network_id: &str, network: &str) {
         let mut entries = Vec::new();
         for (id, entry) in self.inner.runtime.all_kept() {
@@ -70,7 +70,7 @@ impl Engine {
         self.dns().update(|names| names.set_network(network_id, entries));
     }
 
-    /// Its names follow a container that is called otherwise now.
+    /// Rebuilds the DNS records of a container's local networks, for example after a rename.
     pub(in super::super) fn names_changed(&self, id: &ContainerId) {
         let Ok(entry) = self.entry(id) else { return };
         let endpoints = entry.record().endpoints.clone();
@@ -80,7 +80,7 @@ impl Engine {
     }
 }
 
-/// The names of a container on a network, in Docker's order: the first is the one that its addresses are called by.
+/// Returns a container's DNS names on a network, in Docker's order. The first one is used for reverse lookups.
 pub fn dns_names(name: &str, short_id: &str, hostname: Option<&str>, attachment: Option<&Attachment>) -> Vec<String> {
     let aliases = attachment.iter().flat_map(|attachment| attachment.aliases.iter().map(String::as_str));
     let all = std::iter::once(name).chain(aliases).chain([short_id]).chain(hostname);

@@ -1,4 +1,4 @@
-//! A container's networks at its start and its end.
+//! Connects a container to its networks when it starts, and disconnects it when it exits.
 
 use container_runtime::{ContainerId, Result};
 use overlay_network::plan::{LinkKind, LinkPlan, NetPlan};
@@ -17,22 +17,22 @@ use super::{internal, of_net, setup_failed};
 pub struct NetworkMember {
     /// The container's id.
     pub container: String,
-    /// Its name.
+    /// The container's name.
     pub name: String,
     /// The endpoint's id.
     pub endpoint: String,
-    /// Its addresses; `None` on `host` and `none`.
+    /// The endpoint's addresses. `None` on `host` and `none`.
     pub info: Option<EndpointInfo>,
 }
 
-/// A network that an attachment means; of the swarm's, with the addresses there.
+/// The network that an attachment resolves to. A swarm network includes the container's addresses on it.
 #[derive(Debug, Clone)]
 pub(in super::super) enum Found {
     Local(LocalNetwork),
     Swarm(SwarmAttachment),
 }
 
-/// An endpoint to be made: the attachment, the network, the interface's name (empty: none).
+/// An endpoint to create: the attachment, its network, and the interface name (empty if there is no interface).
 pub(in super::super) type Wanted = (Attachment, Found, String);
 
 impl Found {
@@ -57,13 +57,13 @@ impl Found {
         }
     }
 
-    /// Whether containers may know the network by its name only: the three that are always there mean the same after
-    /// everything.
+    /// Returns whether this is a predefined network. Those never change, so containers refer to them by name instead of
+    /// ID.
     fn is_predefined(&self) -> bool {
         matches!(self, Self::Local(network) if network.is_predefined())
     }
 
-    /// The attachment with what is known of its network now.
+    /// Returns `attachment` updated with this network's name and ID.
     pub(super) fn named(&self, attachment: &Attachment) -> Attachment {
         Attachment {
             network: self.name().to_owned(),
@@ -74,8 +74,8 @@ impl Found {
 }
 
 impl Engine {
-    /// The network that an attachment means: one of the node's own, or one of the swarm's with the addresses that the managers
-    /// are asked for when the container has none there yet.
+    /// Resolves an attachment to a local or swarm network. For a swarm network, this requests addresses from the
+    /// managers unless the container already has some.
     pub(super) async fn find_for(&self, id: &ContainerId, entry: &Entry, attachment: &Attachment) -> Result<Found> {
         if let Some(network) = self.find_network(attachment.key())? {
             return Ok(Found::Local(network));
@@ -89,8 +89,8 @@ impl Engine {
         Ok(Found::Swarm(found))
     }
 
-    /// What a container's attachments mean. Before anything is made for its start, so that a network that is missing
-    /// costs nothing.
+    /// Resolves all of a container's attachments. This is the first step of a start, so that a missing network needs no
+    /// cleanup.
     pub(in super::super) async fn find_networks(&self, id: &ContainerId, entry: &Entry) -> Result<Vec<Wanted>> {
         let mut wanted = Vec::new();
         let attachments = entry.record().attachments();
@@ -105,7 +105,8 @@ impl Engine {
         Ok(wanted)
     }
 
-    /// Gives a container that is set up its networks. What was done is undone by [`release`](Self::release) when a step fails.
+    /// Connects a container that has been set up to its networks. On failure, call [`release`](Self::release) to roll
+    /// back.
     pub(in super::super) async fn plug(
         &self,
         id: &ContainerId,
@@ -119,7 +120,7 @@ impl Engine {
             if wanted.iter().any(|(_, found, _)| found.driver() == "null") {
                 loopback(pid).await?;
             }
-            // a task tells itself when it serves; a container of a user does from the start
+            // A task reports its own readiness later. A standalone container serves traffic from the start.
             let serving = entry.record().task.is_none();
             let endpoints = self.join_all(id, entry, pid, &wanted, serving).await?;
             entry.record().endpoints = endpoints;
@@ -135,8 +136,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Interfaces on all these networks, and on docker_gwbridge when only overlays would lead out; the endpoints in the
-    /// same order.
+    /// Creates an interface on each network, plus one on `docker_gwbridge` if an overlay needs external connectivity
+    /// and no other network provides it. Returns the endpoints in the same order.
     pub(super) async fn join_all(
         &self,
         id: &ContainerId,
@@ -196,7 +197,8 @@ impl Engine {
         Ok(endpoints)
     }
 
-    /// The default route by the endpoint that has it, and ports published there. After every change of the endpoints.
+    /// Sets the default route and publishes the ports through the same endpoint. Call this whenever the endpoints
+    /// change.
     pub(super) async fn lead_out(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         let way_out = way_out(&endpoints);
@@ -206,7 +208,7 @@ impl Engine {
         self.publish(id, entry, way_out).await
     }
 
-    /// Takes interfaces, addresses and ports back; the namespace is gone or about to be. Tells of it.
+    /// Releases a stopped container's interfaces, addresses and ports, and emits `disconnect` events.
     pub(in super::super) async fn unplug(&self, id: &ContainerId, entry: &Entry) {
         let endpoints = entry.record().endpoints.clone();
         self.release(id, entry).await;
@@ -215,7 +217,7 @@ impl Engine {
         }
     }
 
-    /// The same without telling, where there may be nothing to take back.
+    /// Like `unplug`, but without events. It is safe to call when nothing was set up.
     pub(in super::super) async fn release(&self, id: &ContainerId, entry: &Entry) {
         let networks = &self.inner.networks;
         self.dns().stop(id.as_str());
@@ -230,7 +232,7 @@ impl Engine {
         if let Ok(driver) = &mut *driver {
             for network in driver.networks_of(id.as_str()) {
                 if let Err(error) = driver.detach(&network, id.as_str()).await {
-                    tracing::warn!(container = %id, "taking its cable back: {error}");
+                    tracing::warn!(container = %id, "failed to remove the container's veth pair: {error}");
                 }
             }
         }
@@ -239,7 +241,7 @@ impl Engine {
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names() && !endpoint.is_swarm()) {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
-        // one that is being removed has no record any more to write
+        // A container that is being removed no longer has a record to save.
         if self.inner.runtime.inspect(id).is_ok()
             && let Err(error) = self.save(id)
         {
@@ -247,7 +249,7 @@ impl Engine {
         }
     }
 
-    /// The containers that are on a network now.
+    /// Returns the containers that are currently connected to a network.
     pub fn network_endpoints(&self, network_id: &str) -> Vec<NetworkMember> {
         let mut members = Vec::new();
         for (id, entry) in self.inner.runtime.all_kept() {
@@ -262,21 +264,22 @@ impl Engine {
         members
     }
 
-    /// Tells that a container came to a network or left it.
+    /// Emits a network `connect` or `disconnect` event.
     pub(super) fn tell_endpoint(&self, id: &ContainerId, endpoint: &Endpoint, action: &str) {
         let attributes = [("container", id.as_str()), ("name", &endpoint.network), ("type", &endpoint.driver)];
         self.tell_of("network", action, &endpoint.network_id, &attributes);
     }
 }
 
-/// The endpoint with the default route: of those that lead out the one with the highest priority, then the first.
+/// Returns the endpoint for the default route: the highest-priority one that has a gateway, or the first of those in a
+/// tie.
 pub(super) fn way_out(endpoints: &[Endpoint]) -> Option<&Endpoint> {
     let leads_out = |endpoint: &&Endpoint| endpoint.info.as_ref().is_some_and(|info| !info.gateways.is_empty());
-    // the last of the greatest is what max_by_key gives, so from behind
+    // `max_by_key` returns the last maximum, so iterate in reverse.
     endpoints.iter().rev().filter(leads_out).max_by_key(|endpoint| endpoint.gateway_priority)
 }
 
-/// The first of eth0, eth1, ... that is not used.
+/// Returns the first unused name of `eth0`, `eth1` and so on.
 pub(super) fn free_interface(used: &[String]) -> String {
     let mut names = (0..).map(|number: u32| format!("eth{number}"));
     names.find(|name| !used.contains(name)).unwrap_or_default()

@@ -1,4 +1,5 @@
-//! Ports of the node that lead to containers: taken at their start, given back at their end, and the rules for them.
+//! Publishes container ports on the node. Ports are reserved at start, released at exit, and forwarded by firewall
+//! rules.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -12,12 +13,13 @@ use super::attachment::{Endpoint, Published};
 use super::plug::way_out;
 
 impl Engine {
-    /// The node's ports. Whoever else has ports of the node lead to something takes them here too.
+    /// Returns the node's port allocator. Anything else that forwards node ports must reserve them here too.
     pub fn ports(&self) -> &PortAllocator {
         &self.inner.networks.ports
     }
 
-    /// Takes the ports that the container wants (those that it has it keeps), and leads them to its way out.
+    /// Reserves the container's requested ports, keeping any that it already has, and forwards them to its
+    /// default-route endpoint.
     pub(super) async fn publish(&self, id: &ContainerId, entry: &Entry, way_out: Option<&Endpoint>) -> Result<()> {
         let wishes = entry.record().ports.all();
         let info = way_out.and_then(|endpoint| Some((endpoint, endpoint.info.as_ref()?)));
@@ -29,7 +31,7 @@ impl Engine {
                 }
                 self.forward(id, &entry.record().published, info);
             }
-            // nothing to publish, or nowhere to lead it
+            // There are no ports to publish, or no endpoint to forward them to.
             _ => {
                 self.ports().release(id.as_str());
                 entry.record().published.clear();
@@ -39,7 +41,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Makes the node's rules follow the container's ports.
+    /// Updates the node's firewall rules to match the container's published ports.
     pub(super) async fn lead_ports(&self, id: &ContainerId, entry: &Entry) {
         let networks = &self.inner.networks;
         let mut driver = networks.driver.lock().await;
@@ -59,7 +61,7 @@ impl Engine {
         for wish in entry.record().ports.all() {
             let addresses = match wish.host_ip.filter(|ip| *ip != IpAddr::from([0, 0, 0, 0])).or(binding) {
                 Some(ip) => vec![ip],
-                // `-p 0.0.0.0:80:80` means IPv4 alone
+                // `-p 0.0.0.0:80:80` binds IPv4 only.
                 None if wish.host_ip.is_some() => vec![IpAddr::from([0, 0, 0, 0])],
                 None => PortAllocator::any_address(),
             };
@@ -99,13 +101,13 @@ impl Engine {
         }
     }
 
-    /// Takes the ports of a container again that was found running.
+    /// Reserves the ports of a running container again after a daemon restart.
     pub(super) fn republish(&self, id: &ContainerId, entry: &Entry) {
         let record = entry.record().clone();
         for one in &record.published {
             let wanted = HostPorts::Range(one.host_port, one.host_port);
             if let Err(error) = self.ports().reserve(id.as_str(), one.protocol, &[one.host_ip], wanted) {
-                tracing::warn!(container = %id, "its published port: {error}");
+                tracing::warn!(container = %id, "failed to restore a published port: {error}");
             }
         }
         if let Some(Endpoint { info: Some(info), .. }) = way_out(&record.endpoints) {
@@ -113,14 +115,15 @@ impl Engine {
         }
     }
 
-    /// The ports of the node that lead to a container now.
+    /// Returns the ports that are currently published for a container.
     pub fn published(&self, id: &ContainerId) -> Vec<Published> {
         self.entry(id).map(|entry| entry.record().published.clone()).unwrap_or_default()
     }
 }
 
 impl Networks {
-    /// Makes the node's rules follow what there is. Under the driver's lock, so that no older state comes after a newer.
+    /// Applies the node's firewall rules. The caller holds the driver's lock, so that a stale state can't overwrite a
+    /// newer one.
     pub(super) async fn follow(&self, driver: &BridgeDriver) -> std::result::Result<(), overlay_network::NetError> {
         let bridges = driver.networks().map(|network| BridgeRules {
             name: network.bridge.clone(),
@@ -133,10 +136,11 @@ impl Networks {
         filter.apply().await
     }
 
-    /// The same where nobody waits for it. A machine without nftables does without: its sockets hand on what they can.
+    /// Applies the firewall rules and only logs errors. Without nftables, the userspace proxy still forwards what it
+    /// can.
     pub(super) async fn apply_rules(&self, driver: &BridgeDriver) {
         if let Err(error) = self.follow(driver).await {
-            tracing::warn!("the node's packet filter: {error}");
+            tracing::warn!("failed to update the node's firewall rules: {error}");
         }
     }
 }
@@ -156,7 +160,7 @@ fn published_rules(record: &Record, driver: &BridgeDriver) -> Vec<PublishedPort>
     record.published.iter().filter_map(rule).collect()
 }
 
-/// The container's address of the family of the node's.
+/// Returns the container's address in the same IP family as the published address.
 fn target(info: &EndpointInfo, published: &Published) -> Option<IpAddr> {
     info.addresses.iter().map(|cidr| cidr.address).find(|ip| ip.is_ipv4() == published.host_ip.is_ipv4())
 }

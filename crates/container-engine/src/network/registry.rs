@@ -1,5 +1,5 @@
-//! The node's own networks by id and name: the three that every node has, docker_gwbridge, and users' bridges; each as
-//! one checked file. What of them the kernel has is the bridge driver's business.
+//! Stores the node's local networks: the three predefined ones, `docker_gwbridge` and user-defined bridges. Each is a
+//! checksummed file. Their kernel state is managed by the bridge driver.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -10,51 +10,51 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use swarm_types::{Cidr, IpamConfig, Labels};
 
-/// The networks that every node has.
+/// The names of the predefined networks, which every node has.
 pub const PREDEFINED: [&str; 3] = ["bridge", "host", "none"];
 
-/// A network of this node alone.
+/// A network that is local to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LocalNetwork {
-    /// 64 hexadecimal digits.
+    /// The network ID, 64 hexadecimal digits.
     pub id: String,
-    /// Its name, unique on the node.
+    /// The name, which is unique on the node.
     pub name: String,
-    /// `bridge`, `host`, `null`.
+    /// The driver: `bridge`, `host` or `null`.
     pub driver: String,
-    /// Nanoseconds since 1970.
+    /// The creation time, in nanoseconds since the Unix epoch.
     pub created: i64,
-    /// Addresses of both families.
+    /// Whether IPv6 is enabled in addition to IPv4.
     pub ipv6: bool,
-    /// `--attachable`: shown, without meaning for local networks.
+    /// The `--attachable` flag. It is shown by `inspect` but has no effect on local networks.
     pub attachable: bool,
-    /// `--opt`
+    /// The driver options (`--opt`).
     pub options: Labels,
-    /// `--label`
+    /// The labels (`--label`).
     pub labels: Labels,
-    /// `--ipam-opt`
+    /// The IPAM driver options (`--ipam-opt`).
     pub ipam_options: Labels,
-    /// Subnets as the user gave them, or as they were chosen, IPv4 first.
+    /// The requested or automatically chosen subnets, IPv4 first.
     pub ipam: Vec<IpamConfig>,
-    /// The subnets that the user named: only of these can a container want a certain address.
+    /// The subnets that the user specified. A container can only request a static address in one of these.
     #[serde(default)]
     pub configured: Vec<Cidr>,
-    /// The bridge of the driver of that name.
+    /// The bridge configuration, if the driver is `bridge`.
     pub bridge: Option<BridgeNetwork>,
 }
 
 impl LocalNetwork {
-    /// Whether it is one of those that every node has.
+    /// Returns whether this is one of the predefined networks.
     pub fn is_predefined(&self) -> bool {
         PREDEFINED.contains(&self.name.as_str())
     }
 
-    /// Whether nothing leaves it.
+    /// Returns whether the network is internal, with no external connectivity.
     pub fn is_internal(&self) -> bool {
         self.bridge.as_ref().is_some_and(|bridge| bridge.internal)
     }
 
-    /// A network that every node has.
+    /// Builds a predefined network.
     pub(super) fn predefined(name: &str, driver: &str, bridge: Option<BridgeNetwork>) -> Self {
         let (mut options, mut ipam) = (Labels::new(), Vec::new());
         if let Some(bridge) = &bridge {
@@ -91,8 +91,8 @@ impl LocalNetwork {
     }
 }
 
-/// The id of a network that every node has: the same on every node and after every start, since nothing else tells
-/// them apart.
+/// Returns the ID of a predefined network. It is derived from the name, so it is the same on every node and across
+/// restarts.
 pub fn local_network_id(name: &str) -> String {
     hex(&Sha256::digest(format!("swarmlab local network {name}")))
 }
@@ -105,7 +105,7 @@ pub(super) struct Registry {
 }
 
 impl Registry {
-    /// Reads the networks of an earlier life and adds the three that are always there. A damaged file is set aside.
+    /// Loads the stored networks and adds the three predefined ones. Corrupt files are renamed to `*.damaged`.
     pub(super) fn open(dir: &Path) -> Result<Self> {
         let failed = |error: std::io::Error| Error::new(Kind::Internal, format!("reading {}: {error}", dir.display()));
         std::fs::create_dir_all(dir).map_err(failed)?;
@@ -119,7 +119,7 @@ impl Registry {
                 Ok(None) => {}
                 Ok(Some(network)) => drop(registry.networks.insert(network.id.clone(), network)),
                 Err(error) => {
-                    tracing::error!("a network is lost: {error}");
+                    tracing::error!("discarding a network that could not be loaded: {error}");
                     let _ = std::fs::rename(&path, path.with_extension("damaged"));
                 }
             }
@@ -150,7 +150,7 @@ impl Registry {
         self.dir.join(format!("{id}.network"))
     }
 
-    /// All, the predefined ones first, then by age.
+    /// Returns all networks: the predefined ones first, then the rest from oldest to newest.
     pub(super) fn all(&self) -> Vec<LocalNetwork> {
         let mut all: Vec<LocalNetwork> = self.networks.values().cloned().collect();
         let rank = |network: &LocalNetwork| PREDEFINED.iter().position(|name| *name == network.name).unwrap_or(3);
@@ -162,7 +162,7 @@ impl Registry {
         self.networks.values().find(|network| network.name == name)
     }
 
-    /// By id, name, or unique prefix of an id, in that order; `None` when there is no such network.
+    /// Finds a network by ID, name or unique ID prefix, in that order.
     pub(super) fn find(&self, term: &str) -> Result<Option<&LocalNetwork>> {
         if let Some(network) = self.networks.get(term).or_else(|| self.by_name(term)) {
             return Ok(Some(network));

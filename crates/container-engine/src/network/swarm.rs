@@ -1,7 +1,8 @@
-//! Containers on the swarm's networks. The engine knows no swarm: whoever takes part in one gives it a [`SwarmNetworks`].
+//! Connects containers to swarm networks. The engine has no swarm logic itself, so the node supplies a
+//! [`SwarmNetworks`].
 //!
-//! A task's container comes with its addresses. For one that a user attaches (`docker run --network`) they are asked for at
-//! its start, and given back at its end.
+//! A task's container is created with its addresses. For a standalone container (`docker run --network`), they are
+//! requested when it starts and released when it exits.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,10 +13,12 @@ use swarm_types::{EndpointKind, JoiningContainer, NetworkId, SwarmAttachment};
 
 use super::super::{Engine, Entry};
 
-/// What the engine needs of the swarm's networks.
+/// The engine's interface to the swarm's networks.
 pub trait SwarmNetworks: Send + Sync + 'static {
-    /// Asks for addresses on a network, by its name or id: `addresses` if there are any, else free ones. With them comes a
-    /// reservation, by which they are given back. Fails with `NotFound` where there is no such network, or no swarm.
+    /// Reserves addresses on a network, given by name or ID. If `addresses` is empty, free ones are chosen.
+    ///
+    /// Returns the attachment and a reservation to pass to `release`. Fails with `NotFound` if the network doesn't
+    /// exist or the node isn't in a swarm.
     fn reserve<'a>(
         &'a self,
         container: &'a str,
@@ -23,21 +26,23 @@ pub trait SwarmNetworks: Send + Sync + 'static {
         addresses: Vec<String>,
     ) -> SwarmFuture<'a, Result<(SwarmAttachment, String)>>;
 
-    /// Gives addresses back, by their reservations. Nobody waits for it: the managers may be out of reach for long.
+    /// Releases reserved addresses. This doesn't wait, because the managers may be unreachable for a long time.
     fn release(&self, container: &str, reservations: Vec<String>);
 
-    /// Plugs a container in. Idempotent: also for one that is found running after a restart.
+    /// Connects a container to its networks. This call is idempotent, so it also works for a running container after a
+    /// daemon restart.
     fn join(&self, joining: JoiningContainer) -> SwarmFuture<'_, Result<()>>;
 
-    /// Takes a container from one of its networks, or from all; nothing when it is on none.
+    /// Disconnects a container from one network, or from all if `network` is `None`. Does nothing if it isn't
+    /// connected.
     fn leave<'a>(&'a self, container: &'a str, network: Option<NetworkId>) -> SwarmFuture<'a, ()>;
 }
 
-/// A future of the swarm's networks.
+/// The boxed future that [`SwarmNetworks`] methods return.
 pub type SwarmFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 impl Engine {
-    /// A container's addresses on a network of the swarm, by the network's name or id: those that it has, or new ones.
+    /// Returns a container's attachment to a swarm network, given by name or ID. Reserves addresses if it has none yet.
     pub(super) async fn swarm_attachment(
         &self,
         id: &ContainerId,
@@ -60,7 +65,7 @@ impl Engine {
         Ok(attachment)
     }
 
-    /// Plugs a container into its overlays, each by the interface that is named with it. Idempotent.
+    /// Connects a container to its overlay networks, using the given interface names. This call is idempotent.
     pub(super) async fn join_swarm(
         &self,
         id: &ContainerId,
@@ -77,14 +82,14 @@ impl Engine {
             .await
     }
 
-    /// Whether what runs takes connections: a container of a user always, a task's once it is well.
+    /// Returns whether a container should receive traffic: it is healthy or has no health check.
     pub(super) fn is_serving(&self, id: &ContainerId) -> bool {
         let inspect = self.inner.runtime.inspect(id);
         let health = inspect.ok().and_then(|inspect| inspect.state.health);
         health.is_none_or(|health| health.status == HealthStatus::Healthy)
     }
 
-    /// Takes a container from all its overlays; addresses that a user had asked for are given back.
+    /// Disconnects a container from all overlay networks. A standalone container's addresses are released.
     pub(super) async fn leave_swarm(&self, id: &ContainerId, entry: &Entry) {
         if entry.record().swarm.is_empty() {
             return;
@@ -101,14 +106,14 @@ impl Engine {
         self.release_addresses(id, reservations);
     }
 
-    /// Takes a container from one overlay.
+    /// Disconnects a container from one overlay network.
     pub(super) async fn leave_overlay(&self, id: &ContainerId, entry: &Entry, network: &str) {
         let taken = {
             let mut record = entry.record();
             let at = record.swarm.iter().position(|one| one.network.to_string() == network);
             at.map(|at| {
                 let attachment = record.swarm.remove(at);
-                // a user's attachments and their reservations come and go together
+                // For a standalone container, attachments and reservations are parallel lists.
                 let reservation = (at < record.swarm_attachments.len()).then(|| record.swarm_attachments.remove(at));
                 (attachment, reservation)
             })
@@ -125,14 +130,14 @@ impl Engine {
         }
     }
 
-    /// Whether a container still has the addresses of a reservation.
+    /// Returns whether a container still holds an address reservation.
     pub fn has_reservation(&self, container: &str, reservation: &str) -> bool {
         let entry = self.resolve(container).and_then(|id| self.entry(&id));
         entry.is_ok_and(|entry| entry.record().swarm_attachments.iter().any(|one| one == reservation))
     }
 }
 
-/// Addresses on an overlay as an endpoint shows them; there is no way out by it.
+/// Returns the endpoint information for an overlay attachment. It has no gateway.
 pub(super) fn info_of(attachment: &SwarmAttachment) -> Option<EndpointInfo> {
     let first = attachment.addresses.first()?;
     let mac = overlay_network::Mac::of_ip(first.address);

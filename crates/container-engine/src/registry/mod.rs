@@ -1,6 +1,8 @@
-//! Images from and to registries: what `docker pull` and `docker push` do, and what a task's image needs. Joins the registry client,
-//! the image store and the node's settings. Leaves out names without a registry: those are Docker Hub's, which no node of a lab
-//! reaches, and are here or nowhere.
+//! Pulls and pushes images, for `docker pull`, `docker push` and swarm tasks. This module ties together the registry
+//! client, the image store and the node's settings.
+//!
+//! Names without a registry refer to Docker Hub, which lab nodes can't reach, so those images must already be present
+//! locally.
 
 mod progress;
 mod pull;
@@ -18,20 +20,20 @@ pub use progress::Progress;
 
 use super::Engine;
 
-/// The registry that names without one mean.
+/// The default registry, for names that don't specify one.
 pub const DOCKER_HUB: &str = "docker.io";
 
-/// The node's dealings with registries.
+/// The node's registry settings and pull locks.
 #[derive(Default)]
 pub struct Registries {
-    /// Those that may be spoken to without encryption, by name or as a range of addresses.
+    /// The registries that may be accessed without TLS, by name or CIDR range.
     insecure: Vec<String>,
-    /// One pull of an image at a time: whoever comes second finds most of it there.
+    /// A lock per image. Concurrent pulls are serialized, so that the later one can reuse the layers.
     pulls: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl Registries {
-    /// With the registries that the operator has called insecure.
+    /// Creates the settings from the operator's list of insecure registries.
     pub fn new(insecure: Vec<String>) -> Self {
         Self { insecure, pulls: Mutex::default() }
     }
@@ -49,7 +51,7 @@ impl Registries {
 }
 
 impl Engine {
-    /// A repository, once its registry has answered.
+    /// Opens a repository after checking that its registry is reachable.
     async fn repository(&self, image: &ImageReference, login: Option<Login>) -> Result<Repository> {
         let repository = self.server(&image.domain).await.map(|server| Repository::new(server, &image.path, login))?;
         repository.reach().await.map_err(failed)?;
@@ -64,12 +66,12 @@ impl Engine {
         Server::new(domain, &trust).map_err(failed)
     }
 
-    /// Whether a registry takes a login.
+    /// Checks that a registry accepts the credentials.
     pub async fn try_login(&self, registry: &str, login: Login) -> Result<()> {
         Repository::new(self.server(registry).await?, "", Some(login)).try_login().await.map_err(failed)
     }
 
-    /// What a registry has under an image's name: the manifest, and the platforms that it is for.
+    /// Fetches an image's manifest and supported platforms from its registry.
     pub async fn look_up(&self, image: &ImageReference, login: Option<Login>) -> Result<(Manifest, Vec<Platform>)> {
         let repository = self.repository(image, login).await?;
         let manifest = repository.manifest(wanted(image)).await.map_err(failed)?;
@@ -88,12 +90,12 @@ impl Engine {
     }
 }
 
-/// The tag or digest that an image's name asks for.
+/// Returns the digest or tag to request for an image, defaulting to `latest`.
 fn wanted(image: &ImageReference) -> &str {
     image.digest.as_deref().or(image.tag.as_deref()).unwrap_or("latest")
 }
 
-/// A registry's error, as Docker's API has it.
+/// Converts a registry error into an engine error.
 fn failed(error: registry_client::Error) -> Error {
     let kind = match &error {
         error if error.is_not_found() => Kind::NotFound,
@@ -102,13 +104,13 @@ fn failed(error: registry_client::Error) -> Error {
     Error::new(kind, error.to_string())
 }
 
-/// The first digits of a digest, as people see them.
+/// Returns the first 12 digits of a digest, for display.
 fn short(digest: &str) -> String {
     digest.strip_prefix("sha256:").unwrap_or(digest).chars().take(12).collect()
 }
 
-/// Does something slow with files elsewhere than on the event loop.
+/// Runs slow file operations on a blocking thread.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Error::new(Kind::Internal, format!("working on an image: {error}")))?
+    done.map_err(|error| Error::new(Kind::Internal, format!("running a blocking task: {error}")))?
 }

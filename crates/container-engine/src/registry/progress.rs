@@ -1,4 +1,4 @@
-//! How far a transfer is, in the lines of Docker's engine.
+//! Reports transfer progress in Docker Engine's JSON format.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -7,22 +7,22 @@ use registry_client::Told;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
-/// Nobody sees more than so many changes of a bar.
+/// The minimum time between updates of a progress bar.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The listener, if there is one.
+/// A destination for progress messages. The default value discards them.
 #[derive(Clone, Default)]
 pub struct Progress(Option<mpsc::Sender<Value>>);
 
 impl Progress {
-    /// Lines go there.
+    /// Creates a `Progress` that sends its messages to `lines`.
     pub fn to(lines: mpsc::Sender<Value>) -> Self {
         Self(Some(lines))
     }
 
     pub(super) async fn line(&self, line: Value) {
         if let Some(lines) = &self.0 {
-            // If the client has gone, the transfer ends by itself.
+            // Ignore a disconnected client. The transfer ends on its own.
             let _ = lines.send(line).await;
         }
     }
@@ -31,12 +31,13 @@ impl Progress {
         self.line(json!({"status": status})).await;
     }
 
-    /// A part of the whole has come so far.
+    /// Reports the status of one layer.
     pub(super) async fn step(&self, id: &str, status: &str) {
         self.line(json!({"status": status, "progressDetail": {}, "id": id})).await;
     }
 
-    /// For the bytes of a part as they come or go. Some are left out when they come faster than they can be shown.
+    /// Returns a callback that reports the bytes transferred for one layer. Updates are dropped if they arrive too
+    /// quickly.
     pub(super) fn bar(&self, id: &str, status: &'static str, total: u64) -> Told {
         let (lines, id, last) = (self.0.clone(), id.to_owned(), Mutex::new(None::<Instant>));
         Arc::new(move |current| {

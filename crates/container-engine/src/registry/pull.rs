@@ -1,4 +1,4 @@
-//! Pulling: a manifest, the layers that are not here yet, and all of it into the store at once.
+//! Pulls an image: fetches the manifest and the missing layers, then adds everything to the store atomically.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -12,10 +12,10 @@ use super::{DOCKER_HUB, Progress, blocking, failed, short, wanted};
 use crate::Engine;
 
 impl Engine {
-    /// Pulls an image. `platform` as `os/architecture`; empty: this machine's.
+    /// Pulls an image. `platform` is `os/architecture`, or empty for this machine's platform.
     ///
     /// # Errors
-    /// In Docker's words. Nothing of the image is here then that was not before.
+    /// The errors match Docker's. A failed pull leaves the store unchanged.
     pub async fn pull(
         &self,
         image: &ImageReference,
@@ -41,8 +41,10 @@ impl Engine {
         Ok(())
     }
 
-    /// Has a task's image pulled, as far as that is needed and possible. Its failure is no error yet: the image may be here all the
-    /// same, and if not, the task's container says so.
+    /// Pulls a task's image if that is necessary and possible.
+    ///
+    /// A failure is only logged, because the image may already be present. If it isn't, creating the container reports
+    /// the error.
     pub async fn pull_for_task(&self, image: &str, login: Option<Login>) {
         let Ok(image) = ImageReference::tagged(image) else { return };
         let there = || image.digest.is_some() && self.runtime().images().resolve(&image.to_string()).is_ok();
@@ -50,7 +52,7 @@ impl Engine {
             return;
         }
         if let Err(error) = self.pull(&image, login, "", &Progress::default()).await {
-            tracing::warn!(image = image.familiar(), "pulling a task's image: {error}");
+            tracing::warn!(image = image.familiar(), "failed to pull a task's image: {error}");
         }
     }
 
@@ -72,7 +74,7 @@ impl Engine {
         let Document::Image { config, layers } = document else {
             return Err(Error::new(
                 Kind::Internal,
-                format!("invalid manifest {}: indexes in an index", manifest.digest),
+                format!("invalid manifest {}: nested indexes are not supported", manifest.digest),
             ));
         };
         let config_json = repository.document(&config).await.map_err(failed)?;
@@ -93,12 +95,12 @@ impl Engine {
         if parsed.diff_ids.len() != layers.len() {
             return Err(Error::new(
                 Kind::Internal,
-                format!("invalid manifest {}: it has other layers than its image", manifest.digest),
+                format!("invalid manifest {}: its layer count doesn't match the image configuration", manifest.digest),
             ));
         }
         let images = self.runtime().images();
         let mut parcel = images.parcel()?;
-        // What was asked for by its digest gets no tag, as in Docker: another day the tag may mean another image.
+        // As in Docker, a pull by digest doesn't create a tag, because the tag may have moved to another image.
         let names = if image.digest.is_none() { std::slice::from_ref(image) } else { &[] };
         let id = parcel.image(
             config_json,
@@ -115,7 +117,10 @@ impl Engine {
         }
         let bytes: u64 = missing.iter().fold(0, |sum, (layer, _)| sum.saturating_add(layer.size));
         if bytes > Limits::default().archive_bytes {
-            return Err(Error::new(Kind::InvalidArgument, format!("{} has {bytes} bytes: too many", image.familiar())));
+            return Err(Error::new(
+                Kind::InvalidArgument,
+                format!("{} is too large to pull ({bytes} bytes)", image.familiar()),
+            ));
         }
         for (layer, diff_id) in missing {
             let (name, file) = (short(&layer.digest), parcel.dir().join("blob"));
@@ -133,8 +138,10 @@ impl Engine {
             })
             .await?;
             if unpacked.diff_id != *diff_id {
-                let why =
-                    format!("layer {} is damaged: unpacked it is {}, not {diff_id}", layer.digest, unpacked.diff_id);
+                let why = format!(
+                    "layer {} is damaged: its uncompressed digest is {}, expected {diff_id}",
+                    layer.digest, unpacked.diff_id
+                );
                 return Err(Error::new(Kind::Internal, why));
             }
             progress.step(&name, "Pull complete").await;
@@ -155,7 +162,7 @@ impl Engine {
     }
 }
 
-/// What the registry is now known to have, and what can be named again in a manifest of our own.
+/// Returns the pulled gzip blobs, which the registry is known to have and a later push can refer to.
 fn seen(image: &ImageReference, layers: &[Descriptor], diff_ids: &[String]) -> Vec<(String, Blob)> {
     let repository = image.repository();
     let packed = layers.iter().zip(diff_ids).filter(|(layer, _)| layer.media_type.ends_with("gzip"));
@@ -164,7 +171,7 @@ fn seen(image: &ImageReference, layers: &[Descriptor], diff_ids: &[String]) -> V
     packed.map(|(layer, diff_id)| (diff_id.clone(), blob(layer))).collect()
 }
 
-/// A refusal, in the words that Docker finds for what is not there or not for everybody.
+/// Converts a registry error, using Docker's messages for missing or inaccessible images.
 fn refused(error: registry_client::Error, image: &ImageReference) -> Error {
     let registry_client::Error::Refused { code, .. } = &error else { return failed(error) };
     let told = match code.as_str() {

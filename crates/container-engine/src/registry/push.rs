@@ -1,4 +1,4 @@
-//! Pushing: the layers that the registry lacks, the configuration, and a manifest under each tag.
+//! Pushes an image: the layers that the registry lacks, the configuration, and a manifest for each tag.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,10 +19,10 @@ const CONFIG: &str = "application/vnd.docker.container.image.v1+json";
 const LAYER: &str = "application/vnd.docker.image.rootfs.diff.tar.gzip";
 
 impl Engine {
-    /// Pushes an image by its name here: the tag that it has, or all tags.
+    /// Pushes a local image's tag or, with `all`, every tag in its repository.
     ///
     /// # Errors
-    /// In Docker's words. Layers that have arrived by then stay there, under no name.
+    /// The errors match Docker's. Layers that were already uploaded remain in the registry, unreferenced.
     pub async fn push(
         &self,
         image: &ImageReference,
@@ -55,12 +55,12 @@ impl Engine {
 struct Push<'a> {
     engine: &'a Engine,
     repository: Repository,
-    /// Registry and path; its tag does not matter.
+    /// The target registry and path. The tag is ignored.
     image: &'a ImageReference,
     progress: &'a Progress,
 }
 
-/// Docker's manifest, with its fields in Docker's order: equal images get equal digests from either.
+/// A Docker image manifest. The field order matches Docker's, so that both produce the same digest for the same image.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Manifest {
@@ -112,7 +112,7 @@ impl Push<'_> {
         Blob { digest, size, repository: self.image.repository() }
     }
 
-    /// Sees to it that the registry has a layer; answers its digest and its bytes there.
+    /// Ensures that the registry has a layer, and returns the blob's digest and size.
     async fn layer(&self, diff_id: &str) -> Result<(String, u64)> {
         let id = short(diff_id);
         let mut asked = BTreeSet::new();
@@ -150,7 +150,7 @@ impl Push<'_> {
     }
 }
 
-/// Docker leaves the address out here, unlike in a pull.
+/// Converts a registry error. Unlike for a pull, Docker omits the URL from the missing-credentials error.
 fn refused(error: registry_client::Error) -> Error {
     match error {
         registry_client::Error::NoLogin { .. } => Error::new(Kind::Internal, "no basic auth credentials"),

@@ -1,6 +1,8 @@
-//! Which registries are trusted, and by whose word: the machine's certificates, those in `/etc/docker/certs.d`, and the operator's
-//! lists of insecure ones: the daemon's own, and that in `/etc/docker/daemon.json`. Looked up on the node's host, where people put
-//! them, at each use: nobody there can start the daemon anew.
+//! Determines the TLS settings for a registry.
+//!
+//! Trusted roots come from the system's CA bundle and `/etc/docker/certs.d`. Insecure registries are listed in the
+//! daemon's options and in `/etc/docker/daemon.json`. The files are read from the node's host on every use, because
+//! users edit them there and can't restart the daemon.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -14,7 +16,7 @@ use registry_client::Trust;
 use serde::Deserialize;
 use swarm_types::Cidr;
 
-/// Where distributions keep the certificates of those who vouch for everybody; the first that is there counts.
+/// The locations of the system's CA bundle on common distributions. The first one that exists is used.
 const MACHINE: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -23,18 +25,18 @@ const MACHINE: [&str; 4] = [
 ];
 const OWN: &str = "/etc/docker/certs.d";
 const SETTINGS: &str = "/etc/docker/daemon.json";
-/// Bytes of one file, and files for one registry.
+/// The maximum size of one file in bytes, and the maximum number of certificate files per registry.
 const LONGEST: u64 = 4 << 20;
 const MOST: usize = 16;
 
-/// What counts here of the daemon's settings.
+/// The fields of `daemon.json` that are used here.
 #[derive(Deserialize, Default)]
 #[serde(default, rename_all = "kebab-case")]
 struct Settings {
     insecure_registries: Vec<String>,
 }
 
-/// Blocking.
+/// Loads the trust settings for a registry. This function blocks.
 pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Result<Trust> {
     let (own, machine, settings) = on_host(host, || {
         let machine = MACHINE.iter().find_map(|path| read(Path::new(path)));
@@ -42,12 +44,12 @@ pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Res
     })?;
     let settings: Settings = settings.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
-    // Certificates that were configured for a registry are always used.
+    // A registry that has its own certificates always uses TLS.
     let plain = own.is_none() && (Trust::by_name(registry).plain || insecure);
     Ok(Trust { roots: own.into_iter().flatten().chain(machine).collect(), plain })
 }
 
-/// The certificates that one registry was given.
+/// Reads the `*.crt` files from a registry's directory in `certs.d`.
 fn own(folder: &Path) -> Option<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(folder).ok()?.flatten().map(|file| file.path());
     let files: Vec<PathBuf> =
@@ -56,7 +58,7 @@ fn own(folder: &Path) -> Option<Vec<Vec<u8>>> {
 }
 
 fn read(path: &Path) -> Option<Vec<u8>> {
-    // a pipe in its place must hold up nobody
+    // Use `O_NONBLOCK`, so that a FIFO at this path can't block the daemon.
     let file = OpenOptions::new().read(true).custom_flags(O_NONBLOCK).open(path).ok()?;
     let mut text = Vec::new();
     file.metadata().ok()?.is_file().then_some(())?;

@@ -1,4 +1,5 @@
-//! The daemon that is killed. It tells what it finds, and then of each action on a container before and after it.
+//! The daemon that the test kills. It prints the containers that it finds, and then a line before and after each
+//! action.
 
 use std::io::Write;
 use std::path::Path;
@@ -13,9 +14,9 @@ use swarm_types::{JoiningContainer, Mount, NetworkId, SwarmAttachment};
 
 use crate::Random;
 
-/// So many things happen at once, each to containers of its own.
+/// The number of concurrent workers. Each has its own containers.
 const LANES: u64 = 3;
-/// Containers of one lane, at most.
+/// The maximum number of containers per worker.
 const MOST: usize = 3;
 
 pub fn main(args: &[String]) -> ExitCode {
@@ -65,7 +66,7 @@ fn say(line: &str) {
     writeln!(out, "{line}").and_then(|()| out.flush()).unwrap();
 }
 
-/// Does one thing after the other, until the end.
+/// Performs random actions until the process is killed.
 async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     loop {
         let own = engine.list().into_iter().filter(|(one, ..)| one.name.starts_with(&format!("lane{lane}-")));
@@ -97,7 +98,7 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     }
 }
 
-/// Its name stands in what the engine adds to the runtime's record, too.
+/// Builds a container request. The name is also used as the task ID, so that it appears in the engine's record.
 pub fn container(name: &str) -> CreateContainer {
     CreateContainer {
         config: ContainerConfig {
@@ -114,7 +115,7 @@ pub fn container(name: &str) -> CreateContainer {
     }
 }
 
-/// The node takes part in no swarm.
+/// A `SwarmNetworks` for a node that isn't in a swarm.
 struct NoSwarm;
 
 impl SwarmNetworks for NoSwarm {

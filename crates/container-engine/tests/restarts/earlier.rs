@@ -1,4 +1,5 @@
-//! State directories of an earlier version, which kept the engine's part of a container in a file of its own.
+//! Tests the migration of state directories from an earlier version, which stored the engine's record in a separate
+//! file.
 
 use std::path::Path;
 
@@ -22,12 +23,12 @@ pub fn a_record_in_two_files_is_taken_over() {
     assert!(!dir.path().join("engine").exists());
     daemon(async {
         let engine = open(dir.path()).await.unwrap();
-        assert_eq!(engine.of_task("old"), Some(id.clone()), "from now on in one file");
+        assert_eq!(engine.of_task("old"), Some(id.clone()), "the migrated record is stored in the container's file");
         engine.remove(&id, true, true).await.unwrap();
     });
 }
 
-/// One daemon's life.
+/// Runs a future in its own Tokio runtime, to simulate one daemon run.
 fn daemon<T>(life: impl Future<Output = T>) -> T {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let done = runtime.block_on(life);
@@ -35,7 +36,7 @@ fn daemon<T>(life: impl Future<Output = T>) -> T {
     done
 }
 
-/// Writes a container's file as two, each below the checksum that it had.
+/// Splits a container's state file into the two old files, each with its original kind of checksum.
 fn part(dir: &Path, id: &str) {
     let file = dir.join("containers").join(id).join("record.state");
     let text = std::fs::read_to_string(&file).unwrap();

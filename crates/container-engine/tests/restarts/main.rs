@@ -1,8 +1,8 @@
-//! What the next daemon finds. One is killed at any instant, again and again: each container is there as it was acknowledged, and
-//! one that was being made or removed wholly or not at all. And what an earlier version wrote is understood.
+//! Crash recovery tests. The daemon is repeatedly killed at random moments. Every acknowledged change must survive, and
+//! an interrupted create or remove must be atomic. State written by an earlier version must also load.
 //!
-//! One binary plays all parts: the test, the daemon that is killed (`restarts daemon DIR SEED`), the containers' shims and what
-//! runs in them. `KILLS=500` has it done that often, `SEED=...` as in a run that failed.
+//! One binary acts as the test, the daemon (`restarts daemon DIR SEED`), the shims and the containers' programs. Set
+//! `KILLS=500` to change the number of kills, and `SEED=...` to reuse the seed of a failed run.
 
 #![allow(clippy::unwrap_used, missing_docs)]
 
@@ -20,7 +20,7 @@ use model::Model;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-/// As often as fits into a run of all tests.
+/// The default number of kills, which is small enough for the regular test suite.
 const KILLS: u64 = 40;
 
 fn main() -> ExitCode {
@@ -41,7 +41,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if std::env::args().nth(1).as_deref() != Some("inside") {
-        // a network and processes of its own: nothing of it is on the machine, or outlives it
+        // Use separate namespaces, so that the test doesn't affect the machine and leaves nothing behind.
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS).unwrap();
         let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();
         return if done.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE };
@@ -63,10 +63,10 @@ fn a_killed_daemon_loses_no_container_and_leaves_no_half_one(seed: u64, kills: u
         let (mut child, lines) = start(dir.path(), 1 + random.below(u64::MAX - 1));
         let mut lines = lines.lines().map_while(Result::ok);
         model.found(lines.by_ref().take_while(|line| line != "ready"));
-        // the instant is the point here, and no event marks it
+        // A sleep is deliberate here, because the kill must happen at an arbitrary moment.
         std::thread::sleep(Duration::from_micros(random.below(120_000)));
         child.kill().unwrap();
-        assert_eq!(child.wait().unwrap().signal(), Some(9), "the daemon ended by itself");
+        assert_eq!(child.wait().unwrap().signal(), Some(9), "the daemon exited before it was killed");
         lines.for_each(|line| model.told(&line));
     }
     println!("killed {kills} times: {model}");
@@ -78,7 +78,7 @@ fn a_killed_daemon_loses_no_container_and_leaves_no_half_one(seed: u64, kills: u
     assert_eq!(std::fs::read_dir(dir.path().join("containers")).unwrap().count(), 0);
 }
 
-/// A seed of 0: removes everything and ends.
+/// Starts a daemon. With a seed of 0, it removes all containers and exits.
 fn start(dir: &Path, seed: u64) -> (Child, BufReader<ChildStdout>) {
     let mut command = Command::new("/proc/self/exe");
     command.args(["daemon".as_ref(), dir.as_os_str(), seed.to_string().as_ref()]);
@@ -87,7 +87,7 @@ fn start(dir: &Path, seed: u64) -> (Child, BufReader<ChildStdout>) {
     (child, lines)
 }
 
-/// Numbers that look random and repeat with their seed (xorshift).
+/// A deterministic pseudo-random number generator (xorshift).
 pub struct Random(pub u64);
 
 impl Random {

@@ -1,33 +1,33 @@
-//! What there must be, by the word of the daemons that were killed.
+//! A model of the expected state, built from what the killed daemons acknowledged.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde_json::Value;
 
-/// How a container stands as far as that was acknowledged.
+/// A container's last acknowledged state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Known {
     Created,
     Running,
     Stopped,
-    /// Its start was cut short, and its policy starts it: it may get there at any time.
+    /// The start was interrupted, and the restart policy may start the container at any time.
     Coming,
 }
 
 #[derive(Default)]
 pub struct Model {
     containers: BTreeMap<String, Known>,
-    /// What had begun and not ended, by container.
+    /// The action in progress for each container.
     underway: BTreeMap<String, String>,
     actions: usize,
 }
 
 impl Model {
-    /// Takes in a line of a daemon at work.
+    /// Applies one line of a daemon's output to the model.
     pub fn told(&mut self, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
-        let [when, action, name] = words[..] else { panic!("a daemon said {line:?}") };
+        let [when, action, name] = words[..] else { panic!("unexpected daemon output: {line:?}") };
         if when == "begin" {
             self.underway.insert(name.to_owned(), action.to_owned());
             return;
@@ -46,7 +46,8 @@ impl Model {
         self.containers.insert(name.to_owned(), known);
     }
 
-    /// Compares with what the next daemon has found, a container on each line, and goes on from there.
+    /// Checks the containers that the next daemon found (one per line) against the model, then adopts them as the new
+    /// state.
     pub fn found(&mut self, lines: impl Iterator<Item = String>) {
         let (mut found, mut addresses) = (BTreeMap::new(), BTreeSet::new());
         for line in lines {
@@ -54,9 +55,15 @@ impl Model {
             let name = one["name"].as_str().unwrap().to_owned();
             let action = self.underway.get(&name).map(String::as_str);
             let known = self.containers.get(&name).copied();
-            assert!(known.is_some() || action == Some("create"), "nobody made this, or it was removed: {one}");
-            // the engine's part is there with the runtime's
-            assert!(one["task"] == *name && one["volumes"] == 1 && one["waits"] == true, "half a container: {one}");
+            assert!(
+                known.is_some() || action == Some("create"),
+                "found a container that was never created or was removed: {one}"
+            );
+            // The engine's record must exist whenever the runtime's does.
+            assert!(
+                one["task"] == *name && one["volumes"] == 1 && one["waits"] == true,
+                "incomplete container record: {one}"
+            );
             let state = match one["status"].as_str().unwrap() {
                 "Running" => Known::Running,
                 "Exited" if one["stopped"] == true => Known::Stopped,
@@ -64,12 +71,15 @@ impl Model {
                 _ => Known::Created,
             };
             let as_before = known == Some(state) || known == Some(Known::Coming);
-            assert!(action.is_some() || as_before, "it was {known:?}: {one}");
+            assert!(action.is_some() || as_before, "the state changed unexpectedly from {known:?}: {one}");
             if state == Known::Running {
                 let pid = one["pid"].as_i64().unwrap();
-                assert!(std::path::Path::new(&format!("/proc/{pid}")).exists(), "its process is gone: {one}");
+                assert!(
+                    std::path::Path::new(&format!("/proc/{pid}")).exists(),
+                    "a running container has no process: {one}"
+                );
                 let address = one["address"].as_str().unwrap_or_else(|| panic!("no address: {one}"));
-                assert!(addresses.insert(address.to_owned()), "another one's address: {one}");
+                assert!(addresses.insert(address.to_owned()), "two containers have the same address: {one}");
             }
             found.insert(name, state);
         }
@@ -84,6 +94,6 @@ impl Model {
 
 impl fmt::Display for Model {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} actions were acknowledged, {} containers are there", self.actions, self.containers.len())
+        write!(f, "{} actions were acknowledged, {} containers exist", self.actions, self.containers.len())
     }
 }

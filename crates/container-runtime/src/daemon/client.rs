@@ -1,4 +1,4 @@
-//! The daemon's end of a shim's control socket. Leaves out what the frames mean: see `shim::wire`.
+//! The daemon's client for a shim's control socket. The frames are defined in `shim::wire`.
 
 use std::fs::File;
 use std::path::Path;
@@ -20,22 +20,22 @@ pub(crate) async fn open(dir: &Path, request: &Request) -> Result<UnixStream> {
     Ok(stream)
 }
 
-/// One question, one answer: the pid.
+/// Sends one request and returns the shim's reply.
 pub(crate) async fn ask(dir: &Path, request: &Request) -> Result<Reply> {
     let mut stream = open(dir, request).await?;
     match next(&mut stream).await? {
         Some((Kind::Json, bytes)) => reply(&bytes),
-        _ => Err(Error::internal("the container's shim closed the connection without an answer")),
+        _ => Err(Error::internal("the container's shim closed the connection without replying")),
     }
 }
 
-/// Opens a stream and takes the shim's acknowledgement.
+/// Opens a stream and waits for the shim's acknowledgement, which carries the PID.
 pub(crate) async fn stream(dir: &Path, request: &Request) -> Result<(UnixStream, i32)> {
     let mut stream = open(dir, request).await?;
     match next(&mut stream).await? {
         Some((Kind::Json, bytes)) => match reply(&bytes)? {
             Reply::Ok { pid } => Ok((stream, pid)),
-            _ => Err(Error::internal("an unexpected answer from the container's shim")),
+            _ => Err(Error::internal("unexpected reply from the container's shim")),
         },
         _ => Err(Error::conflict("the container is not running")),
     }
@@ -47,16 +47,16 @@ pub(crate) async fn send(stream: &mut (impl AsyncWriteExt + Unpin), request: &Re
     stream.write_all(&bytes).await.context(|| "writing to the container's shim".into())
 }
 
-/// Decodes an answer; an error answer becomes an error.
+/// Decodes a reply, converting `Reply::Error` into `Err`.
 pub(crate) fn reply(bytes: &[u8]) -> Result<Reply> {
     match serde_json::from_slice(bytes) {
         Ok(Reply::Error(e)) => Err(e),
         Ok(r) => Ok(r),
-        Err(e) => Err(Error::internal(format!("decoding the shim's answer: {e}"))),
+        Err(e) => Err(Error::internal(format!("decoding the shim's reply: {e}"))),
     }
 }
 
-/// The next frame, or `None` at the end.
+/// Reads the next frame. Returns `None` at the end of the stream.
 pub(crate) async fn next<R: AsyncReadExt + Unpin>(stream: &mut R) -> Result<Option<(Kind, Vec<u8>)>> {
     let mut head = [0; wire::HEADER];
     match stream.read_exact(&mut head).await {

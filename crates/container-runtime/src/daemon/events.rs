@@ -1,87 +1,87 @@
-//! What happens to containers and images, told as it happens. Leaves out Docker's event JSON and its filters.
+//! Container and image events. Docker's event JSON and event filters are implemented elsewhere.
 
 use std::collections::BTreeMap;
 
 use super::health::HealthStatus;
 use crate::id::ContainerId;
 
-/// Something happened.
+/// A container or image event.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Event {
-    /// Nanoseconds since 1970.
+    /// The time of the event, in nanoseconds since the Unix epoch.
     pub at: i64,
-    /// To which container; empty for an image's event.
+    /// The container's ID. Empty for image events.
     pub container: ContainerId,
     /// The container's name.
     pub name: String,
-    /// The container's image as it was asked for, or the image of an image's event.
+    /// The image as named in the container's configuration, or the subject of an image event.
     pub image: String,
     /// The container's labels.
     pub labels: BTreeMap<String, String>,
-    /// What.
+    /// The type of event.
     pub kind: EventKind,
 }
 
-/// What happened.
+/// The type of an [`Event`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum EventKind {
-    /// A record was made.
+    /// The container was created.
     Created,
-    /// The program runs.
+    /// The container's process started.
     Started,
     /// A signal was sent on request.
     Killed {
-        /// Its number.
+        /// The signal number.
         signal: i32,
     },
-    /// The container ended.
+    /// The container exited.
     Exited {
-        /// Its status, 128 + signal when killed.
+        /// The exit code, or 128 plus the signal number if the process was killed.
         code: i32,
-        /// The kernel killed it for want of memory.
+        /// Whether the kernel's OOM killer killed the container.
         oom: bool,
     },
-    /// Its processes stand still.
+    /// The container was paused.
     Paused,
-    /// They go on.
+    /// The container was unpaused.
     Unpaused,
-    /// The health changed.
+    /// The health status changed.
     Health(HealthStatus),
-    /// An exec was made.
+    /// An exec instance was created.
     ExecCreated {
-        /// Its id.
+        /// The exec ID.
         exec: String,
         /// Program and arguments.
         command: String,
     },
-    /// An exec runs.
+    /// An exec instance started.
     ExecStarted {
-        /// Its id.
+        /// The exec ID.
         exec: String,
         /// Program and arguments.
         command: String,
     },
-    /// An exec ended.
+    /// An exec instance exited.
     ExecDied {
-        /// Its id.
+        /// The exec ID.
         exec: String,
-        /// Its status.
+        /// The exit code.
         code: i32,
     },
-    /// The record is gone.
+    /// The container was removed.
     Removed,
-    /// An image was loaded, with its id.
+    /// An image was loaded. The event carries the image ID.
     ImageLoaded,
-    /// An image was written into an archive, with its id.
+    /// An image was saved to an archive. The event carries the image ID.
     ImageSaved,
-    /// An image came from a registry, with its name.
+    /// An image was pulled from a registry. The event carries the image name.
     ImagePulled,
-    /// An image went to a registry, with its name.
+    /// An image was pushed to a registry. The event carries the image name.
     ImagePushed,
     /// An image was tagged.
     ImageTagged,
     /// A tag was removed.
     ImageUntagged,
-    /// An image is gone.
+    /// An image was deleted.
     ImageDeleted,
 }

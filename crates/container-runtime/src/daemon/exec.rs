@@ -1,5 +1,7 @@
-//! Processes run in a running container. An exec's record lives in memory, as Docker's does: a restarted daemon
-//! has forgotten it, though the process goes on.
+//! Runs additional processes in a running container (`docker exec`).
+//!
+//! As in Docker, exec instances are tracked only in memory. A restarted daemon forgets them, but their processes keep
+//! running.
 
 use std::sync::Arc;
 
@@ -16,39 +18,39 @@ use crate::lock;
 use crate::program::ExecSpec;
 use crate::shim::wire::Request;
 
-/// What to run.
+/// The configuration of an exec instance.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct ExecConfig {
     /// Program and arguments.
     pub args: Vec<String>,
-    /// Over the container's environment.
+    /// Environment variables that extend or override the container's.
     pub env: Vec<String>,
-    /// Instead of the container's working directory.
+    /// Overrides the container's working directory.
     pub working_dir: Option<String>,
-    /// Instead of the container's user.
+    /// Overrides the container's user.
     pub user: Option<String>,
-    /// With a terminal.
+    /// Allocate a terminal.
     pub tty: bool,
-    /// With standard input.
+    /// Attach standard input.
     pub stdin: bool,
-    /// With all capabilities.
+    /// Grant all capabilities.
     pub privileged: bool,
 }
 
-/// How an exec stands.
+/// The state of an exec instance.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ExecState {
-    /// Its id.
+    /// The exec ID.
     pub id: String,
-    /// Its container.
+    /// The container that it runs in.
     pub container: ContainerId,
-    /// What was asked for.
+    /// The requested configuration.
     pub config: ExecConfig,
-    /// It runs now.
+    /// Whether the process is running.
     pub running: bool,
-    /// Its process, by the number that people on the node know, once started.
+    /// The PID as seen by users on the node, once the process has started.
     pub pid: Option<i32>,
-    /// Its status, once ended.
+    /// The exit code, once the process has exited.
     pub exit_code: Option<i32>,
 }
 
@@ -74,7 +76,7 @@ impl Exec {
 }
 
 impl<K: Kept> Runtime<K> {
-    /// Records an exec in a running container.
+    /// Creates an exec instance in a running container and returns its ID.
     pub fn exec_create(&self, container: &ContainerId, config: ExecConfig) -> Result<String> {
         let entry = self.entry(container)?;
         if entry.status() != Status::Running {
@@ -92,7 +94,7 @@ impl<K: Kept> Runtime<K> {
             state: watch::Sender::new(Progress { claimed: false, pid: None, code: None, size: None }),
         };
         let mut execs = lock(&self.inner.execs);
-        // Finished ones are kept for `inspect`, but not for ever.
+        // Finished instances are kept for `inspect`, but only up to a limit.
         if execs.len() > 1000 {
             execs.retain(|_, e| e.state.borrow().code.is_none());
         }
@@ -102,8 +104,9 @@ impl<K: Kept> Runtime<K> {
         Ok(id)
     }
 
-    /// Starts it and connects to its streams. To run it detached, drop the streams: the process goes on, its output
-    /// is thrown away.
+    /// Starts an exec instance and attaches to its streams.
+    ///
+    /// To run it detached, drop the streams. The process keeps running and its output is discarded.
     pub async fn exec_start(&self, id: &str) -> Result<Attached> {
         let exec = self.exec(id)?;
         let entry = self.entry(&exec.container)?;
@@ -140,13 +143,13 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Remembers the terminal's size for a start to come; a running exec is resized through its stream.
+    /// Sets the initial terminal size of an exec instance that hasn't started. Resize a running one through its stream.
     pub fn exec_resize(&self, id: &str, height: u16, width: u16) -> Result<()> {
         self.exec(id)?.state.send_modify(|p| p.size = Some((height, width)));
         Ok(())
     }
 
-    /// How it stands.
+    /// Returns the state of an exec instance.
     pub fn exec_inspect(&self, id: &str) -> Result<ExecState> {
         let e = self.exec(id)?;
         let p = *e.state.borrow();
@@ -160,7 +163,7 @@ impl<K: Kept> Runtime<K> {
         })
     }
 
-    /// Waits for its end.
+    /// Waits for an exec instance to exit and returns its exit code.
     pub async fn exec_wait(&self, id: &str) -> Result<i32> {
         let exec = self.exec(id)?;
         let mut state = exec.state.subscribe();

@@ -1,6 +1,8 @@
-//! Health checks, by Docker's rules: probes run one after another, the interval counts from the end of one to the
-//! start of the next; failures during the start period do not count, a success ends that period; `retries` failures
-//! in a row make a container unhealthy, one success makes it healthy.
+//! Container health checks, following Docker's rules.
+//!
+//! Probes run one at a time, and the interval is measured from the end of one probe to the start of the next. Failures
+//! during the start period don't count, and a success ends that period. `retries` consecutive failures make a container
+//! unhealthy. One success makes it healthy.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,23 +20,23 @@ use crate::durable;
 use crate::program::ExecSpec;
 use crate::shim::wire::Request;
 
-/// Docker's own: what a probe says beyond this is cut off, and so many probes are remembered.
+/// Docker's limits on the output stored per probe, in bytes, and on the number of probes stored.
 const MAX_OUTPUT: usize = 4096;
 const MAX_PROBES: usize = 5;
 
-/// The verdict.
+/// A container's health status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthStatus {
-    /// Not decided yet.
+    /// The container is not yet known to be healthy or unhealthy.
     Starting,
     /// The last probe succeeded.
     Healthy,
-    /// Too many in a row failed.
+    /// Too many consecutive probes failed.
     Unhealthy,
 }
 
 impl HealthStatus {
-    /// Docker's word.
+    /// Returns the status as Docker spells it.
     pub fn as_str(self) -> &'static str {
         match self {
             HealthStatus::Starting => "starting",
@@ -47,24 +49,24 @@ impl HealthStatus {
 /// A container's health.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Health {
-    /// The verdict.
+    /// The current status.
     pub status: HealthStatus,
-    /// Failures in a row.
+    /// The number of consecutive failures.
     pub failing_streak: u32,
-    /// The last probes, oldest first.
+    /// The most recent probes, oldest first.
     pub log: Vec<Probe>,
 }
 
-/// One probe.
+/// The result of one health probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Probe {
-    /// Nanoseconds since 1970.
+    /// The start time, in nanoseconds since the Unix epoch.
     pub start: i64,
-    /// Nanoseconds since 1970.
+    /// The end time, in nanoseconds since the Unix epoch.
     pub end: i64,
-    /// 0 is well; -1 is a timeout or a probe that could not run.
+    /// The exit code. 0 means healthy, and -1 means that the probe timed out or couldn't run.
     pub exit_code: i32,
-    /// What it said.
+    /// The probe's output.
     pub output: String,
 }
 
@@ -73,7 +75,7 @@ impl Health {
         Health { status: HealthStatus::Starting, failing_streak: 0, log: Vec::new() }
     }
 
-    /// Takes a probe's result into account. Returns the verdict if it changed.
+    /// Records a probe result. Returns the new status if it changed.
     fn take(&mut self, probe: Probe, retries: u32, in_start_period: bool) -> Option<HealthStatus> {
         let ok = probe.exit_code == 0;
         self.log.push(probe);
@@ -94,7 +96,7 @@ impl Health {
     }
 }
 
-/// Begins to probe a container that has just started (or been found again).
+/// Starts probing a container that has just started or was rediscovered after a daemon restart.
 pub(super) fn spawn<K: Kept>(runtime: &Runtime<K>, entry: &Arc<Entry<K>>) -> Option<JoinHandle<()>> {
     let check = entry.record().health.clone()?;
     entry.state.send_modify(|s| s.health = Some(Health::new()));
@@ -169,7 +171,7 @@ async fn probe<K: Kept>(entry: &Entry<K>, check: &Healthcheck, timeout: Duration
                 Ok(code) => exit_code = code,
                 Err(_) => {
                     let _ = streams.input.send(Input::Signal(9)).await;
-                    // The signal travels on this connection: let it arrive before the connection is dropped.
+                    // The signal is sent over this connection, so keep the connection open until the probe exits.
                     while streams.output.recv().await.is_some_and(|o| !matches!(o, Output::Exit(_))) {}
                     output = format!("Health check exceeded timeout ({timeout:?})").into_bytes();
                 }

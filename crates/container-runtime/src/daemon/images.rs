@@ -1,4 +1,4 @@
-//! Calls on images that concern the whole runtime: they look at containers, tell listeners, or take long.
+//! Image operations that need the whole runtime because they check containers, emit events or run for a long time.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Read, Write};
@@ -24,10 +24,10 @@ impl<K: Kept> Runtime<K> {
         Ok(loaded)
     }
 
-    /// Writes images into an archive, which arrives in pieces; the last one is an error if it could not be finished.
+    /// Saves images to an archive and streams it in chunks. If writing fails, the last item is the error.
     ///
     /// # Errors
-    /// An image is not here.
+    /// Fails if one of the images doesn't exist.
     pub async fn save_images(&self, names: Vec<String>) -> Result<mpsc::Receiver<io::Result<Bytes>>> {
         for id in self.inner.images.saving(&names)?.ids() {
             self.emit_image(id, EventKind::ImageSaved);
@@ -45,19 +45,19 @@ impl<K: Kept> Runtime<K> {
         Ok(pieces)
     }
 
-    /// Tells listeners that an image came from a registry, or went there.
+    /// Emits the event for an image that was pulled from or pushed to a registry.
     pub fn tell_moved(&self, image: &str, pushed: bool) {
         self.emit_image(image, if pushed { EventKind::ImagePushed } else { EventKind::ImagePulled });
     }
 
-    /// Gives an image another name.
+    /// Adds a tag to an image.
     pub fn tag_image(&self, source: &str, target: &str) -> Result<()> {
         self.inner.images.tag(source, target)?;
         self.emit_image(target, EventKind::ImageTagged);
         Ok(())
     }
 
-    /// Removes a name or an image; refused while containers use it, unless forced.
+    /// Removes a tag or an image. Fails if a container uses the image, unless `force` is set.
     pub fn remove_image(&self, name: &str, force: bool) -> Result<Vec<Removed>> {
         let used: BTreeMap<String, String> = self
             .entries()
@@ -76,7 +76,7 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-/// Hands what is written to whoever sends it on; an error once nobody does.
+/// A writer that sends its data to a channel. Writes fail once the receiver is dropped.
 struct ChannelWriter(mpsc::Sender<io::Result<Bytes>>);
 
 impl Write for ChannelWriter {

@@ -1,4 +1,4 @@
-//! From a configuration to a running container and to nothing again. Leaves out noticing the end: see `monitor`.
+//! The container lifecycle: create, start, stop and remove. Exits are detected in `monitor`.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -25,12 +25,12 @@ use crate::rootfs;
 use crate::shim::wire::Request;
 
 impl<K: Kept> Runtime<K> {
-    /// Records a container. Nothing runs yet; everything that can be refused now is.
+    /// Creates a container without starting it. Everything that can be validated before the start is validated here.
     pub async fn create(&self, config: ContainerConfig) -> Result<Inspect> {
         self.record_container(config, None).await
     }
 
-    /// The same, and keeps something with it from the beginning.
+    /// Like [`create`](Self::create), but also stores the caller's metadata with the container.
     pub async fn create_with(&self, config: ContainerConfig, kept: K) -> Result<Inspect> {
         self.record_container(config, Some(kept)).await
     }
@@ -67,7 +67,7 @@ impl<K: Kept> Runtime<K> {
             }
             let record = Record::new(config, name, id.clone(), &image)?;
             let dir = self.inner.setup.containers_dir.join(&id);
-            std::fs::create_dir(&dir).context(|| format!("making {}", dir.display()))?;
+            std::fs::create_dir(&dir).context(|| format!("creating {}", dir.display()))?;
             let entry = Entry::new(dir, record, kept);
             if let Err(e) = entry.save() {
                 let _ = std::fs::remove_dir_all(&entry.dir);
@@ -81,8 +81,9 @@ impl<K: Kept> Runtime<K> {
         Ok(super::inspect(&entry))
     }
 
-    /// Makes the container's namespaces and returns its first process, which waits. Doing so twice is harmless.
-    /// The new network namespace is `/proc/PID/ns/net`; only `lo` is in it, and up.
+    /// Creates the container's namespaces and returns the PID of its init process, which waits for `start`.
+    ///
+    /// This call is idempotent. The new network namespace is `/proc/PID/ns/net`. It contains only `lo`, which is up.
     pub async fn set_up(&self, id: &ContainerId) -> Result<i32> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
@@ -97,7 +98,7 @@ impl<K: Kept> Runtime<K> {
             }
             _ => {}
         }
-        // A shim of the last run may still be handing out its last output.
+        // The previous run's shim may still be flushing its output.
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
         let mut plan = entry.record().plan(&self.inner.setup)?;
         let donor = match &plan.network {
@@ -145,7 +146,7 @@ impl<K: Kept> Runtime<K> {
         result
     }
 
-    /// The container whose network namespace another one is to have, and its first process. Docker's messages.
+    /// Returns the container whose network namespace `entry` joins, and its init PID. The errors match Docker's.
     fn donor(&self, entry: &Arc<Entry<K>>, name: &str) -> Result<(Arc<Entry<K>>, i32)> {
         let donor = self
             .resolve(name)
@@ -175,7 +176,7 @@ impl<K: Kept> Runtime<K> {
         });
     }
 
-    /// Runs the program, setting the container up first if need be. Starting a running container changes nothing, as with Docker.
+    /// Starts the container, setting it up first if necessary. As in Docker, starting a running container does nothing.
     pub async fn start(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
@@ -189,7 +190,8 @@ impl<K: Kept> Runtime<K> {
         let mut state = entry.state.subscribe();
         match client::ask(&entry.dir, &Request::Start).await {
             Ok(_) => {
-                // The monitor hears of it on its own connection; wait until it has, so that callers see one order.
+                // The monitor learns of the start on its own connection. Wait for it, so that callers see a consistent
+                // order.
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 Ok(())
             }
@@ -203,7 +205,7 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Sends a signal to the container's first process.
+    /// Sends a signal to the container's init process.
     pub async fn kill(&self, id: &ContainerId, signal: i32) -> Result<()> {
         let entry = self.entry(id)?;
         if entry.status() != Status::Running {
@@ -212,11 +214,11 @@ impl<K: Kept> Runtime<K> {
         match client::ask(&entry.dir, &Request::Signal { signal }).await {
             Ok(_) => {
                 self.emit(&entry, durable::now_nanos(), EventKind::Killed { signal });
-                // it is to hear the signal
+                // A paused container must be resumed to handle the signal.
                 self.go_on(&entry);
                 Ok(())
             }
-            // It ended just now; so Docker says too.
+            // The container has just exited. Docker reports the same error in this case.
             Err(_) if entry.state.borrow().status != Status::Running => {
                 Err(Error::conflict(format!("Container {id} is not running")))
             }
@@ -224,9 +226,10 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Sends the stop signal, waits for the grace period, then kills. `None` means what the configuration says.
-    /// Returns when the container has ended; stopping one that does not run is no error. One that is only set up
-    /// goes back to created.
+    /// Sends the stop signal, waits for the grace period, then sends SIGKILL. Returns once the container has exited.
+    ///
+    /// `None` selects the configured signal or grace period. Stopping a container that isn't running is not an error. A
+    /// container that is set up but not started returns to the created state.
     pub async fn stop(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<()> {
         let entry = self.entry(id)?;
         let (own_signal, own_grace) = {
@@ -255,8 +258,10 @@ impl<K: Kept> Runtime<K> {
         Ok(())
     }
 
-    /// Waits for the end of the present run, or of the next one if none runs, and returns that state. For a
-    /// container that has already ended it returns at once, unless `next` is asked for.
+    /// Waits for the current run to exit, or for the next run if the container isn't running, and returns the final
+    /// state.
+    ///
+    /// If the container has already exited, this returns immediately unless `next` is set.
     pub async fn wait(&self, id: &ContainerId, next: bool) -> Result<State> {
         let entry = self.entry(id)?;
         let mut state = entry.state.subscribe();
@@ -267,7 +272,7 @@ impl<K: Kept> Runtime<K> {
         state.wait_for(ended).await.map(|s| s.clone()).map_err(|_| gone())
     }
 
-    /// Removes a container and its writable layer. A running one is refused, or killed if `force`.
+    /// Removes a container and its writable layer. If it is running, this fails unless `force` is set, which kills it.
     pub async fn remove(&self, id: &ContainerId, force: bool) -> Result<()> {
         let entry = self.entry(id)?;
         if entry.status() == Status::Running && !force {
@@ -281,7 +286,8 @@ impl<K: Kept> Runtime<K> {
             let _ = client::ask(&entry.dir, &Request::Signal { signal: 9 }).await;
         }
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
-        // Renamed first: after a crash halfway, the next start finds only rubbish to sweep, never half a container.
+        // Rename the directory first. If the daemon crashes halfway, the next start finds leftovers to delete rather
+        // than a partial container.
         let trash = self.inner.setup.containers_dir.join(format!(".removed-{id}"));
         std::fs::rename(&entry.dir, &trash).context(|| format!("removing container {id}"))?;
         if self.entries().remove(id).is_none() {
@@ -296,7 +302,7 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Gives a container another name.
+    /// Renames a container.
     pub fn rename(&self, id: &ContainerId, name: &str) -> Result<()> {
         let name = name.strip_prefix('/').unwrap_or(name);
         ContainerConfig { name: Some(name.to_owned()), ..Default::default() }.validate()?;
@@ -311,16 +317,19 @@ impl<K: Kept> Runtime<K> {
         entry.save()
     }
 
-    /// Adds lines to the container's `/etc/hosts`: its own addresses, once they are known. Replaces what an earlier
-    /// call added; visible inside at once.
+    /// Adds the container's own addresses to its `/etc/hosts`, replacing the entries from any earlier call.
+    ///
+    /// The change is immediately visible in the container.
     pub fn set_hosts(&self, id: &ContainerId, own: &[HostEntry]) -> Result<()> {
         let entry = self.entry(id)?;
         let text = hosts(&entry.record(), own);
         overwrite(&entry.dir.join("etc/hosts"), &text)
     }
 
-    /// The same for the addresses that the container's own name stands for: all of its endpoints but those on the
-    /// ingress network and on docker_gwbridge, as in Docker.
+    /// Maps the container's hostname to `addresses` in its `/etc/hosts`.
+    ///
+    /// As in Docker, these should be the addresses of all its endpoints except those on the ingress network and
+    /// `docker_gwbridge`.
     pub fn set_own_addresses(&self, id: &ContainerId, addresses: &[IpAddr]) -> Result<()> {
         let entry = self.entry(id)?;
         let (hostname, domain) = {
@@ -330,16 +339,18 @@ impl<K: Kept> Runtime<K> {
         self.set_hosts(id, &own_hosts(&hostname, &domain, addresses))
     }
 
-    /// How a container would find what names mean, if that is who answers. Changes nothing: for a daemon that finds a
-    /// running container and starts the server of its networks again.
+    /// Returns the DNS configuration that the container would have with `service`, without applying it.
+    ///
+    /// A restarted daemon uses this to restart the embedded DNS server of a running container.
     pub fn resolution(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
         let entry = self.entry(id)?;
         let record = entry.record();
         Ok(resolution(&machines_resolv_conf(service), &record.config.dns, service))
     }
 
-    /// Says who answers a container's questions for names, by its `/etc/resolv.conf`; visible inside at once. Every
-    /// start begins with what suits the container's network namespace: the machine's own, or
+    /// Selects the container's DNS service by rewriting its `/etc/resolv.conf`. The change is visible immediately.
+    ///
+    /// Every start resets the file to the default for the network mode: the host's own configuration, or
     /// [`NameService::Direct`] without IPv6.
     pub fn set_name_service(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
         let made = self.resolution(id, service)?;
@@ -353,8 +364,9 @@ impl<K: Kept> Runtime<K> {
         client::ask(&entry.dir, &Request::Resize { height, width }).await.map(|_| ())
     }
 
-    /// Connects to a container's streams, from now on. Containers that are set up can be attached to, so that not a byte
-    /// is missed: set up, attach, start.
+    /// Attaches to a container's streams. Earlier output is not replayed.
+    ///
+    /// To capture all output, call `set_up`, then `attach`, then `start`.
     pub async fn attach(
         &self,
         id: &ContainerId,
@@ -371,7 +383,7 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-/// A program that cannot be run, in the words of Docker 28: what was being done comes before what went wrong.
+/// Adds Docker 28's chain of context to the error for a command that can't be executed.
 fn refused_by_runtime(error: Error) -> Error {
     match error.kind {
         Kind::CommandNotFound | Kind::CommandNotExecutable => Error::new(
@@ -385,15 +397,16 @@ fn refused_by_runtime(error: Error) -> Error {
     }
 }
 
-// In place, not by rename: the container sees this inode.
+// Write in place instead of renaming, because this inode is bind-mounted into the container.
 fn overwrite(path: &Path, text: &str) -> Result<()> {
     std::fs::write(path, text).context(|| format!("writing {}", path.display()))
 }
 
-/// `donor`: the container whose network this one shares, and so the same two files.
+/// Writes the container's `hostname`, `hosts` and `resolv.conf`. If it shares the network namespace of `donor`, it also
+/// shares the last two files.
 fn write_etc<K: Kept>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
     let etc = entry.dir.join("etc");
-    std::fs::create_dir_all(&etc).context(|| format!("making {}", etc.display()))?;
+    std::fs::create_dir_all(&etc).context(|| format!("creating {}", etc.display()))?;
     if let Some(donor) = donor {
         for name in ["hosts", "resolv.conf"] {
             let (theirs, own) = (donor.dir.join("etc").join(name), etc.join(name));
@@ -413,7 +426,7 @@ fn write_etc<K: Kept>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> 
     overwrite(&etc.join("resolv.conf"), &made.resolv_conf)
 }
 
-/// The names that a container knows by itself. On the node's own network these are the node's, as in Docker.
+/// Builds the contents of `/etc/hosts`. As in Docker, host networking starts from the node's own file.
 fn hosts(record: &Record, own: &[HostEntry]) -> String {
     const LONGEST: u64 = 256 * 1024;
     let nodes = || {
@@ -431,8 +444,10 @@ fn hosts(record: &Record, own: &[HostEntry]) -> String {
     text
 }
 
-/// The machine's `resolv.conf`, empty if it has none. Where that only names systemd's local server, which knows more
-/// than a container can reach, it is the list of the servers behind that one, as in Docker.
+/// Returns the host's `resolv.conf`, or an empty string if there is none.
+///
+/// If the file lists only the systemd-resolved stub, which a container can't reach, this returns the file with the
+/// upstream servers instead, as Docker does.
 fn machines_resolv_conf(service: NameService) -> String {
     const LONGEST: u64 = 64 * 1024;
     let read = |path: &str| {
@@ -479,7 +494,7 @@ async fn spawn_shim(exe: &Path, dir: &Path) -> Result<(Child, i32)> {
         Err(_) => {
             let _ = child.kill().await;
             Err(Error::internal(format!(
-                "the container's shim did not start; {} tells more",
+                "the container's shim did not start; see {} for details",
                 dir.join("shim.log").display()
             )))
         }

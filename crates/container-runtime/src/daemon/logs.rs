@@ -1,4 +1,4 @@
-//! A container's stored output as a stream, with Docker's filters. Leaves out Docker's framing and formatting.
+//! Streams a container's log, with Docker's filters. Docker's framing and formatting are implemented elsewhere.
 
 use std::path::PathBuf;
 
@@ -10,20 +10,20 @@ use crate::id::ContainerId;
 use crate::log::{LogEntry, LogReader, Stream};
 use crate::shim::wire::Request;
 
-/// Which output, and how long.
+/// Options for reading a container's log.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LogOptions {
-    /// Go on until the container ends.
+    /// Keep streaming until the container exits.
     pub follow: bool,
-    /// Only the last so many lines.
+    /// Return only this many lines from the end of the log.
     pub tail: Option<usize>,
-    /// Only from this time on (nanoseconds since 1970).
+    /// Return only lines written at or after this time, in nanoseconds since the Unix epoch.
     pub since: Option<i64>,
-    /// Only up to this time.
+    /// Return only lines written at or before this time.
     pub until: Option<i64>,
-    /// Standard output.
+    /// Include standard output.
     pub stdout: bool,
-    /// Standard error.
+    /// Include standard error.
     pub stderr: bool,
 }
 
@@ -33,15 +33,15 @@ impl Default for LogOptions {
     }
 }
 
-/// A line of output, or a part of one longer than 16 KiB (`partial`, then more of it follows).
+/// A line of output. Lines longer than 16 KiB are split, and all parts but the last are marked `partial`.
 pub type LogLine = LogEntry;
 
 impl<K: Kept> Runtime<K> {
-    /// Opens the output. The channel closes at the end; an error is its last item.
+    /// Streams a container's log. The channel closes at the end of the log or after delivering an error.
     pub async fn logs(&self, id: &ContainerId, options: LogOptions) -> Result<mpsc::Receiver<Result<LogLine>>> {
         let dir = self.entry(id)?.dir.clone();
         let (send, receive) = mpsc::channel(64);
-        // Listen for growth before reading, so that nothing falls in between. No shim: nothing will grow.
+        // Subscribe before reading, so that no write is missed. If there is no shim, the log can't grow.
         let growth = match options.follow {
             true => client::stream(&dir, &Request::Follow).await.ok().map(|(s, _)| s),
             false => None,
@@ -90,7 +90,7 @@ async fn copy(
             () = send.closed() => return Ok(()),
         };
         if !matches!(more, Ok(Some(_))) {
-            growth = None; // the container has ended: read what came last, then stop
+            growth = None; // The container exited. Read the remaining lines, then stop.
         }
     }
 }

@@ -1,5 +1,5 @@
-//! The daemon's side: the table of containers and the calls on it. Leaves out everything that one container needs
-//! while it runs, which its shim does.
+//! The daemon side of the runtime: the container table and the operations on it. Each running container is supervised
+//! by its own shim.
 
 pub(crate) mod client;
 pub(crate) mod events;
@@ -35,56 +35,58 @@ use crate::powers::Powers;
 use events::{Event, EventKind};
 use record::{Inspect, Record, State, Status, StoredRef};
 
-/// How a runtime is set up.
+/// Options for opening a [`Runtime`].
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The swarmlab binary: started as `EXE shim DIR`, and bound into the built-in images. `/proc/self/exe` is
-    /// resolved when the runtime opens; the file must be visible in the daemon's mount namespace.
+    /// The swarmlab binary, which is run as `EXE shim DIR` and bind-mounted into the built-in images. `/proc/self/exe`
+    /// is resolved when the runtime opens. The file must be visible in the daemon's mount namespace.
     pub shim_exe: PathBuf,
-    /// What to do with limits.
+    /// Whether to enforce resource limits.
     pub cgroups: CgroupMode,
-    /// Where containers are made, if not where the daemon is.
+    /// The host to create containers on, or `None` to use the daemon's own namespaces.
     pub host: Option<Host>,
 }
 
-/// What becomes of memory, CPU and process limits.
+/// How memory, CPU and process limits are handled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CgroupMode {
-    /// Enforced, in groups below this path of every hierarchy in /sys/fs/cgroup.
+    /// Enforce limits with cgroups under `parent` in every hierarchy in `/sys/fs/cgroup`.
     Enforce {
-        /// For example `/swarmlab/lab1/manager1`. Made when first needed; the caller's to remove at the end.
+        /// The parent cgroup, such as `/swarmlab/lab1/manager1`. It is created on first use, and the caller must remove
+        /// it.
         parent: String,
     },
-    /// Accepted and not enforced.
+    /// Accept limits but don't enforce them.
     Ignore,
 }
 
-/// What does not change while a runtime is open.
+/// Settings that are fixed while the runtime is open.
 #[derive(Debug)]
 pub(crate) struct Setup {
     pub exe: PathBuf,
     pub powers: Powers,
     pub host: Option<Host>,
-    /// Above the containers' control groups; none where limits are not enforced.
+    /// The parent of the containers' cgroups, or `None` if limits aren't enforced.
     pub cgroup_parent: Option<String>,
     pub images_dir: PathBuf,
     pub containers_dir: PathBuf,
 }
 
 impl Setup {
-    /// The path of a container's control group.
+    /// Returns the path of a container's cgroup.
     pub(crate) fn cgroup(&self, id: &ContainerId) -> Option<String> {
         self.cgroup_parent.as_ref().map(|parent| format!("{parent}/{id}"))
     }
 }
 
-/// What the runtime's caller keeps with each container: in the same table and in the same file, so that one is never found
-/// without the other.
+/// Metadata that the runtime's caller stores with each container.
+///
+/// It is stored in the same table entry and the same file as the container, so neither can exist without the other.
 pub trait Kept: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<K: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> Kept for K {}
 
-/// The container runtime of one node. Clones share it.
+/// The container runtime of one node. Clones share the same state.
 #[derive(Clone)]
 pub struct Runtime<K = ()> {
     pub(crate) inner: Arc<Inner<K>>,
@@ -98,19 +100,19 @@ pub(crate) struct Inner<K> {
     entries: Mutex<BTreeMap<ContainerId, Arc<Entry<K>>>>,
     pub execs: Mutex<BTreeMap<String, Arc<exec::Exec>>>,
     listener: Listener,
-    /// Health checks that were made, and those that failed.
+    /// The total number of health probes, and the number that failed.
     pub probes: [AtomicU64; 2],
 }
 
-/// One container.
+/// An entry in the container table.
 pub(crate) struct Entry<K> {
     pub dir: PathBuf,
     record: Mutex<Record>,
     kept: OnceLock<K>,
     pub state: watch::Sender<State>,
-    /// One operation at a time.
+    /// Serializes lifecycle operations on this container.
     pub busy: tokio::sync::Mutex<()>,
-    /// False while a shim lives.
+    /// `false` while the container has a running shim.
     pub shim_gone: watch::Sender<bool>,
 }
 
@@ -141,9 +143,10 @@ impl<K: Kept> Entry<K> {
 }
 
 impl<K: Kept> Runtime<K> {
-    /// Opens the state directory, finds running shims and finished containers again, and adds the built-in images.
-    /// `listener` hears of all that happens from then on, at once and in order; it must not call the runtime.
-    /// Must be called within a tokio runtime.
+    /// Opens the state directory, rediscovers running shims and exited containers, and adds the built-in images.
+    ///
+    /// `listener` receives all later events, synchronously and in order. It must not call back into the runtime. This
+    /// function must be called from within a Tokio runtime.
     pub async fn open(
         state_dir: &Path,
         options: Options,
@@ -151,7 +154,7 @@ impl<K: Kept> Runtime<K> {
     ) -> Result<Self> {
         let powers = Powers::ours();
         let exe = std::fs::canonicalize(&options.shim_exe)
-            .context(|| format!("finding the shim's program {}", options.shim_exe.display()))?;
+            .context(|| format!("finding the shim executable {}", options.shim_exe.display()))?;
         let cgroup_parent = match options.cgroups {
             CgroupMode::Enforce { parent } => Some(format!("/{}", parent.trim_matches('/'))),
             CgroupMode::Ignore => None,
@@ -166,7 +169,7 @@ impl<K: Kept> Runtime<K> {
             containers_dir: state_dir.join("containers"),
         };
         std::fs::create_dir_all(&setup.containers_dir)
-            .context(|| format!("making {}", setup.containers_dir.display()))?;
+            .context(|| format!("creating {}", setup.containers_dir.display()))?;
         let images = image::Store::open(&setup.images_dir, powers)?;
         let inner = Inner {
             setup,
@@ -181,81 +184,81 @@ impl<K: Kept> Runtime<K> {
         Ok(runtime)
     }
 
-    /// How many health checks there were since the daemon began, and how many of them failed.
+    /// Returns the number of health probes since the daemon started, and how many of them failed.
     pub fn health_checks(&self) -> (u64, u64) {
         let [all, failed] = &self.inner.probes;
         (all.load(Ordering::Relaxed), failed.load(Ordering::Relaxed))
     }
 
-    /// The images.
+    /// Returns the image store.
     pub fn images(&self) -> &image::Store {
         &self.inner.images
     }
 
-    /// Whether the daemon is root of a user namespace rather than the machine's root.
+    /// Returns whether the daemon is root only within a user namespace.
     pub fn is_confined(&self) -> bool {
         self.inner.setup.powers.is_confined()
     }
 
-    /// Where containers are made, if not where the daemon is.
+    /// Returns the host that containers are created on, or `None` if they use the daemon's own namespaces.
     pub fn host(&self) -> Option<Host> {
         self.inner.setup.host
     }
 
-    /// The number that people know a process by, which is `pid` to the daemon.
+    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see.
     pub fn known_as(&self, pid: i32) -> i32 {
         self.host().map_or(pid, |host| host.number_of(pid))
     }
 
-    /// Whether limits are enforced.
+    /// Returns whether resource limits are enforced.
     pub fn enforces_limits(&self) -> bool {
         self.inner.setup.cgroup_parent.is_some()
     }
 
-    /// All containers, oldest first.
+    /// Returns all containers, oldest first.
     pub fn list(&self) -> Vec<Inspect> {
         let mut all: Vec<Inspect> = lock(&self.inner.entries).values().map(|e| inspect(e)).collect();
         all.sort_by_key(|i| i.created_at);
         all
     }
 
-    /// One container.
+    /// Returns a container's configuration and state.
     pub fn inspect(&self, id: &ContainerId) -> Result<Inspect> {
         self.entry(id).map(|e| inspect(&e))
     }
 
-    /// What the caller keeps with a container. One that it keeps nothing with is none of its.
+    /// Returns the caller's metadata for a container. A container without metadata is reported as not found.
     pub fn kept(&self, id: &ContainerId) -> Result<K> {
         let kept = self.entry(id)?.kept.get().cloned();
         kept.ok_or_else(|| Error::not_found(format!("No such container: {id}")))
     }
 
-    /// The same for all containers.
+    /// Returns the caller's metadata for every container that has any.
     pub fn all_kept(&self) -> Vec<(ContainerId, K)> {
         let entries = lock(&self.inner.entries);
         entries.iter().filter_map(|(id, entry)| Some((id.clone(), entry.kept.get()?.clone()))).collect()
     }
 
-    /// The container with which the caller keeps what this test knows.
+    /// Returns the first container whose metadata satisfies `test`.
     pub fn find_kept(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
-        // the test may wait for whoever looks at the table
+        // Release the table lock first, because `test` may block on a thread that is waiting for it.
         let entries: Vec<Arc<Entry<K>>> = self.entries().values().cloned().collect();
         entries.iter().find(|entry| entry.kept.get().is_some_and(&test)).map(|entry| entry.record().id.clone())
     }
 
-    /// Keeps something with a container that has nothing yet.
+    /// Stores metadata for a container that has none yet.
     pub fn keep(&self, id: &ContainerId, kept: K) -> Result<()> {
         let entry = self.entry(id)?;
         let _ = entry.kept.set(kept);
         entry.save()
     }
 
-    /// Writes what is kept with a container, after it has changed.
+    /// Writes a container's record and metadata to disk. Call this after changing the metadata.
     pub fn save(&self, id: &ContainerId) -> Result<()> {
         self.entry(id)?.save()
     }
 
-    /// The container of this name, id or unique id prefix.
+    /// Finds a container by name, ID or unique ID prefix.
     pub fn resolve(&self, name: &str) -> Result<ContainerId> {
         let missing = || Error::not_found(format!("No such container: {name}"));
         let name = name.strip_prefix('/').unwrap_or(name);
@@ -277,12 +280,12 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// The container's first process in the daemon's pid namespace, from `set_up` to its end.
+    /// Returns the init PID in the daemon's PID namespace. It is set from `set_up` until the container exits.
     pub fn pid(&self, id: &ContainerId) -> Result<Option<i32>> {
         Ok(self.entry(id)?.state.borrow().pid)
     }
 
-    /// A receiver of the container's states, present one first.
+    /// Subscribes to a container's state, starting with the current one.
     pub fn watch(&self, id: &ContainerId) -> Result<watch::Receiver<State>> {
         Ok(self.entry(id)?.state.subscribe())
     }
@@ -304,7 +307,7 @@ impl<K: Kept> Runtime<K> {
         (self.inner.listener)(event);
     }
 
-    /// Tells listeners of an image's change.
+    /// Emits an image event.
     pub(crate) fn emit_image(&self, image: &str, kind: EventKind) {
         (self.inner.listener)(Event {
             at: durable::now_nanos(),

@@ -1,4 +1,4 @@
-//! Following a container's shim to its end, and finding shims again after a restart of the daemon.
+//! Monitors a container's shim until it exits, and rediscovers shims after a daemon restart.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::plan::{ExitState, Paths, RunState};
 use crate::shim::wire::{Kind, Notice, Reply, Request};
 
 impl<K: Kept> Runtime<K> {
-    /// Follows one run of a container. `child` is the shim if this daemon started it.
+    /// Monitors one run of a container. `child` is the shim process if this daemon spawned it.
     pub(super) fn monitor(&self, entry: Arc<Entry<K>>, mut stream: UnixStream, child: Option<Child>, started: bool) {
         let this = self.clone();
         tokio::spawn(async move {
@@ -42,7 +42,7 @@ impl<K: Kept> Runtime<K> {
                         probing = health::spawn(&this, &entry);
                     }
                     Notice::ExecDied { id, code } => {
-                        // Health probes are execs too, but not anybody's business.
+                        // Health probes are execs too, but they aren't in this table and produce no events.
                         if let Some(exec) = crate::lock(&this.inner.execs).get(&id) {
                             exec.died(code);
                             this.emit(&entry, durable::now_nanos(), EventKind::ExecDied { exec: id, code });
@@ -88,13 +88,13 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Removes the cgroup of a container whose shim could not.
+    /// Removes a container's cgroup when its shim was unable to.
     async fn forget_cgroup(&self, entry: &Entry<K>) {
         let Some(path) = self.inner.setup.cgroup(&entry.record().id) else { return };
         let _ = tokio::task::spawn_blocking(move || crate::shim::cgroup::remove(&path)).await;
     }
 
-    /// Fills the table from disk.
+    /// Loads the container table from disk.
     pub(super) async fn rediscover(&self) -> Result<()> {
         let dir = &self.inner.setup.containers_dir;
         for item in std::fs::read_dir(dir).context(|| format!("reading {}", dir.display()))?.flatten() {
@@ -107,16 +107,16 @@ impl<K: Kept> Runtime<K> {
             let stored = match durable::read::<Stored<K>>(&path.join(Paths::RECORD)) {
                 Ok(Some(stored)) if stored.record.id.as_str() == name => stored,
                 Ok(None) => {
-                    // Creation was cut short before the record was there: nothing ever ran.
+                    // Creation was interrupted before the record was written, so the container never ran.
                     let _ = std::fs::remove_dir_all(&path);
                     continue;
                 }
                 Ok(Some(_)) => {
-                    tracing::error!(path = %path.display(), "a container's record belongs to another directory; left alone");
+                    tracing::error!(path = %path.display(), "skipping container: its record doesn't match the directory name");
                     continue;
                 }
                 Err(e) => {
-                    tracing::error!(path = %path.display(), "{e}; the container is left alone");
+                    tracing::error!(path = %path.display(), "{e}; skipping this container");
                     continue;
                 }
             };
@@ -142,8 +142,8 @@ impl<K: Kept> Runtime<K> {
         };
         entry.state.send_modify(|s| s.started_at = run.started_at);
         if run.shim.alive() {
-            // Status and then watching leaves no gap: what happens in between ends the watched stream, or is in
-            // the state that is asked for after the stream is open.
+            // Open the watch stream before requesting the status, so that no change is missed. A change in between
+            // shows up either on the stream or in the status.
             if let Ok((stream, pid)) = client::stream(&entry.dir, &Request::Watch).await {
                 let started = match client::ask(&entry.dir, &Request::Status).await {
                     Ok(Reply::Status { started, .. }) => started,
@@ -160,7 +160,7 @@ impl<K: Kept> Runtime<K> {
                 self.monitor(entry, stream, None, started);
                 return;
             }
-            // It is on its way out: let it finish, so that its record of the end is the one that counts.
+            // The shim is shutting down. Wait for it, so that the exit status it records is the one that is used.
             for _ in 0..100 {
                 if !run.shim.alive() {
                     break;
@@ -180,7 +180,8 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-/// How a run ended whose shim has gone: as it recorded, or else it was killed, and with it the container.
+/// Returns the exit state of a run whose shim is gone. If the shim recorded none, it was killed along with the
+/// container.
 fn lost(dir: &Path) -> ExitState {
     if let Ok(Some(exit)) = durable::read::<ExitState>(&dir.join(Paths::EXIT)) {
         return exit;
@@ -188,14 +189,14 @@ fn lost(dir: &Path) -> ExitState {
     if let Ok(Some(run)) = durable::read::<RunState>(&dir.join(Paths::RUN))
         && run.init.alive()
     {
-        // The kernel should have done this when the shim died.
+        // The kernel should already have killed the init process when the shim died.
         let _ = kill(Pid::from_raw(run.init.pid), Signal::SIGKILL);
     }
     let exit = ExitState {
         code: 137,
         oom: false,
         at: durable::now_nanos(),
-        error: Some("the container's shim was killed, and the container with it".into()),
+        error: Some("the container stopped because its shim was killed".into()),
     };
     if let Err(e) = durable::write(&dir.join(Paths::EXIT), &exit) {
         tracing::error!("{e}");

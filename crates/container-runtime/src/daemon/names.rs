@@ -1,4 +1,4 @@
-//! Names for containers and services that were given none: an adjective and a place.
+//! Generates default names for containers and services from an adjective and a place.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ const SECOND: [&str; 24] = [
     "marina", "narrows", "ocean", "pier", "quay", "reef", "strait", "tide", "upwell", "voyage", "wharf", "yard",
 ];
 
-/// A name that is not taken. Fails only where the system gives no randomness.
+/// Returns a random name that isn't in `taken`. Fails only if the system's random source is unavailable.
 pub fn choose_name(taken: &BTreeSet<String>) -> Result<String> {
     let mut tries = 0;
     loop {

@@ -1,7 +1,7 @@
-//! Letting a container stand still, and giving it other limits while it runs.
+//! Pauses containers and updates the resource limits of running containers.
 //!
-//! Its processes are frozen by the second version of control groups where its group is of that, and stopped by signals
-//! elsewhere. Not by the freezer of the first version: what that holds cannot even be killed, so a lab could not end.
+//! Pausing uses the cgroup v2 freezer if it is available, and SIGSTOP otherwise. The cgroup v1 freezer is avoided
+//! because the processes it freezes can't be killed, which would prevent a lab from shutting down.
 
 use std::time::{Duration, Instant};
 
@@ -17,11 +17,11 @@ use crate::error::{Error, Kind, Result};
 use crate::id::ContainerId;
 use crate::shim::cgroup;
 
-/// How long processes may take to stand still: one that waits for a disk does so only then.
+/// How long to wait for processes to stop. A process that is blocked on disk I/O only stops once the I/O completes.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl<K: Kept> Runtime<K> {
-    /// Lets all processes of a running container stand still.
+    /// Pauses all processes in a running container.
     pub async fn pause(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
@@ -45,7 +45,7 @@ impl<K: Kept> Runtime<K> {
         Ok(())
     }
 
-    /// Lets them go on.
+    /// Resumes a paused container.
     pub async fn unpause(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
         match self.go_on(&entry) {
@@ -54,7 +54,7 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// Whether it stood still.
+    /// Resumes the container if it is paused, and returns whether it was.
     pub(super) fn go_on(&self, entry: &Entry<K>) -> bool {
         let mut init = None;
         let stood = entry.state.send_if_modified(|state| {
@@ -73,13 +73,13 @@ impl<K: Kept> Runtime<K> {
         true
     }
 
-    /// Whether a container that was found again stands still.
+    /// Returns whether a rediscovered container is paused.
     pub(super) fn stands_still(&self, entry: &Entry<K>, init: i32) -> bool {
         let group = self.inner.setup.cgroup(&entry.record().id);
         group.is_some_and(|group| cgroup::is_frozen(&group)) || state_of(init) == Some('T')
     }
 
-    /// Changes a container's limits, those that are given; a running one has them at once.
+    /// Updates the limits that are set in `change`. They take effect immediately if the container is running.
     pub async fn update(&self, id: &ContainerId, change: Resources) -> Result<()> {
         let entry = self.entry(id)?;
         let _busy = entry.busy.lock().await;
@@ -96,7 +96,7 @@ impl<K: Kept> Runtime<K> {
         if let Some(group) = &group
             && let Err(error) = cgroup::limit(group, &change)
         {
-            // some of them may hold already
+            // Roll back, because some of the new limits may already have been applied.
             let _ = cgroup::limit(group, &before);
             return Err(Error::new(Kind::Internal, format!("Cannot update container {id}: {error}")));
         }
@@ -105,13 +105,14 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-/// The letter for what a process does, `T` for one that was stopped.
+/// Returns the state letter from `/proc/PID/stat`, such as `T` for a stopped process.
 fn state_of(pid: i32) -> Option<char> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
     stat.get(stat.rfind(')')? + 2..)?.chars().next()
 }
 
-/// Parents first, so that none sees a child of its own stop. Who is stopped can start no further process.
+/// Stops all processes in a container. Parents are stopped first so that they don't see their children stop. A stopped
+/// process can't fork, so the loop converges.
 async fn stop_all(init: i32) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -122,7 +123,9 @@ async fn stop_all(init: i32) -> Result<()> {
             return Ok(());
         }
         if Instant::now() > deadline {
-            return Err(Error::internal(format!("processes of the container do not stand still: {moving:?}")));
+            return Err(Error::internal(format!(
+                "timed out waiting for these container processes to pause: {moving:?}"
+            )));
         }
         for pid in moving {
             let _ = kill(Pid::from_raw(pid), Signal::SIGSTOP);
@@ -131,7 +134,7 @@ async fn stop_all(init: i32) -> Result<()> {
     }
 }
 
-/// Children first, for the same reason.
+/// Resumes all processes in a container. Children are resumed first so that their parents never see them stopped.
 fn resume(init: i32) {
     for pid in top::members(init).into_iter().rev() {
         let _ = kill(Pid::from_raw(pid), Signal::SIGCONT);

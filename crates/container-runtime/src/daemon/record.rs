@@ -1,4 +1,4 @@
-//! What the daemon knows of a container: the stored record, the present state, and both together for a reader.
+//! A container's persistent record, its current state, and the combined view that `inspect` returns.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,41 +17,41 @@ use crate::plan::Plan;
 use crate::powers::Powers;
 use crate::{caps, signal};
 
-/// Where a container is in its life.
+/// A container's lifecycle stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Status {
-    /// Only a record.
+    /// The container has a record but no processes.
     Created,
-    /// Its namespaces exist, its program does not run yet. Docker shows this as created.
+    /// The namespaces exist, but the command hasn't started yet. Docker shows this as `created`.
     SetUp,
-    /// Its program runs.
+    /// The command is running.
     Running,
-    /// Its program has ended.
+    /// The command has exited.
     Exited,
 }
 
-/// The present state.
+/// A container's current state.
 #[derive(Debug, Clone, PartialEq)]
 pub struct State {
-    /// Where it is.
+    /// The lifecycle stage.
     pub status: Status,
-    /// It runs, but all its processes stand still.
+    /// Whether the running container is paused.
     pub paused: bool,
-    /// Its first process, in the daemon's pid namespace.
+    /// The init PID in the daemon's PID namespace.
     pub pid: Option<i32>,
-    /// The number by which people on the node know that process.
+    /// The init PID as seen by users on the node.
     pub known_as: Option<i32>,
-    /// Nanoseconds since 1970, of the last start.
+    /// The time of the last start, in nanoseconds since the Unix epoch.
     pub started_at: Option<i64>,
-    /// Of the last end.
+    /// The time of the last exit, in nanoseconds since the Unix epoch.
     pub finished_at: Option<i64>,
-    /// Of the last end; 0 before.
+    /// The last exit code, or 0 if the container hasn't exited yet.
     pub exit_code: i32,
-    /// Whether the kernel killed it for want of memory.
+    /// Whether the kernel's OOM killer killed the container.
     pub oom_killed: bool,
-    /// Why the last start failed, or what else went wrong.
+    /// The error from the last failed start or abnormal exit.
     pub error: Option<String>,
-    /// Health, while it has a check and runs (and the last result after).
+    /// The health, if the container has a health check. The last result is kept after the container exits.
     pub health: Option<Health>,
 }
 
@@ -72,7 +72,7 @@ impl State {
     }
 }
 
-/// What is stored of a container.
+/// The persistent record of a container.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub id: ContainerId,
@@ -80,10 +80,10 @@ pub(crate) struct Record {
     pub created_at: i64,
     pub config: ContainerConfig,
     pub image_id: String,
-    /// Layer directories, topmost first: kept here so that a forced removal of the image cannot take them away.
+    /// The layer directories, topmost first. They are recorded here so that they survive a forced removal of the image.
     pub layers: Vec<String>,
     pub machine_userland: bool,
-    /// Configuration and image merged.
+    /// This and the following fields hold the result of merging the container's configuration with the image's.
     pub args: Vec<String>,
     pub env: Vec<String>,
     pub cwd: String,
@@ -92,11 +92,11 @@ pub(crate) struct Record {
     pub stop_signal: i32,
     pub stop_grace: Duration,
     pub health: Option<Healthcheck>,
-    /// Why the last start failed.
+    /// The message and exit code of the last failed start.
     pub start_error: Option<(String, i32)>,
 }
 
-/// A container's file, with what the runtime's caller keeps there.
+/// The contents of a container's state file, borrowed for writing: the record and the caller's metadata.
 #[derive(Serialize)]
 pub(crate) struct StoredRef<'a, K> {
     #[serde(flatten)]
@@ -104,49 +104,49 @@ pub(crate) struct StoredRef<'a, K> {
     pub kept: Option<&'a K>,
 }
 
-/// The same as it is read.
+/// The contents of a container's state file, as read from disk.
 #[derive(Deserialize)]
 pub(crate) struct Stored<K> {
     #[serde(flatten)]
     pub record: Record,
-    /// Nothing in files of earlier versions.
+    /// Absent in files written by earlier versions.
     pub kept: Option<K>,
 }
 
-/// A container for a reader.
+/// A snapshot of a container's configuration and state.
 #[derive(Debug, Clone)]
 pub struct Inspect {
-    /// Its id.
+    /// The container ID.
     pub id: ContainerId,
-    /// Its name, without a slash.
+    /// The name, without a leading slash.
     pub name: String,
-    /// Nanoseconds since 1970.
+    /// The creation time, in nanoseconds since the Unix epoch.
     pub created_at: i64,
-    /// What was asked for.
+    /// The requested configuration.
     pub config: ContainerConfig,
-    /// The image's id (`sha256:..`).
+    /// The image ID (`sha256:..`).
     pub image_id: String,
-    /// The whole command.
+    /// The full command, including the entrypoint.
     pub args: Vec<String>,
-    /// The whole environment.
+    /// The full environment, including the image's variables.
     pub env: Vec<String>,
     /// The working directory.
     pub working_dir: String,
-    /// The user as written.
+    /// The user, as specified in the container's or image's configuration.
     pub user: String,
-    /// Labels of image and container.
+    /// The merged labels of the image and the container.
     pub labels: BTreeMap<String, String>,
     /// The signal that `stop` sends.
     pub stop_signal: i32,
-    /// How long `stop` waits.
+    /// How long `stop` waits before sending SIGKILL.
     pub stop_grace: Duration,
     /// The effective health check.
     pub healthcheck: Option<Healthcheck>,
-    /// The present state.
+    /// The current state.
     pub state: State,
 }
 
-/// A container's program behind the small init.
+/// Prefixes a container's command with the built-in init.
 fn init(binary: Vec<String>, args: &[String]) -> Vec<String> {
     binary.into_iter().chain(["lab-image", "init", "--"].map(String::from)).chain(args.iter().cloned()).collect()
 }
@@ -154,7 +154,7 @@ fn init(binary: Vec<String>, args: &[String]) -> Vec<String> {
 impl Record {
     pub(crate) fn new(config: ContainerConfig, name: String, id: String, image: &Image) -> Result<Record> {
         let ic = &image.config;
-        // An entrypoint of one's own also drops the image's command, as Docker does.
+        // As in Docker, overriding the entrypoint also discards the image's command.
         let entrypoint = config.entrypoint.clone().unwrap_or_else(|| ic.entrypoint.clone());
         let command = match &config.cmd {
             Some(cmd) if !cmd.is_empty() => cmd.clone(),
@@ -196,7 +196,7 @@ impl Record {
         let c = &self.config;
         let needs_exe = self.machine_userland || c.init;
         let mut layers = self.layers.clone();
-        // Overlayfs needs a lower layer, also below an image that has none.
+        // Overlayfs needs at least one lower layer, even for an image that has none.
         layers.push(crate::image::EMPTY_LAYER.into());
         Ok(Plan {
             id: self.id.to_string(),
@@ -250,12 +250,12 @@ impl Record {
     }
 }
 
-// As Docker: in a network namespace of its own, a program needs no privilege for a low port or a ping.
+// As in Docker, a container with its own network namespace can bind low ports and ping without privileges.
 fn sysctls(config: &ContainerConfig, powers: Powers) -> BTreeMap<String, String> {
     let mut all = config.sysctls.clone();
     if config.network == Network::New {
         all.entry("net.ipv4.ip_unprivileged_port_start".into()).or_insert("0".into());
-        // A range of groups must be mapped to be named.
+        // The range may only contain group IDs that are mapped in the user namespace.
         if powers.has_users() {
             let last = if powers.is_confined() { "65535" } else { "2147483647" };
             all.entry("net.ipv4.ping_group_range".into()).or_insert(format!("0 {last}"));
@@ -264,7 +264,7 @@ fn sysctls(config: &ContainerConfig, powers: Powers) -> BTreeMap<String, String>
     all
 }
 
-// The container's check wins field by field; a field left out is the image's.
+// The container's health check overrides the image's field by field. Unset fields are inherited.
 fn merge_health(own: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<Healthcheck> {
     let mut merged = match (own, image) {
         (Some(o), Some(i)) => Healthcheck {

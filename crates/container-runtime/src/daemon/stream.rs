@@ -1,4 +1,4 @@
-//! Interactive streams: a container's or an exec's input and output as channels.
+//! Exposes the standard streams of a container or exec instance as channels.
 
 use bytes::Bytes;
 use tokio::io::AsyncWriteExt;
@@ -8,12 +8,12 @@ use tokio::sync::mpsc;
 use super::client;
 use crate::shim::wire::{self, Kind, Notice, Reply, Request};
 
-/// What a client sends.
+/// A message from a client to an attached process.
 #[derive(Debug, Clone)]
 pub enum Input {
     /// Bytes for standard input.
     Data(Bytes),
-    /// Standard input ends.
+    /// Closes standard input.
     Eof,
     /// The terminal's new size.
     Resize {
@@ -22,32 +22,35 @@ pub enum Input {
         /// Columns.
         width: u16,
     },
-    /// A signal for the exec's process (ignored on a container's stream: use `kill`).
+    /// A signal for an exec instance's process. It is ignored on a container's stream; use `kill` instead.
     Signal(i32),
 }
 
-/// What a client gets.
+/// A message from an attached process to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// From standard output, or the terminal.
+    /// Data from standard output or the terminal.
     Stdout(Bytes),
-    /// From standard error.
+    /// Data from standard error.
     Stderr(Bytes),
-    /// The process ended. Nothing follows.
+    /// The process exited with this code. This is the last message.
     Exit(i32),
 }
 
-/// A live connection to a process. Both channels are bounded: a slow reader slows an exec down. Dropping `input`
-/// keeps the output; dropping `output` disconnects, and the process goes on.
+/// A connection to the standard streams of a running process.
+///
+/// Both channels are bounded, so a slow reader applies backpressure to an exec instance. Dropping `input` leaves
+/// `output` open. Dropping `output` disconnects, but the process keeps running.
 #[derive(Debug)]
 pub struct Attached {
-    /// Towards the process.
+    /// Sends input to the process.
     pub input: mpsc::Sender<Input>,
-    /// From it; closes after [`Output::Exit`], or without it when the shim is lost.
+    /// Receives the process's output. Closes after [`Output::Exit`], or without it if the connection to the shim is
+    /// lost.
     pub output: mpsc::Receiver<Output>,
 }
 
-/// Serves a stream whose acknowledgement has been read.
+/// Connects a shim stream to a pair of channels. The shim's acknowledgement must already have been read.
 pub(crate) fn attach(stream: UnixStream) -> Attached {
     let (input, mut from_client) = mpsc::channel(16);
     let (to_client, output) = mpsc::channel(16);
@@ -90,7 +93,7 @@ pub(crate) fn attach(stream: UnixStream) -> Attached {
             }
         }
     };
-    // One task for both directions: it ends, and the connection with it, when the output ends or nobody reads it.
+    // One task handles both directions. It closes the connection when the output ends or the receiver is dropped.
     tokio::spawn(async move {
         tokio::select! {
             () = send => {}

@@ -1,4 +1,5 @@
-//! The processes of a container and what they use, read from /proc and the cgroup. Leaves out `ps`'s columns.
+//! Reads a container's processes and resource usage from `/proc` and its cgroup. Formatting as `ps` columns is done
+//! elsewhere.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,66 +10,66 @@ use crate::error::{Error, Result};
 use crate::id::ContainerId;
 use crate::shim::cgroup;
 
-/// A process of a container.
+/// A process in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Process {
-    /// In the daemon's pid namespace.
+    /// The PID in the daemon's PID namespace.
     pub pid: i32,
-    /// Its parent, in the same.
+    /// The parent's PID in the daemon's PID namespace.
     pub parent: i32,
-    /// Its owner.
+    /// The real user ID.
     pub uid: u32,
-    /// Ticks of 10 ms spent running.
+    /// The CPU time used, in 10 ms ticks.
     pub cpu_ticks: u64,
-    /// Ticks of 10 ms from boot to its start.
+    /// The start time, in 10 ms ticks since boot.
     pub start_ticks: u64,
-    /// Its command line, or its name in brackets.
+    /// The command line, or the process name in brackets if the command line is empty.
     pub command: String,
-    /// Resident bytes.
+    /// The resident set size in bytes.
     pub resident: u64,
 }
 
-/// What a container uses.
+/// A container's resource usage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Bytes of memory: from the cgroup, or the sum of resident sizes.
+    /// Memory usage in bytes, from the cgroup or, without one, the sum of the resident set sizes.
     pub memory: u64,
     /// The memory limit, if enforced.
     pub memory_limit: Option<u64>,
     /// Number of processes.
     pub pids: u64,
-    /// Nanoseconds of processor time.
+    /// CPU time in nanoseconds.
     pub cpu_nanos: u64,
-    /// What went through its interfaces, by their names.
+    /// Network traffic by interface name.
     pub networks: BTreeMap<String, Traffic>,
-    /// Bytes that its living processes had read from and written to disks.
+    /// The bytes read from and written to disk by the processes that are still running.
     pub disk: (u64, u64),
 }
 
-/// What went through an interface.
+/// The traffic counters of a network interface.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// What came in.
+    /// Inbound traffic.
     pub received: Counts,
-    /// What went out.
+    /// Outbound traffic.
     pub sent: Counts,
 }
 
-/// One direction of an interface.
+/// The counters for one direction of a network interface.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Bytes.
+    /// The number of bytes.
     pub bytes: u64,
-    /// Packets.
+    /// The number of packets.
     pub packets: u64,
-    /// Packets with errors.
+    /// The number of packets with errors.
     pub errors: u64,
-    /// Packets that were thrown away.
+    /// The number of dropped packets.
     pub dropped: u64,
 }
 
 impl<K: Kept> Runtime<K> {
-    /// The processes of a running container, its first one first.
+    /// Lists the processes of a running container, starting with its init process.
     pub fn top(&self, id: &ContainerId) -> Result<Vec<Process>> {
         let entry = self.entry(id)?;
         let state = entry.state.borrow().clone();
@@ -82,7 +83,7 @@ impl<K: Kept> Runtime<K> {
         }
     }
 
-    /// What a running container uses.
+    /// Returns the resource usage of a running container.
     pub fn stats(&self, id: &ContainerId) -> Result<Stats> {
         let processes = self.top(id)?;
         let group = self.inner.setup.cgroup(id);
@@ -99,13 +100,13 @@ impl<K: Kept> Runtime<K> {
         })
     }
 
-    /// Bytes of what a container has written over its image.
+    /// Returns the size of a container's writable layer in bytes.
     pub fn own_bytes(&self, id: &ContainerId) -> u64 {
         crate::disk::bytes_below(&self.inner.setup.containers_dir.join(id.as_str()).join("upper"))
     }
 }
 
-/// The processes of the container that `init` is the first one of, that one first and the others by their numbers.
+/// Returns the PIDs in the PID namespace of `init`: `init` first, then the rest in ascending order.
 pub(super) fn members(init: i32) -> Vec<i32> {
     let space = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
     let Some(own) = space(init) else { return Vec::new() };
@@ -116,13 +117,13 @@ pub(super) fn members(init: i32) -> Vec<i32> {
     all
 }
 
-/// The interfaces in a process's network namespace, but for the one that leads back.
+/// Returns the counters of all interfaces in a process's network namespace except loopback.
 fn traffic(pid: i32) -> BTreeMap<String, Traffic> {
     let text = fs::read_to_string(format!("/proc/{pid}/net/dev")).unwrap_or_default();
     text.lines().filter_map(interface).filter(|(name, _)| name != "lo").collect()
 }
 
-/// A line of /proc/net/dev: `eth0: ` and eight numbers for each direction.
+/// Parses a line of `/proc/net/dev`: a name such as `eth0:`, then eight numbers for each direction.
 fn interface(line: &str) -> Option<(String, Traffic)> {
     let (name, numbers) = line.split_once(':')?;
     let numbers: Vec<u64> = numbers.split_whitespace().filter_map(|number| number.parse().ok()).collect();
@@ -133,7 +134,7 @@ fn interface(line: &str) -> Option<(String, Traffic)> {
     Some((name.trim().to_owned(), Traffic { received: counts(0)?, sent: counts(8)? }))
 }
 
-/// Bytes that a process had read from and written to disks.
+/// Returns the bytes that a process has read from and written to disk.
 fn disk(pid: i32) -> (u64, u64) {
     let text = fs::read_to_string(format!("/proc/{pid}/io")).unwrap_or_default();
     let of = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)?.trim().parse().ok()).unwrap_or(0);

@@ -1,6 +1,7 @@
-//! What a container changed of its image's files, told from its own layer as overlayfs keeps it: a file there is new or
-//! another one, a device 0:0 hides one below, an attribute hides all that a folder has below. Leaves out reading the
-//! differences inside files.
+//! Computes how a container's filesystem differs from its image by reading the overlayfs upper layer.
+//!
+//! A file in the upper layer is added or modified, a 0:0 character device is a whiteout, and an extended attribute
+//! marks a directory as opaque. File contents are not compared.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -17,27 +18,27 @@ use crate::error::{Context, Error, Result};
 use crate::image::builtin;
 use crate::rootfs::Root;
 
-/// What happened to a file, with Docker's numbers.
+/// The kind of a filesystem change. The values match Docker's API.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChangeKind {
-    /// It, or something below it, is another.
+    /// The path, or something under it, was modified.
     Modified = 0,
-    /// It is new.
+    /// The path was added.
     Added = 1,
-    /// It is gone.
+    /// The path was deleted.
     Deleted = 2,
 }
 
-/// A file that differs from the image's.
+/// A path that differs from the image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// From the root on, which it begins with.
+    /// The absolute path in the container.
     pub path: PathBuf,
-    /// What happened to it.
+    /// The kind of change.
     pub kind: ChangeKind,
 }
 
-/// Compares a container's own layer with the files below it.
+/// Compares a container's writable layer with the layers below it.
 pub(super) fn compare(own: &Root, below: &Root) -> Result<Vec<Change>> {
     let mut comparison = Comparison { below, changes: Vec::new() };
     let own = own.open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| reading(Path::new("/")))?;
@@ -45,13 +46,13 @@ pub(super) fn compare(own: &Root, below: &Root) -> Result<Vec<Change>> {
     Ok(comparison.changes)
 }
 
-/// Packs what differs as a layer of an image.
+/// Archives the changes as an image layer.
 pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer<W>) -> Result<()> {
     for change in changes {
         let path = change.path.as_os_str().as_bytes();
         let path = std::str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/'));
         let path = path.ok_or_else(|| {
-            Error::invalid(format!("a layer cannot have a name that is not UTF-8: {}", change.path.display()))
+            Error::invalid(format!("cannot add a file with a non-UTF-8 name to a layer: {}", change.path.display()))
         })?;
         let (above, name) = path.rsplit_once('/').unwrap_or(("", path));
         if change.kind == ChangeKind::Deleted {
@@ -72,7 +73,7 @@ pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer
     Ok(())
 }
 
-/// Paths that the engine mounts something at, and makes in a container's layer where the image has none.
+/// Returns whether `path` is a mount point that the engine creates in the writable layer if the image lacks it.
 fn is_made(path: &Path) -> bool {
     const MOUNT_POINTS: [&str; 6] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
     MOUNT_POINTS.iter().any(|mount_point| path == Path::new(mount_point)) || path.starts_with(builtin::OWN)
@@ -83,19 +84,21 @@ struct Comparison<'a> {
     changes: Vec<Change>,
 }
 
-/// What a folder's content says of the folder itself.
+/// A summary of the changes inside a directory.
 #[derive(Default)]
 struct Content {
-    /// Something in it changed.
+    /// Whether anything inside changed.
     changed: bool,
-    /// The engine made something in it, which nobody is told of.
+    /// Whether the engine created a mount point inside. These are not reported as changes.
     made: bool,
 }
 
 impl Comparison<'_> {
     fn folder(&mut self, folder: &OwnedFd, path: &Path, depth: usize) -> Result<Content> {
         if depth > DEEPEST {
-            return Err(Error::invalid(format!("folders of the container are nested deeper than {DEEPEST}")));
+            return Err(Error::invalid(format!(
+                "the container's directories are nested more than {DEEPEST} levels deep"
+            )));
         }
         let mut content = Content::default();
         for name in names(folder)? {
@@ -114,7 +117,7 @@ impl Comparison<'_> {
                 content.made = true;
                 continue;
             }
-            // a folder comes before what is in it, which tells whether it counts
+            // A directory is listed before its contents. It is removed again below if it turns out to be unchanged.
             let at = self.changes.len();
             let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
@@ -139,30 +142,30 @@ impl Comparison<'_> {
     }
 
     fn before(&self, path: &Path) -> Option<FileStat> {
-        // the folder above may have been another kind of file
+        // In the image, the parent may not be a directory.
         let above = path.parent()?.to_str()?;
         let folder = self.below.open_at(above, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;
         fstatat(&folder, path.file_name()?, AtFlags::AT_SYMLINK_NOFOLLOW).ok()
     }
 }
 
-/// Whether a folder itself is another than before. Its time says nothing: any file that came and went changes it.
+/// Returns whether a directory's mode or owner changed. The mtime is ignored because any temporary file changes it.
 fn differs(before: &FileStat, now: &FileStat) -> bool {
     let of = |stat: &FileStat| (stat.st_mode, stat.st_uid, stat.st_gid);
     of(before) != of(now)
 }
 
-/// Whether overlayfs shows nothing of what the folder has below.
+/// Returns whether a directory is opaque, meaning that overlayfs hides its contents in lower layers.
 fn hides_all(folder: &OwnedFd) -> bool {
     [c"trusted.overlay.opaque", c"user.overlay.opaque"].into_iter().any(|name| {
         let mut value = [0u8; 1];
         let room = value.as_mut_ptr().cast();
-        // SAFETY: the name is terminated, the buffer has the length that is told, and the descriptor is open.
+        // SAFETY: the name is NUL-terminated, the buffer has the given length, and the descriptor is open.
         let length = unsafe { libc::fgetxattr(folder.as_fd().as_raw_fd(), name.as_ptr(), room, value.len()) };
         length == 1 && value[0] == b'y'
     })
 }
 
 fn reading(path: &Path) -> String {
-    format!("reading {} of the container's layer", path.display())
+    format!("reading {} in the container's writable layer", path.display())
 }

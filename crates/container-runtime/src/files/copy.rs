@@ -1,5 +1,5 @@
-//! Files that go into an image while it is built: chosen by patterns, told by their content, and put into a container that never
-//! runs. Leaves out what a Dockerfile says of them.
+//! Copies files into an image during a build: expands patterns, computes content digests, and writes the files into a
+//! container that is never started. Dockerfile parsing is done elsewhere.
 
 use std::fs::File;
 use std::io::{BufWriter, Read, Seek, Write};
@@ -21,43 +21,44 @@ use crate::id::ContainerId;
 use crate::image::{Limits, Placing, decompress, unpack_files};
 use crate::rootfs::{self, Root};
 
-/// Where files come from.
+/// The source of a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
-    /// A folder of the daemon's.
+    /// A directory in the daemon's filesystem.
     Folder(PathBuf),
-    /// The files of a container.
+    /// A container's filesystem.
     Container(ContainerId),
 }
 
-/// What is copied, and how.
+/// The parameters of a `COPY` or `ADD`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copying {
-    /// Paths from the source's root on; `*`, `?` and `[a-z]` in them stand for names.
+    /// Paths relative to the source's root. They may contain the wildcards `*`, `?` and `[a-z]`.
     pub sources: Vec<String>,
-    /// Where to, from the root on; a slash at the end means a folder.
+    /// The destination, relative to the container's root. A trailing slash makes it a directory.
     pub to: String,
-    /// `user[:group]` in the container; empty is root.
+    /// The owner, as `user[:group]` in the container. Empty means root.
     pub owner: String,
-    /// Permissions of all that is copied.
+    /// Overrides the permissions of all copied files.
     pub mode: Option<u32>,
-    /// Archives are unpacked rather than copied.
+    /// Whether archives are extracted instead of copied.
     pub unpacks: bool,
 }
 
-/// One thing that is copied: of a folder its content, a file under its own name or another.
+/// A file or directory to copy. A directory contributes its contents, and a file may be renamed.
 struct Item {
-    /// The folder that it is in, and its name there.
+    /// The parent directory. `name` is relative to it.
     above: String,
     name: String,
     is_folder: bool,
 }
 
 impl<K: Kept> Runtime<K> {
-    /// Names what would be copied by its content: `file:`, `dir:` or `multi:` and a digest. Times do not count.
+    /// Returns a content digest of the files to copy, prefixed with `file:`, `dir:` or `multi:`. Timestamps are
+    /// ignored.
     ///
     /// # Errors
-    /// Something is missing, or would be copied to a path where only a folder will do.
+    /// Fails if a source is missing, or if there are several sources and the destination doesn't end with `/`.
     pub async fn digest_files(&self, from: &Source, copying: &Copying) -> Result<String> {
         let copying = copying.clone();
         let digest = move |root: &Root| {
@@ -82,9 +83,9 @@ impl<K: Kept> Runtime<K> {
         self.with_source(from, digest).await
     }
 
-    /// Copies files into a container that does not run. Answers when the newest of them was changed, in seconds since 1970.
+    /// Copies files into a container that isn't running. Returns their newest mtime, in seconds since the Unix epoch.
     pub async fn copy_files(&self, from: &Source, copying: &Copying, to: &ContainerId) -> Result<i64> {
-        // what is there decides on names
+        // The target names depend on whether the destination is an existing directory.
         let wanted = copying.to.clone();
         let is_there = move |_: &_, root: &Root| {
             let folder = root.open_at(&paths::follow(root, &wanted)?, OFlag::O_PATH | OFlag::O_DIRECTORY);
@@ -118,11 +119,11 @@ impl<K: Kept> Runtime<K> {
         let (copying, powers) = (copying.clone(), self.inner.setup.powers);
         let put = move |_: &_, root: &Root| {
             let owner = match copying.owner.as_str() {
-                // without users all is root's, whatever is asked for
+                // If only one user is mapped, root owns everything regardless of the requested owner.
                 owner if owner.is_empty() || !powers.has_users() => (0, 0),
                 owner => {
                     let user = rootfs::resolve_user(root, owner, &[], powers)?;
-                    // a number alone is both, as in Docker
+                    // As in Docker, a bare number is used as both the UID and the GID.
                     let gid = if owner.bytes().all(|byte| byte.is_ascii_digit()) { user.uid } else { user.gid };
                     (user.uid, gid)
                 }
@@ -131,9 +132,10 @@ impl<K: Kept> Runtime<K> {
             let below = paths::follow(root, to)?;
             root.mkdir_all(&below, 0o755)?;
             for mut archive in archives {
-                archive.rewind().context(|| "reading the files again".into())?;
-                let top =
-                    root.open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| "opening the root".into())?;
+                archive.rewind().context(|| "rewinding the temporary archive".into())?;
+                let top = root
+                    .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
+                    .context(|| "opening the container's root".into())?;
                 let placing = Placing {
                     below: below.clone(),
                     owner: Some(owner),
@@ -149,9 +151,9 @@ impl<K: Kept> Runtime<K> {
         Ok(newest)
     }
 
-    /// Unpacks what an image is built from into a new folder. To be called on a thread that may wait.
+    /// Extracts a build context into a new directory. This function blocks.
     pub fn unpack_context(&self, archive: impl Read, folder: &Path) -> Result<()> {
-        let what = || format!("making {}", folder.display());
+        let what = || format!("creating {}", folder.display());
         std::fs::create_dir(folder).context(what)?;
         let top = File::open(folder).context(what)?;
         let limits = Limits::default();
@@ -167,10 +169,10 @@ impl<K: Kept> Runtime<K> {
         })
     }
 
-    /// A text in such a folder.
+    /// Reads a text file from an extracted build context.
     ///
     /// # Errors
-    /// There is none, or it has more than `most` bytes.
+    /// Fails if the file doesn't exist, isn't UTF-8 or exceeds the size limit.
     pub fn read_context(&self, folder: &Path, path: &str, most: usize) -> Result<String> {
         let missing = || Error::invalid(format!("Cannot locate specified Dockerfile: {path}"));
         let root = Root::open(folder)?;
@@ -224,7 +226,7 @@ fn pack<W: Write>(root: &Root, item: &Item, name: &str, packer: &mut Packer<W>) 
     }
 }
 
-/// The file, if it is an archive that can be unpacked.
+/// Opens the file if it is a tar archive that can be extracted.
 fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
     let path = format!("{}/{}", item.above, item.name);
     let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
@@ -235,7 +237,7 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
         let mut block = [0; 512];
         decompress(file).ok()?.read_exact(&mut block).ok()?;
         let header = tar::Header::from_byte_slice(&block);
-        // a block of zeros is the end of an archive, and of many a file
+        // An all-zero block ends an archive, but it also appears in many other files, so it doesn't count as a header.
         let sum: u32 = block
             .iter()
             .enumerate()
@@ -248,7 +250,8 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
     Ok(is_archive.then_some(file))
 }
 
-/// What the patterns mean, in their order. Links to what is copied are followed, those in it are not.
+/// Expands the source patterns in order. Symlinks in a source path are followed, but those inside a copied directory
+/// are not.
 fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
     let mut items = Vec::new();
     for source in sources {
@@ -293,10 +296,10 @@ fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
     Ok(items)
 }
 
-/// Whether a name fits a pattern, as in Go's `filepath.Match`.
+/// Returns whether a name matches a pattern, like Go's `filepath.Match`.
 fn matches(pattern: &[u8], name: &[u8]) -> bool {
     let (mut at, mut from) = (0, 0);
-    // where to go on if what follows the last star does not fit: with one byte more for the star
+    // The backtracking point: if the text after the last `*` doesn't match, the `*` consumes one more byte.
     let mut star = None;
     while from < name.len() {
         if pattern.get(at) == Some(&b'*') {
@@ -315,7 +318,7 @@ fn matches(pattern: &[u8], name: &[u8]) -> bool {
     pattern[at..].iter().all(|byte| *byte == b'*')
 }
 
-/// The length of what stands for one byte at the beginning of a pattern, if that byte fits.
+/// If the first element of `pattern` matches `byte`, returns the length of that element.
 fn one(pattern: &[u8], byte: u8) -> Option<usize> {
     let (fits, length) = match pattern {
         [b'?', ..] => (true, 1),

@@ -1,8 +1,8 @@
-//! The files of a container from outside, whether it runs or not: what `docker cp`, `export`, `diff` and `commit` are made of.
+//! Access to the filesystem of a running or stopped container, for `docker cp`, `export`, `diff` and `commit`.
 //!
-//! Every path is a stranger's, and so is every link in the container: all are looked up by the kernel with the container's
-//! root as `/`. While files are read or written, the container can end but neither start nor be removed.
-//! Leaves out the Docker API's headers and messages.
+//! All paths and all symlinks in the container are untrusted, so the kernel resolves them with the container's root as
+//! `/`. While files are being read or written, the container can exit but can't be started or removed. The Docker API's
+//! headers and messages are implemented elsewhere.
 
 mod changes;
 mod copy;
@@ -36,32 +36,32 @@ use pack::Packer;
 pub use paths::PathStat;
 use tree::Scope;
 
-/// How long a reader may keep a container from starting by taking nothing.
+/// The timeout for a stalled reader, which would otherwise block the container from starting indefinitely.
 const STALL: Duration = Duration::from_secs(300);
-/// How long a container that ends may take until its files are free.
+/// How long to wait for an exiting container to release its filesystem.
 const ENDING: Duration = Duration::from_secs(5);
 const PIECE: usize = 64 << 10;
 
-/// An archive as it is made. It is whole only if no error is among its pieces.
+/// A streamed archive. It is complete only if none of the items is an error.
 pub type Pieces = mpsc::Receiver<Result<Bytes>>;
 
-/// How an archive is put into a container.
+/// Options for extracting an archive into a container.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Unpacking {
-    /// All files are to be the container's user's.
+    /// Make the container's user the owner of all files.
     pub users: bool,
-    /// A folder is not to take the place of a file, nor a file that of a folder.
+    /// Refuse to replace a file with a directory, or a directory with a file.
     pub same_kind: bool,
 }
 
 impl<K: Kept> Runtime<K> {
-    /// What a path of a container is. The last part is not followed if it is a link, unless a slash comes after it.
+    /// Returns the metadata of a path in a container. A final symlink is followed only if the path ends with a slash.
     pub async fn stat_path(&self, id: &ContainerId, path: &str) -> Result<PathStat> {
         let path = path.to_owned();
         self.with_files(id, Scope::Mounted, move |_, root| paths::stat(root, &path)).await
     }
 
-    /// Packs a path of a container and all below it, under its last name.
+    /// Archives a path in a container recursively. The top-level entry is named after the path's last component.
     pub async fn read_path(&self, id: &ContainerId, path: &str) -> Result<(PathStat, Pieces)> {
         let (found, first) = oneshot::channel();
         let (sender, pieces) = mpsc::channel(4);
@@ -82,7 +82,8 @@ impl<K: Kept> Runtime<K> {
                 packer.finish().map(drop)
             });
             if let Err(error) = done.await {
-                // where nothing was found yet, `found` has gone, too, and this is what there is to say
+                // If the failure came before the stat, `found` has been dropped and the caller reports this error
+                // instead.
                 let _ = sender.send(Err(error)).await;
             }
         });
@@ -91,12 +92,12 @@ impl<K: Kept> Runtime<K> {
             Ok(stat) => Ok((stat?, pieces)),
             Err(_) => Err(match pieces.recv().await {
                 Some(Err(error)) => error,
-                _ => Error::internal("reading the container's files ended early"),
+                _ => Error::internal("the task reading the container's files stopped unexpectedly"),
             }),
         }
     }
 
-    /// Takes an archive apart in a folder of a container. What was unpacked before a mistake in it stays, as with Docker.
+    /// Extracts an archive into a directory in a container. As in Docker, files extracted before an error are kept.
     pub async fn write_path(
         &self,
         id: &ContainerId,
@@ -112,7 +113,7 @@ impl<K: Kept> Runtime<K> {
                 folder => folder.map_err(|error| paths::missing(&path, error))?,
             };
             if !confined::has_data(&folder) {
-                return Err(Error::invalid(format!("{path} is none of the container's files")));
+                return Err(Error::invalid(format!("cannot write to {path}: it is on a kernel pseudo-filesystem")));
             }
             if fstatvfs(&folder).is_ok_and(|all| all.flags().contains(FsFlags::ST_RDONLY)) {
                 let is_root = paths::same_mount(root, &folder);
@@ -128,7 +129,9 @@ impl<K: Kept> Runtime<K> {
                 _ => None,
             };
             let placing = Placing { below, owner, mode: None, same_kind: unpacking.same_kind, no_devices: false };
-            let top = root.open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| "opening the root".into())?;
+            let top = root
+                .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
+                .context(|| "opening the container's root".into())?;
             let archive = crate::image::decompress(archive)?;
             unpack_files(archive, top, placing, powers, &Limits::default())
                 .map(drop)
@@ -137,7 +140,7 @@ impl<K: Kept> Runtime<K> {
         self.with_files(id, Scope::Mounted, write).await
     }
 
-    /// Packs all that a container has of its image and its own.
+    /// Archives a container's root filesystem: the image plus the writable layer.
     pub fn export(&self, id: &ContainerId) -> Result<Pieces> {
         self.entry(id)?;
         let (sender, pieces) = mpsc::channel(4);
@@ -156,12 +159,12 @@ impl<K: Kept> Runtime<K> {
         Ok(pieces)
     }
 
-    /// What a container changed of its image's files, by path.
+    /// Lists the paths that differ between a container and its image.
     pub async fn changes(&self, id: &ContainerId) -> Result<Vec<Change>> {
         self.own_layer(id, |_, changes| Ok(changes)).await
     }
 
-    /// Does something with a container's own layer and what it changes.
+    /// Calls `work` with a container's writable layer and its list of changes.
     async fn own_layer<T: Send + 'static>(
         &self,
         id: &ContainerId,
@@ -172,8 +175,8 @@ impl<K: Kept> Runtime<K> {
             let _busy = entry.busy.blocking_lock();
             let plan = entry.record().plan(&this.inner.setup)?;
             let own = entry.dir.join("upper");
-            // before the first start there is none
-            std::fs::create_dir_all(&own).context(|| format!("making {}", own.display()))?;
+            // The layer doesn't exist until the first start.
+            std::fs::create_dir_all(&own).context(|| format!("creating {}", own.display()))?;
             let own = Root::open(&own)?;
             let changes = changes::compare(&own, &tree::below(&plan)?)?;
             work(&own, changes)
@@ -181,7 +184,7 @@ impl<K: Kept> Runtime<K> {
         blocking(look).await
     }
 
-    /// Does something with a container's files on a thread that may wait.
+    /// Calls `work` with a container's filesystem on a blocking thread.
     async fn with_files<T: Send + 'static>(
         &self,
         id: &ContainerId,
@@ -197,7 +200,7 @@ impl<K: Kept> Runtime<K> {
         blocking(look).await
     }
 
-    /// To be called by whoever holds the entry: a start must not come in between.
+    /// Opens a container's filesystem. The caller must hold `entry.busy`, so that the container can't start meanwhile.
     fn open_files(&self, entry: &Arc<Entry<K>>, scope: Scope) -> Result<Root> {
         self.entry(&entry.record().id)?;
         let plan = entry.record().plan(&self.inner.setup)?;
@@ -207,7 +210,7 @@ impl<K: Kept> Runtime<K> {
             if let Some(Ok(root)) = shown {
                 return Ok(root);
             }
-            // it may just be ending
+            // The container may be in the middle of exiting.
             let mut gone = entry.shim_gone.subscribe();
             let ended = Handle::current().block_on(tokio::time::timeout(ENDING, gone.wait_for(|gone| *gone)));
             if let (Err(_), Some(Err(error))) = (ended, shown) {
@@ -220,10 +223,10 @@ impl<K: Kept> Runtime<K> {
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Error::internal(format!("looking at a container's files: {error}")))?
+    done.map_err(|error| Error::internal(format!("accessing a container's files: {error}")))?
 }
 
-/// Sends what is written to it in pieces. It fails once nobody takes them any more.
+/// A writer that sends its data to a channel in chunks. Writes fail if the receiver stalls or is dropped.
 struct Pipe {
     sender: mpsc::Sender<Result<Bytes>>,
     piece: Vec<u8>,
@@ -239,9 +242,9 @@ impl Pipe {
             return Ok(());
         }
         let piece = Bytes::from(std::mem::take(&mut self.piece));
-        // on a thread that may wait
+        // This always runs on a blocking thread, so `block_on` is allowed.
         let sent = Handle::current().block_on(self.sender.send_timeout(Ok(piece), STALL));
-        sent.map_err(|_| std::io::Error::new(std::io::ErrorKind::BrokenPipe, "nobody reads on"))
+        sent.map_err(|_| std::io::Error::new(std::io::ErrorKind::BrokenPipe, "the client stopped reading"))
     }
 }
 

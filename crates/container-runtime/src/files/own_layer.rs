@@ -1,4 +1,4 @@
-//! A container's own layer as a layer of an image.
+//! Converts a container's writable layer into an image layer.
 
 use std::fs::File;
 use std::io::{BufWriter, Seek};
@@ -15,11 +15,13 @@ use crate::id::ContainerId;
 use crate::image::{Layer, Parcel};
 
 impl<K: Kept> Runtime<K> {
-    /// Adds what a container changed to images on their way into the store; no layer where nothing changed. No file in the layer
-    /// is newer than `latest` (seconds since 1970): equal files make equal layers then, whenever they were made.
+    /// Adds a container's changes to a pending image import as a layer. No layer is added if nothing changed.
+    ///
+    /// Modification times are clamped to `latest` (seconds since the Unix epoch), so that identical files produce
+    /// identical layers regardless of when they were written.
     ///
     /// # Errors
-    /// A name that no layer can have; the disk is full.
+    /// Fails if a file name isn't UTF-8 or the disk is full.
     pub async fn add_layer(
         &self,
         id: &ContainerId,
@@ -35,7 +37,7 @@ impl<K: Kept> Runtime<K> {
             changes::pack(own, &changes, &mut packer)?;
             let mut file = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
             if let Ok(file) = &mut file {
-                file.rewind().context(|| "reading the layer again".into())?;
+                file.rewind().context(|| "rewinding the layer archive".into())?;
             }
             let layer = parcel.layer(file.context(|| "writing the layer".into())?)?;
             Ok((parcel, Some(layer)))
@@ -44,7 +46,7 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-/// A file without a name, which is gone once it is closed.
+/// Creates an anonymous temporary file, which is deleted when it is closed.
 pub(super) fn scratch(folder: &Path) -> Result<File> {
     let mut options = File::options();
     options.read(true).write(true).custom_flags(libc::O_TMPFILE).mode(0o600);

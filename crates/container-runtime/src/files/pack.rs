@@ -1,5 +1,7 @@
-//! Files of a container into a tar archive: by descriptors from folder to folder, so that nobody who changes them meanwhile
-//! can lead out of the tree. Equal files make equal archives. Leaves out what to pack.
+//! Writes container files to a tar archive. Identical files produce identical archives.
+//!
+//! Directories are traversed by file descriptor, so that concurrent changes can't redirect the walk outside the tree.
+//! The caller chooses what to archive.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -16,27 +18,27 @@ use nix::sys::stat::{FileStat, Mode, SFlag, fstatat};
 use crate::confined;
 use crate::error::{Context, Error, Result};
 
-/// Folders in folders that are followed. Each takes a descriptor.
+/// The maximum directory depth. Each level holds a file descriptor open.
 pub(super) const DEEPEST: usize = 256;
-/// Names in one folder, and in one archive.
+/// The maximum number of entries in one directory or one archive.
 const MOST: usize = 2_000_000;
-/// The longest name that fits into an entry itself.
+/// The maximum length of a name that fits in a tar header.
 const SHORT: usize = 100;
 
-/// What a file is, among the kinds of which it can be but one.
+/// Returns the file type bits of `stat`.
 pub(super) fn kind(stat: &FileStat) -> SFlag {
     SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT
 }
 
-/// When a file was changed: seconds since 1970, and nanoseconds. The kernel's own numbers have 32 bits on some machines.
+/// Returns the mtime as seconds since the Unix epoch and nanoseconds. The raw fields are 32-bit on some targets.
 #[allow(clippy::useless_conversion)]
 pub(super) fn modified(stat: &FileStat) -> (i64, i64) {
     (stat.st_mtime.into(), stat.st_mtime_nsec.into())
 }
 
-/// The names in a folder, sorted.
+/// Returns the sorted entry names of a directory.
 pub(super) fn names(folder: impl AsFd) -> Result<Vec<OsString>> {
-    let what = || "reading a folder of the container".to_owned();
+    let what = || "reading a directory in the container".to_owned();
     if !confined::has_data(&folder) {
         return Ok(Vec::new());
     }
@@ -45,7 +47,7 @@ pub(super) fn names(folder: impl AsFd) -> Result<Vec<OsString>> {
     for entry in entries {
         names.push(entry.context(what)?.file_name());
         if names.len() > MOST {
-            return Err(Error::invalid(format!("a folder of the container has more than {MOST} entries")));
+            return Err(Error::invalid(format!("a directory in the container has more than {MOST} entries")));
         }
     }
     names.sort();
@@ -56,15 +58,15 @@ pub(super) fn enter(folder: impl AsFd, name: &OsStr) -> nix::Result<OwnedFd> {
     confined::open(folder, name, OFlag::O_RDONLY | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW, Mode::empty())
 }
 
-/// An archive that is being written. It is whole only once it was finished.
+/// A tar archive writer. The archive is incomplete until `finish` is called.
 pub(super) struct Packer<W> {
     out: W,
     entries: usize,
-    /// Files with several names, by device and number: the first name has the content.
+    /// The first path seen for each hard-linked file, by device and inode. Only that entry stores the content.
     linked: BTreeMap<(u64, u64), Vec<u8>>,
-    /// No file is told to be newer, in seconds since 1970.
+    /// The upper bound for archived mtimes, in seconds since the Unix epoch.
     pub latest: Option<i64>,
-    /// When the newest file was changed.
+    /// The newest mtime seen so far.
     pub newest: i64,
 }
 
@@ -73,10 +75,10 @@ impl<W: Write> Packer<W> {
         Packer { out, entries: 0, linked: BTreeMap::new(), latest: None, newest: 0 }
     }
 
-    /// Packs what `name` is in `folder`, and all below it, under another name.
+    /// Archives the entry `name` of a directory recursively, under the path `shown`.
     pub(super) fn all(&mut self, folder: impl AsFd, name: &OsStr, shown: &[u8], depth: usize) -> Result<()> {
         let stat = match fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
-            // gone since its folder was read
+            // The entry was deleted after its directory was listed.
             Err(Errno::ENOENT) if depth > 0 => return Ok(()),
             stat => stat.context(|| reading(shown))?,
         };
@@ -91,10 +93,12 @@ impl<W: Write> Packer<W> {
         }
     }
 
-    /// Packs what is in a folder, under a name for the folder.
+    /// Archives the contents of a directory under the path prefix `shown`.
     pub(super) fn below(&mut self, folder: &OwnedFd, shown: &[u8], depth: usize) -> Result<()> {
         if depth > DEEPEST {
-            return Err(Error::invalid(format!("folders of the container are nested deeper than {DEEPEST}")));
+            return Err(Error::invalid(format!(
+                "the container's directories are nested more than {DEEPEST} levels deep"
+            )));
         }
         for name in names(folder)? {
             let mut path = shown.to_owned();
@@ -107,7 +111,7 @@ impl<W: Write> Packer<W> {
         Ok(())
     }
 
-    /// Packs one file, folder, link or device alone. Sockets mean nothing in an archive.
+    /// Archives a single file, directory, link or device without recursing. Sockets are skipped.
     pub(super) fn one(&mut self, folder: impl AsFd, name: &OsStr, shown: &[u8], stat: &FileStat) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_mode(stat.st_mode & 0o7777);
@@ -142,7 +146,8 @@ impl<W: Write> Packer<W> {
                 self.write(header, shown, &aim, None)
             }
             SFlag::S_IFREG => {
-                // what is now another kind of file neither blocks nor opens a device: the tree has none
+                // The file's type may have changed since the stat. `O_NONBLOCK` keeps a FIFO from blocking, and the
+                // tree is mounted `nodev`.
                 let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
                 let file = confined::open(&folder, name, flags, Mode::empty()).context(|| reading(shown))?;
                 let size = u64::try_from(stat.st_size).unwrap_or(0);
@@ -166,7 +171,7 @@ impl<W: Write> Packer<W> {
         }
     }
 
-    /// Packs an empty file that only its name says something by.
+    /// Adds an empty marker file, such as a whiteout.
     pub(super) fn mark(&mut self, shown: &[u8]) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_entry_type(tar::EntryType::Regular);
@@ -174,7 +179,7 @@ impl<W: Write> Packer<W> {
         self.write(header, shown, b"", None)
     }
 
-    /// Ends the archive.
+    /// Writes the end-of-archive marker and returns the underlying writer.
     pub(super) fn finish(mut self) -> Result<W> {
         self.put(&[0; 1024])?;
         self.out.flush().context(|| "writing the archive".into())?;
@@ -204,12 +209,13 @@ impl<W: Write> Packer<W> {
         header.set_cksum();
         self.put(header.as_bytes())?;
         let Some((file, size)) = content else { return Ok(()) };
-        // It may change while it is read. Its length was told already: too much is left out, and what is missing is empty.
+        // The file may change while it is read. The header already has its size, so truncate or zero-pad the content to
+        // match.
         let mut content = file.take(size).chain(std::io::repeat(0)).take(size.next_multiple_of(512));
         std::io::copy(&mut content, &mut self.out).map(drop).context(|| "writing the archive".into())
     }
 
-    /// What does not fit into an entry goes before it, in one of its own; GNU's way.
+    /// Writes a GNU long-name entry, which precedes a header whose path or link target doesn't fit.
     fn long(&mut self, kind: u8, text: &[u8]) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.as_old_mut().name[..13].copy_from_slice(b"././@LongLink");
@@ -233,5 +239,5 @@ impl<W: Write> Packer<W> {
 }
 
 fn reading(path: &[u8]) -> String {
-    format!("reading {} of the container", String::from_utf8_lossy(path))
+    format!("reading {} in the container", String::from_utf8_lossy(path))
 }

@@ -1,4 +1,4 @@
-//! Paths as people name them in a container: how links in them are followed, and what is packed for them.
+//! Resolves user-supplied paths in a container, including symlinks, and archives them.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -14,25 +14,25 @@ use crate::confined;
 use crate::error::{Context, Error, Result};
 use crate::rootfs::Root;
 
-/// Links in one path, as many as the kernel follows.
+/// The maximum number of symlinks in one path. This matches the kernel's limit.
 const LINKS: usize = 40;
 
-/// What a path in a container is.
+/// The metadata of a path in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PathStat {
-    /// Its last part, `.` or `/`.
+    /// The last path component, `.` or `/`.
     pub name: String,
-    /// Bytes.
+    /// The size in bytes.
     pub size: i64,
-    /// Type and permissions, as `stat(2)` has them.
+    /// The file type and permissions, as in `stat(2)`.
     pub mode: u32,
-    /// Nanoseconds since 1970.
+    /// The modification time, in nanoseconds since the Unix epoch.
     pub modified: i64,
-    /// Where a link leads in the end, from the root on; else empty.
+    /// For a symlink, the fully resolved absolute target. Otherwise empty.
     pub link_target: String,
 }
 
-/// A path by its parts, without `.` and `..`: these go by the text alone, as in Docker.
+/// Splits a path into components. As in Docker, `.` and `..` are resolved lexically.
 fn parts(path: &str) -> Vec<&str> {
     let mut parts = Vec::new();
     for part in path.split('/') {
@@ -45,7 +45,7 @@ fn parts(path: &str) -> Vec<&str> {
     parts
 }
 
-/// Where a path leads, without links in it and from the root on. What is missing stays as it was named.
+/// Resolves all symlinks in `path` and returns it relative to the root. Missing components are kept unchanged.
 pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
     let mut ahead: Vec<String> = parts(path).into_iter().rev().map(str::to_owned).collect();
     let (mut done, mut links) = (Vec::new(), 0);
@@ -76,15 +76,15 @@ pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
     Ok(done.join("/"))
 }
 
-/// A path that was found.
+/// A resolved path.
 struct Found {
-    /// The folder that it is in, and its name there; `.` for the root.
+    /// The parent directory. `name` is relative to it, and is `.` for the root.
     above: String,
     name: String,
     stat: FileStat,
 }
 
-/// The last part is followed only where something comes after it: `link/` and `link/.` are what the link leads to.
+/// Looks up a path. A final symlink is followed only if the path is written as `link/` or `link/.`.
 fn find(root: &Root, path: &str) -> Result<Found> {
     let follows = path.ends_with('/') || path.ends_with("/.");
     let named = parts(path);
@@ -105,7 +105,7 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     Ok(Found { above: above.to_owned(), name: name.to_owned(), stat })
 }
 
-/// The last name of a path, under which it is packed.
+/// Returns the last component of a path, which names its top-level archive entry.
 fn last(path: &str) -> &str {
     match parts(path).last() {
         _ if path.is_empty() || path == "." || path.ends_with("/.") => ".",
@@ -130,30 +130,30 @@ pub(super) fn stat(root: &Root, path: &str) -> Result<PathStat> {
     })
 }
 
-/// Packs a path and all below it.
+/// Archives a path recursively.
 pub(super) fn pack<W: Write>(root: &Root, path: &str, packer: &mut Packer<W>) -> Result<()> {
     let Found { above, name, .. } = find(root, path)?;
     let folder = root.open_at(&above, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     packer.all(&folder, OsStr::new(&name), last(path).as_bytes(), 0)
 }
 
-/// Packs all that there is, from the root on and without it.
+/// Archives the entire filesystem, without an entry for the root itself.
 pub(super) fn pack_root<W: Write>(root: &Root, packer: &mut Packer<W>) -> Result<()> {
     let top = enter(root, OsStr::new(".")).context(|| "opening the container's root".into())?;
     packer.below(&top, b"", 0)
 }
 
-/// A file that is not there. The container's name is the caller's to add.
+/// Converts a failed lookup into an error. The caller adds the container's name.
 pub(super) fn missing(path: &str, error: Errno) -> Error {
     match error {
         Errno::ENOENT | Errno::ENOTDIR => Error::not_found(format!("Could not find the file {path}")),
         Errno::ELOOP => Error::invalid(format!("too many links in {path}")),
         Errno::ENAMETOOLONG => Error::invalid("the path is too long"),
-        error => Error::internal(format!("looking for {path} in the container: {error}")),
+        error => Error::internal(format!("looking up {path} in the container: {error}")),
     }
 }
 
-/// Whether a folder is on the same file system as the root.
+/// Returns whether a directory is on the same filesystem as the root.
 pub(super) fn same_mount(root: &Root, folder: impl AsFd) -> bool {
     let device = |file: &dyn Fn() -> nix::Result<libc::stat>| file().map(|stat| stat.st_dev).ok();
     device(&|| fstat(root)) == device(&|| fstat(&folder))

@@ -1,11 +1,11 @@
-//! How images come into the store, wherever they are from: layers are unpacked beside it, one after the other, and at the end
-//! all is there at once or nothing. Leaves out where the archives come from.
+//! Imports images into the store from any source. Layers are extracted one by one into a staging directory, and then
+//! everything is added atomically. The caller supplies the archives.
 //!
 //! ```ignore
-//! let mut parcel = store.parcel()?;
-//! let layer = parcel.layer(archive)?;                    // tells the layer's id, for the configuration
-//! parcel.image(config_json, names, digests)?;            // layers of the store may be named without sending them
-//! let loaded = store.add(parcel)?;                       // a parcel that is dropped leaves nothing
+//! let mut import = store.begin_import()?;
+//! let layer = import.layer(archive)?;          // returns the layer ID for the configuration
+//! import.image(config_json, names, digests)?;  // may refer to layers that the store already has
+//! let loaded = store.add(import)?;             // dropping the import instead discards everything
 //! ```
 
 use std::collections::BTreeSet;
@@ -27,7 +27,7 @@ use crate::image::check_digest;
 use crate::lock;
 use crate::powers::Powers;
 
-/// Images and layers on their way into a store.
+/// Images and layers that are staged for import into a store.
 pub struct Parcel {
     dir: PathBuf,
     powers: Powers,
@@ -36,7 +36,7 @@ pub struct Parcel {
     images: Vec<(Image, Vec<String>)>,
 }
 
-/// A layer unpacked into `<dir>/<number>`, with the notes on its archive beside it.
+/// A staged layer: its extracted files, and the framing of its archive.
 struct New {
     layer: Layer,
     files: PathBuf,
@@ -50,21 +50,23 @@ impl Drop for Parcel {
 }
 
 impl Parcel {
-    /// A directory that lasts as long as the parcel: for what is needed until the images are made.
+    /// Returns the staging directory, which callers may use for temporary files. It is removed when the import is
+    /// dropped.
     pub fn dir(&self) -> &std::path::Path {
         &self.dir
     }
 
-    /// Unpacks a layer: a tar as Docker makes them, perhaps compressed with gzip or zstd. The answer has its id, which belongs
-    /// into the image's configuration (`rootfs.diff_ids`). Blocking.
+    /// Extracts a layer from a Docker-style tar archive, optionally compressed with gzip or zstd. This function blocks.
+    ///
+    /// The returned layer has the ID to list in the image's configuration (`rootfs.diff_ids`).
     ///
     /// # Errors
-    /// The archive is damaged, too large, or leads out of its directory; the disk is full.
+    /// Fails if the archive is corrupt, is too large or escapes its directory, or if the disk is full.
     pub fn layer(&mut self, archive: impl Read) -> Result<Layer> {
         let number = self.layers.len();
         let (files, notes) = (self.dir.join(format!("layer{number}")), self.dir.join(format!("layer{number}.gz")));
         let _ = std::fs::remove_dir_all(&files);
-        std::fs::create_dir(&files).context(|| format!("making {}", files.display()))?;
+        std::fs::create_dir(&files).context(|| format!("creating {}", files.display()))?;
         let recorder = Recorder::create(&notes).context(|| format!("writing {}", notes.display()))?;
         let mut plain = Hashing::new(decompress(archive)?, self.limits.layer_bytes);
         let size = layer::unpack(&mut plain, &files, &recorder, self.powers, &self.limits)?;
@@ -77,17 +79,18 @@ impl Parcel {
         Ok(layer)
     }
 
-    /// The layer of this id, if this parcel has brought it.
+    /// Returns whether this import contains the layer.
     pub fn has(&self, diff_id: &str) -> bool {
         self.layers.iter().any(|new| new.layer.diff_id == diff_id)
     }
 
-    /// Makes an image of its configuration file. Its layers are this parcel's, or those that the store has when the parcel is
-    /// added. `names` (with tags) come to mean it; `digests` are `repository@sha256:..` of manifests that have named it.
-    /// Answers the image's id.
+    /// Stages an image from its configuration file and returns the image ID.
+    ///
+    /// Each layer must be in this import, or in the store by the time the import is added. `names` are the tags to
+    /// assign. `digests` are the `repository@sha256:..` references of manifests that point to the image.
     ///
     /// # Errors
-    /// The configuration is no image's, or one for another platform.
+    /// Fails if the configuration is invalid or is for another platform.
     pub fn image(
         &mut self,
         config_json: Vec<u8>,
@@ -97,7 +100,7 @@ impl Parcel {
         let config = ImageConfig::parse(&config_json)?;
         if !config.architecture.is_empty() && config.architecture != architecture() {
             return Err(Error::invalid(format!(
-                "the image is for {}, this machine is {}",
+                "the image is for {}, but this machine is {}",
                 config.architecture,
                 architecture()
             )));
@@ -115,8 +118,8 @@ impl Parcel {
         let image = Image {
             id: id.clone(),
             config_json: text,
-            // Told by content, and so by nothing that an image could merely say of itself: who has our layer at the
-            // bottom has built upon one of our images.
+            // Decide this by content, not by metadata that an image could forge. An image whose base layer is the
+            // skeleton was built from a built-in image.
             machine_userland: config.diff_ids.first().is_some_and(|lowest| builtin::is_skeleton(lowest)),
             config,
             layers: Vec::new(),
@@ -131,7 +134,7 @@ impl Parcel {
 }
 
 impl Store {
-    /// Begins to add images. Nothing is locked meanwhile, however long their bytes take to arrive.
+    /// Starts an import. No lock is held while it is staged, so a slow transfer doesn't block the store.
     pub fn parcel(&self) -> Result<Parcel> {
         Ok(Parcel {
             dir: tempdir(&self.dir.join("tmp"))?,
@@ -142,23 +145,24 @@ impl Store {
         })
     }
 
-    /// The layer below the built-in images, unless it is here.
+    /// Stages the base layer of the built-in images, unless the store already has it.
     pub(super) fn skeleton(&self) -> Result<Parcel> {
         let mut parcel = self.parcel()?;
         let dir = layer_dir(builtin::skeleton_id())?;
         if !self.notes(&dir).exists() || !self.dir.join("layers").join(dir).exists() {
             parcel.layer(builtin::skeleton().as_slice())?;
             for new in &parcel.layers {
-                builtin::furnish(&new.files).context(|| "making the built-in images' files".into())?;
+                builtin::furnish(&new.files).context(|| "creating the built-in images' files".into())?;
             }
         }
         Ok(parcel)
     }
 
-    /// Adds all of it, or nothing. Blocking.
+    /// Adds the staged images and layers to the store atomically. This function blocks.
     ///
     /// # Errors
-    /// An image names a layer that neither came nor is here (perhaps removed meanwhile); the disk is full.
+    /// Fails if the disk is full, or if an image refers to a layer that is neither staged nor in the store. The layer
+    /// may have been removed during the import.
     pub fn add(&self, mut parcel: Parcel) -> Result<Vec<Loaded>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
@@ -181,7 +185,7 @@ impl Store {
                 Arc::make_mut(there).digests.extend(image.digests);
             }
         }
-        // Layers first, index last: a crash in between leaves files that nobody names, and no more.
+        // Store the layers before the index, so that a crash in between only leaves unreferenced files.
         for new in &parcel.layers {
             let what = || format!("storing layer {}", new.layer.diff_id);
             std::fs::rename(&new.notes, self.notes(&new.layer.dir)).context(what)?;
@@ -195,16 +199,17 @@ impl Store {
         Ok(loaded)
     }
 
-    /// Whether this layer is here, so that nobody needs to send it.
+    /// Returns whether the store has this layer, in which case it doesn't need to be transferred.
     pub fn has_layer(&self, diff_id: &str) -> bool {
         self.layer_of(&lock(&self.index), diff_id).is_some()
     }
 
-    /// A layer's archive as it came, uncompressed: the tar whose SHA-256 is `diff_id`. Reading it is blocking, and fails in the end
-    /// should the files no longer be those that came.
+    /// Reconstructs a layer's original uncompressed tar archive, whose SHA-256 is `diff_id`.
+    ///
+    /// Reads block. The final read fails if the layer's files have changed on disk.
     ///
     /// # Errors
-    /// No image here has this layer.
+    /// Fails if no image in the store has this layer.
     pub fn layer_archive(&self, diff_id: &str) -> Result<Archive> {
         let layer = self.layer_of(&lock(&self.index), diff_id).ok_or_else(|| {
             Error::new(
@@ -217,7 +222,7 @@ impl Store {
         Archive::open(&self.notes(&layer.dir), files.into(), Some(check_digest(diff_id)?)).context(what)
     }
 
-    /// One whose archive nobody noted, as an earlier version left it, is like one that is not there.
+    /// Finds a layer. Layers stored by earlier versions have no framing file and are treated as missing.
     fn layer_of(&self, index: &super::Index, diff_id: &str) -> Option<Layer> {
         let mut layers = index.images.values().flat_map(|image| &image.layers);
         layers.find(|layer| layer.diff_id == diff_id).filter(|layer| self.notes(&layer.dir).exists()).cloned()

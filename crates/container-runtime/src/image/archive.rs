@@ -1,5 +1,5 @@
-//! The outer archive of `docker load`: a tar, perhaps compressed, taken apart into files of a scratch directory.
-//! Names in it are only keys: no file is ever written under a name that the archive chose.
+//! Extracts the outer, optionally compressed, tar archive of `docker load` into a scratch directory. Entry names are
+//! only used as lookup keys, never as paths on disk.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,20 +8,20 @@ use std::path::{Component, Path, PathBuf};
 
 use crate::error::{Context, Error, Result};
 
-/// What an archive may ask of this machine.
+/// Size limits for image archives.
 #[derive(Debug, Clone)]
 pub struct Limits {
-    /// Bytes of one archive, uncompressed.
+    /// The maximum uncompressed size of an archive, in bytes.
     pub archive_bytes: u64,
-    /// Entries of the outer archive.
+    /// The maximum number of entries in the outer archive.
     pub archive_entries: usize,
-    /// Bytes of one layer, uncompressed.
+    /// The maximum uncompressed size of a layer, in bytes.
     pub layer_bytes: u64,
-    /// Entries of one layer.
+    /// The maximum number of entries in a layer.
     pub layer_entries: usize,
-    /// Bytes of a manifest, index or configuration.
+    /// The maximum size of a manifest, index or configuration, in bytes.
     pub json_bytes: u64,
-    /// Layers of one image: what overlayfs can stack.
+    /// The maximum number of layers in an image, which is limited by overlayfs.
     pub layers: usize,
 }
 
@@ -46,7 +46,7 @@ pub(super) struct Contents {
 }
 
 impl Contents {
-    /// Takes the archive apart.
+    /// Extracts the archive into `dir`.
     pub(super) fn unpack(input: impl Read, dir: &Path, limits: &Limits) -> Result<Contents> {
         let mut c = Contents { files: BTreeMap::new(), links: BTreeMap::new(), max_json: limits.json_bytes };
         let mut left = limits.archive_bytes;
@@ -60,7 +60,7 @@ impl Contents {
             }
             let path = entry.path().map_err(bad)?;
             let Some(name) = normal(&path) else {
-                return Err(Error::invalid(format!("the archive holds an unsafe path: {}", path.display())));
+                return Err(Error::invalid(format!("the archive contains an unsafe path: {}", path.display())));
             };
             match entry.header().entry_type() {
                 tar::EntryType::Regular | tar::EntryType::Continuous => {
@@ -76,7 +76,7 @@ impl Contents {
                     }
                     c.files.insert(name, to);
                 }
-                // Old `docker save` stored a layer once and linked to it.
+                // Older versions of `docker save` store a duplicate layer as a link.
                 tar::EntryType::Symlink | tar::EntryType::Link => {
                     let target = entry.link_name().map_err(bad)?.unwrap_or_default().into_owned();
                     let base = if entry.header().entry_type() == tar::EntryType::Symlink {
@@ -86,7 +86,7 @@ impl Contents {
                     };
                     let Some(to) = collapse(&base) else {
                         return Err(Error::invalid(format!(
-                            "the archive holds an unsafe link: {name} -> {}",
+                            "the archive contains an unsafe link: {name} -> {}",
                             target.display()
                         )));
                     };
@@ -116,13 +116,13 @@ impl Contents {
     pub(super) fn open(&self, name: &str) -> Result<(File, u64)> {
         let path = self
             .path(name)
-            .ok_or_else(|| Error::invalid(format!("the archive names {name:?} but does not hold it")))?;
+            .ok_or_else(|| Error::invalid(format!("the archive refers to {name:?} but does not contain it")))?;
         let file = File::open(path).context(|| format!("reading {name}"))?;
         let size = file.metadata().context(|| format!("reading {name}"))?.len();
         Ok((file, size))
     }
 
-    /// A small file's bytes.
+    /// Reads a file that is no larger than the JSON size limit.
     pub(super) fn json(&self, name: &str) -> Result<Vec<u8>> {
         let (file, size) = self.open(name)?;
         if size > self.max_json {
@@ -134,7 +134,7 @@ impl Contents {
     }
 }
 
-// Our own disk's errors are internal, the archive's are the sender's: told apart by who fails.
+// Unlike `io::copy`, this distinguishes read errors (a bad archive) from write errors (an internal failure).
 fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
     let mut buf = vec![0; 64 << 10];
     let mut total = 0;
@@ -150,7 +150,7 @@ fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
     }
 }
 
-/// Undoes gzip or zstd, by the first bytes.
+/// Detects gzip or zstd compression from the magic bytes and decompresses the input.
 pub(crate) fn decompress<'a>(input: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     let mut input = BufReader::with_capacity(64 << 10, input);
     let mut head = Vec::new();
@@ -158,7 +158,7 @@ pub(crate) fn decompress<'a>(input: impl Read + 'a) -> Result<Box<dyn Read + 'a>
     let whole = std::io::Cursor::new(head.clone()).chain(input);
     Ok(match head.as_slice() {
         [0x1f, 0x8b, ..] => Box::new(flate2::read::MultiGzDecoder::new(whole)),
-        // a note may come first: its magic numbers are 0x184D2A50 to 0x184D2A5F
+        // A zstd stream may start with a skippable frame, whose magic number is 0x184D2A50 to 0x184D2A5F.
         [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Box::new(super::zstd::Frames::new(whole)),
         [b'B', b'Z', b'h', ..] => {
             return Err(Error::invalid("bzip2 archives are not supported: repack with gzip or zstd"));
@@ -171,7 +171,7 @@ pub(crate) fn decompress<'a>(input: impl Read + 'a) -> Result<Box<dyn Read + 'a>
     })
 }
 
-/// A relative path without `..`, as text with single slashes.
+/// Normalizes a relative path. Returns `None` if it is absolute or contains `..`.
 fn normal(path: &Path) -> Option<String> {
     let mut parts = Vec::new();
     for c in path.components() {
@@ -184,7 +184,7 @@ fn normal(path: &Path) -> Option<String> {
     (path.as_os_str().len() <= 4096).then(|| parts.join("/"))
 }
 
-/// The same, with `..` resolved as long as it stays inside.
+/// Like `normal`, but resolves `..` as long as the path stays inside the archive.
 fn collapse(path: &Path) -> Option<String> {
     let mut parts = Vec::new();
     for c in path.components() {

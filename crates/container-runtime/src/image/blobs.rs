@@ -1,5 +1,5 @@
-//! Layers as registries have them: compressed, and so under another digest. What is known of that spares sending them, and lets
-//! an image that was pulled be pushed with the same manifest.
+//! Tracks the compressed blobs that represent layers in registries, which have different digests from the layers. This
+//! avoids redundant uploads and lets a pulled image be pushed with the same manifest.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -14,27 +14,27 @@ use super::Store;
 use crate::error::{Context, Result};
 use crate::lock;
 
-/// Repositories that are remembered for a layer.
+/// The maximum number of repositories remembered per layer.
 const MOST: usize = 8;
 
-/// A layer in a registry, compressed with gzip.
+/// A gzip-compressed layer in a registry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Blob {
-    /// `sha256:` of the compressed archive.
+    /// The `sha256:` digest of the compressed archive.
     pub digest: String,
-    /// Its bytes.
+    /// The compressed size in bytes.
     pub size: u64,
-    /// Where it was seen: registry and path.
+    /// The repository that has the blob, including the registry.
     pub repository: String,
 }
 
 impl Store {
-    /// Where a layer was seen, newest first.
+    /// Returns the known blobs of a layer, most recently seen first.
     pub fn blobs(&self, diff_id: &str) -> Vec<Blob> {
         lock(&self.index).blobs.get(diff_id).cloned().unwrap_or_default()
     }
 
-    /// Remembers where layers were seen, each by its id.
+    /// Records blobs that were seen in a registry, each paired with its layer's diff ID.
     pub fn saw_blobs(&self, seen: Vec<(String, Blob)>) -> Result<()> {
         let mut index = lock(&self.index);
         let mut next = index.clone();
@@ -51,7 +51,8 @@ impl Store {
         Ok(())
     }
 
-    /// Compresses a layer's archive into a new file; answers its digest and its bytes, which are the same each time. Blocking.
+    /// Compresses a layer into a new file and returns its digest and size. The output is deterministic. This function
+    /// blocks.
     pub fn pack(&self, diff_id: &str, to: &Path) -> Result<(String, u64)> {
         let mut archive = self.layer_archive(diff_id)?;
         let what = || format!("compressing layer {diff_id}");

@@ -1,12 +1,14 @@
-//! Gives a layer's archive back byte for byte, though only its files are kept: what stands between their contents
-//! (headers, padding, order) is noted while the archive is unpacked, and put around them again. The same idea as in
-//! Docker's tar-split, in a form of our own. Leaves out compression of the archive itself.
+//! Reconstructs a layer's archive byte for byte from its extracted files.
 //!
-//! Compressed with gzip, one record after the other:
+//! During extraction, everything except file contents (headers, padding and order) is recorded in a framing file. The
+//! idea is the same as in Docker's tar-split, but the format is different. Compression of the archive itself is not
+//! reproduced.
+//!
+//! The framing file is a gzip-compressed sequence of records:
 //!
 //! ```text
-//! 0  length: u32  bytes                        stand in the archive as they are
-//! 1  length: u64  length of the path: u32  path    here comes the content of this file of the layer
+//! 0  length: u32  bytes                    literal archive bytes
+//! 1  length: u64  path length: u32  path   the content of this file in the layer
 //! ```
 
 use std::cell::{Cell, RefCell};
@@ -26,16 +28,16 @@ use crate::confined;
 
 const BYTES: u8 = 0;
 const FILE: u8 = 1;
-/// More than any record that is written; what asks for more is damaged.
+/// The maximum length of a record. A longer one means that the framing file is corrupt.
 const LONGEST: u32 = 1 << 20;
 
-/// Notes the framing of an archive that is being unpacked.
+/// Records the framing of an archive while it is extracted.
 pub(super) struct Recorder {
     path: PathBuf,
     out: RefCell<Out>,
-    /// What is read now is a file's content, and found in the layer.
+    /// Set while reading a file's content, which is stored in the layer and doesn't need to be recorded.
     content: Cell<bool>,
-    /// From now on all of the archive is noted, since files do not stay as they were.
+    /// Set once an extracted file has been replaced. From then on, file contents are recorded too.
     whole: Cell<bool>,
 }
 
@@ -51,12 +53,12 @@ impl Recorder {
         })
     }
 
-    /// What passes through the reader is noted.
+    /// Wraps `archive` in a reader that records its framing.
     pub(super) fn reading<R: Read>(&self, archive: R) -> Recorded<'_, R> {
         Recorded { archive, recorder: self }
     }
 
-    /// What `copy` reads is the content of the file at `path` in the layer.
+    /// Runs `copy` and records the bytes that it reads as a reference to the file at `path` in the layer.
     pub(super) fn file<T>(&self, path: &str, length: u64, copy: impl FnOnce() -> T) -> io::Result<T> {
         if self.whole.get() {
             return Ok(copy());
@@ -73,8 +75,8 @@ impl Recorder {
         Ok(copied)
     }
 
-    /// To be called before anything is removed that the same archive has brought: notes all that was read until now
-    /// with the contents, and will do so with the rest. Few archives have an entry twice.
+    /// Switches to recording file contents inline, including those already read. Call this before removing a file that
+    /// the same archive created. That is rare, because few archives have duplicate entries.
     pub(super) fn keep_contents(&self, layer: &OwnedFd) -> io::Result<()> {
         if self.whole.replace(true) {
             return Ok(());
@@ -127,11 +129,11 @@ impl<R: Read> Read for Recorded<'_, R> {
     }
 }
 
-/// The records, one after the other.
+/// A reader for the records in a framing file.
 struct Notes(BufReader<GzDecoder<BufReader<File>>>);
 
 enum Record {
-    /// So many bytes follow in the notes.
+    /// This many literal bytes follow in the framing file.
     Bytes(u64),
     /// Path and length of a file.
     File(String, u64),
@@ -142,9 +144,9 @@ impl Notes {
         Ok(Notes(BufReader::new(GzDecoder::new(BufReader::new(File::open(path)?)))))
     }
 
-    /// `None` at the end.
+    /// Reads the next record, or returns `None` at the end.
     fn next(&mut self) -> io::Result<Option<Record>> {
-        let senseless = || damaged("the notes on its archive make no sense");
+        let senseless = || damaged("its framing file has an invalid record");
         let mut kind = [0];
         if self.0.read(&mut kind)? == 0 {
             return Ok(None);
@@ -167,21 +169,21 @@ impl Notes {
     }
 }
 
-/// A layer's archive, uncompressed, as it was when it came. Its last read fails if the bytes are not those that the
-/// layer's id promises.
+/// A reader for a layer's original uncompressed archive. The final read fails if the data doesn't match the layer's
+/// digest.
 pub struct Archive {
     notes: Notes,
     length: u64,
     layer: OwnedFd,
-    /// The file that is read now, and how much of it is to come.
+    /// The file being read. `left` is the number of bytes remaining in the current record.
     file: Option<File>,
     left: u64,
-    /// Hexadecimal digits, and what came until now.
+    /// The expected digest in hexadecimal, and the running hash.
     expected: Option<(String, Sha256)>,
 }
 
 impl Archive {
-    /// `expected`: the hexadecimal digits of its digest.
+    /// Opens an archive. If `expected` is given, the data is verified against this hexadecimal digest.
     pub(super) fn open(notes: &Path, layer: OwnedFd, expected: Option<&str>) -> io::Result<Archive> {
         let (mut all, mut length) = (Notes::open(notes)?, 0);
         while let Some(record) = all.next()? {
@@ -200,12 +202,12 @@ impl Archive {
         })
     }
 
-    /// Bytes of the whole archive.
+    /// Returns the total size of the archive in bytes.
     pub fn length(&self) -> u64 {
         self.length
     }
 
-    /// Begins the next record; `false` at the end.
+    /// Advances to the next record. Returns `false` at the end.
     fn next(&mut self) -> io::Result<bool> {
         self.left = match self.notes.next()? {
             None => return Ok(false),
@@ -224,7 +226,7 @@ impl Archive {
         let Some((expected, hash)) = self.expected.take() else { return Ok(()) };
         match crate::id::hex(&hash.finalize()) == expected {
             true => Ok(()),
-            false => Err(damaged(&format!("its files are no longer those of sha256:{expected}"))),
+            false => Err(damaged(&format!("its files no longer match sha256:{expected}"))),
         }
     }
 }
@@ -243,7 +245,7 @@ impl Read for Archive {
             None => self.notes.0.read(&mut buffer[..most])?,
         };
         if count == 0 && most > 0 {
-            return Err(damaged("a file is shorter than it was"));
+            return Err(damaged("a file is shorter than expected"));
         }
         self.left -= count as u64;
         if let Some((_, hash)) = &mut self.expected {
@@ -271,7 +273,8 @@ mod tests {
     const KINDS: &[u8] = b"00000557127xgLKS";
     const NAMES: [&str; 8] = ["a", "b", "d", "d/a", "d/e/a", ".wh.a", "d/.wh..wh..opq", "l/a"];
 
-    /// Entries as strangers write them: any order, the same name again, notes in between, contents where none belong.
+    /// Builds an irregular archive, with entries in any order, duplicate names, extension headers and misplaced
+    /// contents.
     fn tar(entries: &[(usize, usize, usize, usize)], end: usize) -> Vec<u8> {
         let mut tar = Vec::new();
         for (kind, name, target, length) in entries {
@@ -286,7 +289,7 @@ mod tests {
             header.set_cksum();
             tar.extend_from_slice(header.as_bytes());
             tar.extend((0..*length).map(|n| (n * 7 + kind + name) as u8));
-            // Padding is zeros by custom only.
+            // Padding is only zero by convention, so use other values too.
             tar.resize(tar.len().next_multiple_of(512), *name as u8);
         }
         tar.resize(tar.len() + 1024, 0);

@@ -1,4 +1,4 @@
-//! An image's configuration file: what of it a container needs. Leaves the rest to the stored original text.
+//! Parses the parts of an image's configuration file that a container needs. The original JSON is stored separately.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,44 +9,44 @@ use super::HistoryEntry;
 use crate::config::Healthcheck;
 use crate::error::{Error, Result};
 
-/// The parts that matter.
+/// The fields of an image configuration that the runtime uses.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ImageConfig {
-    /// RFC 3339, or empty.
+    /// The creation time in RFC 3339 format, or empty.
     pub created: String,
-    /// `amd64`, ...
+    /// The CPU architecture, such as `amd64`.
     pub architecture: String,
-    /// `linux`.
+    /// The operating system: `linux`, or empty.
     pub os: String,
-    /// Who built it.
+    /// The image's author.
     pub author: String,
     /// Program and leading arguments.
     pub entrypoint: Vec<String>,
-    /// Default arguments, or the command.
+    /// The default arguments for the entrypoint, or the command if there is no entrypoint.
     pub cmd: Vec<String>,
-    /// `NAME=value`.
+    /// Environment variables, as `NAME=value`.
     pub env: Vec<String>,
-    /// `user[:group]`.
+    /// The user to run as, as `user[:group]`.
     pub user: String,
-    /// Absolute, or empty.
+    /// The working directory: an absolute path, or empty.
     pub working_dir: String,
-    /// For `docker stop`; empty is SIGTERM.
+    /// The signal that `docker stop` sends. Empty means SIGTERM.
     pub stop_signal: String,
-    /// `80/tcp`, ...
+    /// The exposed ports, such as `80/tcp`.
     pub exposed_ports: Vec<String>,
-    /// Paths that are volumes.
+    /// The paths that are declared as volumes.
     pub volumes: Vec<String>,
     /// Labels.
     pub labels: BTreeMap<String, String>,
     /// The health check.
     pub healthcheck: Option<Healthcheck>,
-    /// `sha256:` of each uncompressed layer, lowest first.
+    /// The `sha256:` digests of the uncompressed layers, base layer first.
     pub diff_ids: Vec<String>,
     /// Build steps, oldest first.
     pub history: Vec<HistoryEntry>,
 }
 
-// The file's shape. Docker writes null for empty lists and maps.
+// The JSON schema of the file. Docker writes `null` for empty lists and maps.
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct File {
@@ -92,10 +92,10 @@ struct Health {
 }
 
 impl ImageConfig {
-    /// Reads an image's configuration file.
+    /// Parses an image's configuration file.
     ///
     /// # Errors
-    /// It is none, or one for another operating system.
+    /// Fails if the configuration is invalid or is for another operating system.
     pub fn parse(text: &[u8]) -> Result<ImageConfig> {
         let f: File =
             serde_json::from_slice(text).map_err(|e| Error::invalid(format!("invalid image configuration: {e}")))?;

@@ -1,5 +1,5 @@
-//! A layer's archive into a directory that overlayfs can stack: files, links, owners, and Docker's whiteouts turned
-//! into overlayfs's. Every path is resolved by the kernel with the layer's directory as `/`.
+//! Extracts a layer archive into a directory that overlayfs can use, converting Docker's whiteouts to overlayfs
+//! whiteouts. The kernel resolves every path with the layer's directory as `/`.
 
 use std::collections::BTreeMap;
 use std::ffi::CString;
@@ -25,36 +25,36 @@ use crate::powers::Powers;
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..wh..opq";
 
-/// How files are put into a folder that is there already.
+/// Options for extracting files into an existing directory.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Placing {
-    /// The folder, from the root on, without a slash at either end.
+    /// The destination directory relative to the root, without leading or trailing slashes.
     pub below: String,
-    /// Whose all files are to be, rather than whose the archive says.
+    /// The UID and GID that override the owner of every file.
     pub owner: Option<(u32, u32)>,
-    /// Permissions of all, rather than those that the archive says.
+    /// The permissions that override those of every file.
     pub mode: Option<u32>,
-    /// Refuse to put a folder in the place of a file, or a file in that of a folder.
+    /// Refuse to replace a file with a directory, or a directory with a file.
     pub same_kind: bool,
-    /// Refuse devices, which are left out else.
+    /// Fail on device nodes instead of skipping them.
     pub no_devices: bool,
 }
 
-/// What an archive is.
+/// How an archive is interpreted.
 enum Purpose<'a> {
-    /// A layer; what its files do not tell of the archive is noted.
+    /// An image layer, whose framing is recorded.
     Layer(&'a Recorder),
-    /// Files for a folder: nothing in it hides anything, and devices are left out.
+    /// Plain files. Whiteouts have no special meaning, and device nodes are skipped.
     Files(Placing),
 }
 
-/// Unpacks one layer and notes what its files do not tell of the archive; returns the bytes of its files.
+/// Extracts a layer and records its framing. Returns the total size of its files.
 pub(super) fn unpack(tar: impl Read, to: &Path, notes: &Recorder, powers: Powers, limits: &Limits) -> Result<u64> {
     let root = File::open(to).context(|| format!("opening {}", to.display()))?;
     Unpacker::new(root.into(), Purpose::Layer(notes), powers, limits).all(notes.reading(tar), limits)
 }
 
-/// Unpacks files below an open folder, whose links are followed as if it were `/`; returns their bytes.
+/// Extracts files under an open directory, resolving symlinks as if it were `/`. Returns the total size of the files.
 pub(crate) fn unpack_files(
     tar: impl Read,
     root: OwnedFd,
@@ -70,9 +70,9 @@ struct Unpacker<'a> {
     purpose: Purpose<'a>,
     powers: Powers,
     bytes: u64,
-    /// Of them. The archive itself may be far smaller: it leaves out what is empty in a file.
+    /// The limit for `bytes`. The archive itself can be far smaller because of sparse files.
     most: u64,
-    /// Set last: filling a directory changes its time.
+    /// Directory mtimes. They are applied last, because adding entries changes a directory's mtime.
     times: BTreeMap<String, u64>,
 }
 
@@ -91,7 +91,7 @@ impl<'a> Unpacker<'a> {
             self.entry(&mut entry.map_err(bad)?)?;
         }
         self.directory_times();
-        // The archive's padding belongs to it though not to any entry.
+        // Consume the trailing padding, which is part of the archive but not of any entry.
         std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(bad)?;
         Ok(self.bytes)
     }
@@ -133,37 +133,37 @@ impl<'a> Unpacker<'a> {
         let parent = self.parent(dir)?;
         let is_layer = self.placing().is_none();
         if !is_layer && !confined::has_data(&parent) {
-            return Err(Error::invalid(format!("/{path} is none of the container's files")));
+            return Err(Error::invalid(format!("cannot write to /{path}: it is on a kernel pseudo-filesystem")));
         }
         if name == OPAQUE && is_layer {
-            // Both spellings: which one overlayfs reads depends on who mounts.
+            // The name of the attribute depends on whether overlayfs is mounted in a user namespace.
             return self.opaque(&parent);
         }
         if let Some(hidden) = name.strip_prefix(WHITEOUT).filter(|_| is_layer) {
             if hidden.starts_with(".wh.") {
-                return Ok(()); // aufs's own bookkeeping
+                return Ok(()); // internal aufs metadata
             }
             if matches!(hidden, "" | "." | "..") {
                 return Err(Error::invalid(format!("invalid layer: whiteout of {hidden:?}")));
             }
             self.clear(&parent, hidden)?;
             return mknodat(parent.as_fd(), hidden, SFlag::S_IFCHR, Mode::empty(), 0)
-                .context(|| format!("hiding {path}"));
+                .context(|| format!("creating the whiteout {path}"));
         }
         let kind = e.header().entry_type();
         let mode = Mode::from_bits_truncate(e.header().mode().map_err(bad)? & 0o7777);
         if kind == tar::EntryType::Directory {
-            // A directory may come twice, or after its content; anything else in its place gives way.
+            // A directory may appear twice, or after its contents. Any other kind of file at its path is replaced.
             match mkdirat(parent.as_fd(), name, Mode::S_IRWXU) {
                 Ok(()) => {}
                 Err(Errno::EEXIST) => {
                     if open(&parent, name, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).is_err() {
                         self.may_replace(&path, "non-directory", "directory")?;
                         self.clear(&parent, name)?;
-                        mkdirat(parent.as_fd(), name, Mode::S_IRWXU).context(|| format!("making {path}"))?;
+                        mkdirat(parent.as_fd(), name, Mode::S_IRWXU).context(|| format!("creating {path}"))?;
                     }
                 }
-                Err(err) => return Err(err).context(|| format!("making {path}")),
+                Err(err) => return Err(err).context(|| format!("creating {path}")),
             }
             return self.attributes(&path, e, true);
         }
@@ -179,9 +179,9 @@ impl<'a> Unpacker<'a> {
                 let mut file = File::from(confined::open(&parent, name, flags, mode).context(what)?);
                 let size = e.size();
                 if self.bytes.saturating_add(size) > self.most {
-                    return Err(Error::invalid(format!("the files of a layer have more than {} bytes", self.most)));
+                    return Err(Error::invalid(format!("the files of a layer total more than {} bytes", self.most)));
                 }
-                // Of a sparse file the archive holds only parts: those stand in the notes.
+                // The archive holds only parts of a sparse file, so those are recorded inline in the framing file.
                 let n = match &self.purpose {
                     Purpose::Layer(notes) if kind != tar::EntryType::GNUSparse => {
                         notes.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
@@ -214,7 +214,7 @@ impl<'a> Unpacker<'a> {
                     return Err(Error::invalid(format!("invalid layer: {path} is a device")));
                 }
                 if self.powers.is_confined() || !is_layer {
-                    return Ok(()); // device nodes need root; /dev is made anew in every container anyway
+                    return Ok(()); // Device nodes need real root, and each container gets a fresh /dev anyway.
                 }
                 let number = |r: std::io::Result<Option<u32>>| r.ok().flatten().unwrap_or(0);
                 let device = libc::makedev(number(e.header().device_major()), number(e.header().device_minor()));
@@ -238,9 +238,9 @@ impl<'a> Unpacker<'a> {
                 let parent = self.parent(up)?;
                 match mkdirat(parent.as_fd(), name, Mode::from_bits_truncate(0o755)) {
                     Ok(()) | Err(Errno::EEXIST) => {}
-                    Err(e) => return Err(e).context(|| format!("making {dir}")),
+                    Err(e) => return Err(e).context(|| format!("creating {dir}")),
                 }
-                // A dangling link in its place resolves to nothing again; that is an error, not a loop.
+                // If a dangling symlink is in the way, the lookup fails again. Report that instead of looping.
                 self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY)
                     .map_err(|e| Error::invalid(format!("invalid layer: {dir} is not a directory: {e}")))
             }
@@ -311,7 +311,7 @@ impl<'a> Unpacker<'a> {
 
     fn opaque(&self, dir: &OwnedFd) -> Result<()> {
         let set = |name: &std::ffi::CStr| {
-            // SAFETY: all pointers are to live, terminated or sized buffers, and the descriptor is open.
+            // SAFETY: the name is NUL-terminated, the value has the given length, and the descriptor is open.
             let r = unsafe { libc::fsetxattr(dir.as_raw_fd(), name.as_ptr(), c"y".as_ptr().cast(), 1, 0) };
             Errno::result(r).map(drop)
         };
@@ -323,7 +323,7 @@ impl<'a> Unpacker<'a> {
     }
 }
 
-// A time that cannot be set spoils nothing.
+// Errors are ignored, because a wrong timestamp is harmless.
 fn set_time(parent: &OwnedFd, name: &str, seconds: u64) {
     let t = TimeSpec::from(Duration::from_secs(seconds));
     let _ = utimensat(parent.as_fd(), name, &t, &t, UtimensatFlags::NoFollowSymlink);
@@ -333,7 +333,7 @@ fn open(dir: &OwnedFd, path: &str, flags: OFlag) -> nix::Result<OwnedFd> {
     confined::open(dir, path, flags, Mode::empty())
 }
 
-/// A relative path with `.` and doubled slashes gone. `..`, bytes that are no UTF-8, and excess are refused.
+/// Normalizes a path by removing `.` and repeated slashes. Rejects `..`, invalid UTF-8 and overly long paths.
 fn clean(raw: &[u8]) -> Result<String> {
     let text = std::str::from_utf8(raw).map_err(|_| Error::invalid("invalid layer: a path is not UTF-8"))?;
     let parts: Vec<&str> = text.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
@@ -341,7 +341,11 @@ fn clean(raw: &[u8]) -> Result<String> {
         return Err(Error::invalid(format!("invalid layer: unsafe path {text:?}")));
     }
     if text.len() > 4096 || parts.len() > 256 || parts.iter().any(|p| p.len() > 255) {
-        return Err(Error::invalid(format!("invalid layer: a path of {} bytes and {} parts", text.len(), parts.len())));
+        return Err(Error::invalid(format!(
+            "invalid layer: path too long ({} bytes, {} components)",
+            text.len(),
+            parts.len()
+        )));
     }
     Ok(parts.join("/"))
 }

@@ -1,4 +1,4 @@
-//! What an archive's files mean: docker-save's manifest.json, or an OCI image layout. Checks every digest.
+//! Loads images from a `docker save` archive (`manifest.json`) or an OCI image layout, verifying every digest.
 
 use std::collections::BTreeSet;
 use std::io::{Read, Write};
@@ -17,9 +17,9 @@ use crate::image::check_digest;
 /// An image that has been loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loaded {
-    /// Its id.
+    /// The image ID.
     pub id: String,
-    /// The names it now has.
+    /// The names that were assigned to the image.
     pub names: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ struct OciManifest {
     layers: Vec<Descriptor>,
 }
 
-/// Puts an archive's images into the parcel. `known` tells which layers need not be unpacked.
+/// Stages the images of an archive for import. Layers for which `known` returns `true` are not extracted.
 pub(super) fn read(
     archive: impl Read,
     parcel: &mut Parcel,
@@ -69,7 +69,7 @@ pub(super) fn read(
     known: &dyn Fn(&str) -> bool,
 ) -> Result<()> {
     let blobs = parcel.dir().join("blobs");
-    std::fs::create_dir(&blobs).context(|| format!("making {}", blobs.display()))?;
+    std::fs::create_dir(&blobs).context(|| format!("creating {}", blobs.display()))?;
     let contents = Contents::unpack(archive, &blobs, limits)?;
     let mut loader = Loader { contents, parcel, known };
     if loader.contents.has("manifest.json") {
@@ -77,7 +77,7 @@ pub(super) fn read(
     } else if loader.contents.has("index.json") {
         loader.oci()
     } else {
-        Err(Error::invalid("invalid archive: it holds neither manifest.json (docker save) nor index.json (OCI layout)"))
+        Err(Error::invalid("invalid archive: it has neither manifest.json (docker save) nor index.json (OCI layout)"))
     }
 }
 
@@ -95,7 +95,7 @@ impl Loader<'_> {
         }
         for m in manifests {
             let config = self.contents.json(&m.config)?;
-            // The file is named after its digest; a name that does not match is damage or deceit.
+            // The file is named after its digest, so a mismatch means corruption or tampering.
             let stem = m.config.rsplit('/').next().unwrap_or("").trim_end_matches(".json");
             if stem.len() == 64 {
                 verify(&m.config, &format!("sha256:{stem}"), &config)?;
@@ -117,19 +117,19 @@ impl Loader<'_> {
                 .get("io.containerd.image.name")
                 .or(d.annotations.get("org.opencontainers.image.ref.name"));
             let names = match name {
-                // A bare tag, as skopeo writes it, names nothing by itself.
+                // A bare tag, as written by skopeo, has no repository and can't be used as a name.
                 Some(n) if n.contains('/') || n.contains(':') => vec![ImageReference::tagged(n)?],
                 _ => Vec::new(),
             };
             found += self.descriptor(&d, &names, 0)?;
         }
         if found == 0 {
-            return Err(Error::invalid(format!("the archive holds no image for linux/{}", architecture())));
+            return Err(Error::invalid(format!("the archive contains no image for linux/{}", architecture())));
         }
         Ok(())
     }
 
-    /// Answers how many images it has found.
+    /// Loads the images that a descriptor refers to, and returns how many there were.
     fn descriptor(&mut self, d: &Descriptor, names: &[ImageReference], depth: u32) -> Result<usize> {
         if depth > 4 {
             return Err(Error::invalid("image indexes nested too deeply"));
@@ -162,7 +162,11 @@ impl Loader<'_> {
         let name = blob(&d.digest)?;
         let bytes = self.contents.json(&name)?;
         if bytes.len() as u64 != d.size {
-            return Err(Error::invalid(format!("{name} has {} bytes, its descriptor says {}", bytes.len(), d.size)));
+            return Err(Error::invalid(format!(
+                "{name} has {} bytes, but its descriptor says {}",
+                bytes.len(),
+                d.size
+            )));
         }
         verify(&name, &d.digest, &bytes)?;
         Ok((bytes, name))
@@ -183,10 +187,10 @@ impl Loader<'_> {
                 sources.len()
             )));
         }
-        // Before the layers, since it may be for another machine.
+        // Stage the image before extracting its layers, so that a platform mismatch fails early.
         self.parcel.image(config_json, names, digests)?;
         for (diff_id, (name, descriptor)) in config.diff_ids.iter().zip(sources) {
-            // Known by its digest: the bytes in the archive do not matter, and old ones may even be left out.
+            // Skip layers whose digest is already known. The archive may even omit them.
             if !self.parcel.has(diff_id) && !(self.known)(diff_id) {
                 self.layer(diff_id, &name, descriptor)?;
             }
@@ -200,7 +204,7 @@ impl Loader<'_> {
         let got = self.parcel.layer(&mut packed)?.diff_id;
         if got != *diff_id {
             return Err(Error::invalid(format!(
-                "layer {name} is damaged: its digest is {got}, the configuration says {diff_id}"
+                "layer {name} is damaged: its digest is {got}, but the configuration says {diff_id}"
             )));
         }
         if let Some((digest, expected)) = descriptor {
@@ -209,7 +213,7 @@ impl Loader<'_> {
             let got = packed.digest();
             if got != digest || size != expected {
                 return Err(Error::invalid(format!(
-                    "layer {name} is damaged: {got} of {size} bytes, expected {digest} of {expected}"
+                    "layer {name} is damaged: got {got} ({size} bytes), expected {digest} ({expected} bytes)"
                 )));
             }
         }
@@ -233,7 +237,7 @@ fn verify(name: &str, digest: &str, bytes: &[u8]) -> Result<()> {
     Err(Error::invalid(format!("{name} is damaged: its digest is {got}, expected {digest}")))
 }
 
-/// This machine in Docker's words.
+/// Returns this machine's architecture as Docker names it.
 pub fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
@@ -243,7 +247,7 @@ pub fn architecture() -> &'static str {
     }
 }
 
-/// Hashes what passes, and stops what never ends.
+/// A reader that hashes its input and enforces a size limit.
 pub(super) struct Hashing<R> {
     inner: R,
     hash: Sha256,
@@ -255,7 +259,7 @@ impl<R> Hashing<R> {
         Hashing { inner, hash: Sha256::new(), left: most }
     }
 
-    /// `sha256:` of what has passed.
+    /// Returns the `sha256:` digest of the data read so far.
     pub(super) fn digest(self) -> String {
         format!("sha256:{}", crate::id::hex(&self.hash.finalize()))
     }
@@ -273,14 +277,15 @@ impl<R: Read> Read for Hashing<R> {
     }
 }
 
-/// Reads an upload that arrives in pieces: what an HTTP handler feeds to [`super::Store::load`] on a blocking thread.
+/// A blocking reader over a channel of chunks. HTTP handlers use it to pass an upload to [`super::Store::load`].
 pub struct ChannelReader {
     pieces: mpsc::Receiver<std::io::Result<Bytes>>,
     current: Bytes,
 }
 
 impl ChannelReader {
-    /// The upload ends when the channel closes; an upload cut short should send an error first.
+    /// Creates a reader that reaches EOF when the channel closes. If an upload is interrupted, send an error before
+    /// closing.
     pub fn new(pieces: mpsc::Receiver<std::io::Result<Bytes>>) -> Self {
         ChannelReader { pieces, current: Bytes::new() }
     }

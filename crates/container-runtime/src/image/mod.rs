@@ -1,12 +1,13 @@
-//! Images: stored by content, found by name, digest or id. Leaves out registries.
+//! The content-addressed image store. Images are looked up by name, digest or ID. Registry access is implemented
+//! elsewhere.
 //!
 //! ```text
 //! <state>/images/
-//!   index.state           images and tags; index.state.prev is the one before
-//!   layers/<24 hex>/      a layer's files, named after its diff id (short, because mount options are)
-//!   layers/empty/         below every image
-//!   archives/<24 hex>     what is needed to give the layer's archive back: see `framing`
-//!   tmp/                  loads under way; swept at start
+//!   index.state           images and tags; index.state.prev is the previous version
+//!   layers/<24 hex>/      a layer's files, named after its diff ID (shortened to fit in mount options)
+//!   layers/empty/         the empty layer below every image
+//!   archives/<24 hex>     the framing needed to reconstruct the layer's archive; see `framing`
+//!   tmp/                  imports in progress; cleared at startup
 //! ```
 
 mod adding;
@@ -45,70 +46,70 @@ use crate::error::{Context, Error, Kind, Result};
 use crate::lock;
 use crate::powers::Powers;
 
-/// The directory below every image's layers.
+/// The name of the empty directory that is stacked below every image's layers.
 pub(crate) const EMPTY_LAYER: &str = "empty";
 
 /// An image.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Image {
-    /// `sha256:` of its configuration.
+    /// The image ID, which is the `sha256:` digest of its configuration.
     pub id: String,
-    /// The configuration file's text, as loaded.
+    /// The original JSON of the configuration file.
     pub config_json: String,
-    /// What of it matters here.
+    /// The parsed configuration.
     pub config: ImageConfig,
-    /// Its layers, lowest first.
+    /// The layers, base layer first.
     pub layers: Vec<Layer>,
-    /// `sha256:` digests of manifests that named it, with repository: `repo@sha256:..`, normalised.
+    /// The normalised `repo@sha256:..` references of manifests that point to this image.
     pub digests: BTreeSet<String>,
-    /// Seconds since 1970 at which it was tagged or loaded last.
+    /// When the image was last tagged or loaded, in seconds since the Unix epoch.
     pub loaded_at: i64,
-    /// One of ours: the machine's own /usr is bound in when it runs.
+    /// Whether the image is based on a built-in image, and so runs with the machine's `/usr` bind-mounted.
     pub machine_userland: bool,
 }
 
 /// A layer of an image.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layer {
-    /// `sha256:` of the uncompressed archive.
+    /// The `sha256:` digest of the uncompressed archive.
     pub diff_id: String,
-    /// Its directory under `layers/`.
+    /// The name of the layer's directory under `layers/`.
     pub dir: String,
-    /// Bytes of its files.
+    /// The total size of the layer's files in bytes.
     pub size: u64,
 }
 
 impl Image {
-    /// Bytes of its files.
+    /// Returns the total size of the image's files in bytes.
     pub fn size(&self) -> u64 {
         self.layers.iter().map(|l| l.size).sum()
     }
 }
 
-/// An image for a reader.
+/// An image together with its names.
 #[derive(Debug, Clone)]
 pub struct ImageInfo {
     /// The image.
     pub image: Arc<Image>,
-    /// `repo:tag` as Docker shows them.
+    /// The `repo:tag` names, in the short form that Docker shows.
     pub tags: Vec<String>,
-    /// `repo@sha256:..` as Docker shows them.
+    /// The `repo@sha256:..` names, in the short form that Docker shows.
     pub digests: Vec<String>,
 }
 
-/// A line of an image's history.
+/// An entry in an image's history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct HistoryEntry {
-    /// RFC 3339, or empty.
+    /// The creation time in RFC 3339 format, or empty.
     pub created: String,
     /// The build step.
     pub created_by: String,
-    /// Remarks.
+    /// A free-form comment.
     pub comment: String,
-    /// It made no layer.
+    /// Whether the step produced no layer.
     pub empty_layer: bool,
-    /// Bytes of its layer.
+    /// The size of the step's layer in bytes.
     #[serde(skip)]
     pub size: u64,
 }
@@ -116,20 +117,20 @@ pub struct HistoryEntry {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Index {
     images: BTreeMap<String, Arc<Image>>,
-    /// Normalised reference to id.
+    /// Maps normalised references to image IDs.
     tags: BTreeMap<String, String>,
-    /// Layers by their ids, as registries have them.
+    /// The known registry blobs of each layer, by diff ID.
     #[serde(default)]
     blobs: BTreeMap<String, Vec<Blob>>,
 }
 
-/// The images of one node.
+/// The image store of one node.
 pub struct Store {
     dir: PathBuf,
     powers: Powers,
     limits: Limits,
     index: Mutex<Index>,
-    /// One load or removal of files at a time.
+    /// Serializes the adding and removing of layer files.
     files: Mutex<()>,
 }
 
@@ -138,12 +139,12 @@ impl Store {
         let tmp = dir.join("tmp");
         let _ = std::fs::remove_dir_all(&tmp);
         for d in [tmp, dir.join("archives"), dir.join("layers").join(EMPTY_LAYER)] {
-            std::fs::create_dir_all(&d).context(|| format!("making {}", d.display()))?;
+            std::fs::create_dir_all(&d).context(|| format!("creating {}", d.display()))?;
         }
         let mut index = match durable::read::<Index>(&dir.join("index.state")) {
             Ok(i) => i.unwrap_or_default(),
             Err(e) if e.kind == Kind::Corrupt => {
-                tracing::error!("{e}; going back to the index before it");
+                tracing::error!("{e}; falling back to the previous image index");
                 durable::read::<Index>(&dir.join("index.state.prev"))?.unwrap_or_default()
             }
             Err(e) => return Err(e),
@@ -164,7 +165,7 @@ impl Store {
         Ok(store)
     }
 
-    /// All images, newest first.
+    /// Returns all images, newest first.
     pub fn list(&self) -> Vec<ImageInfo> {
         let index = lock(&self.index);
         let mut all: Vec<ImageInfo> = index.images.values().map(|i| info(&index, i)).collect();
@@ -172,18 +173,18 @@ impl Store {
         all
     }
 
-    /// The image of this name, digest, id or unique id prefix.
+    /// Finds an image by name, digest, ID or unique ID prefix.
     pub fn resolve(&self, name: &str) -> Result<Arc<Image>> {
         find(&lock(&self.index), name)
     }
 
-    /// The same, with its names.
+    /// Like [`resolve`](Self::resolve), but also returns the image's names.
     pub fn inspect(&self, name: &str) -> Result<ImageInfo> {
         let index = lock(&self.index);
         find(&index, name).map(|i| info(&index, &i))
     }
 
-    /// How the image was built, newest step first.
+    /// Returns an image's build history, newest step first.
     pub fn history(&self, name: &str) -> Result<Vec<HistoryEntry>> {
         let image = self.resolve(name)?;
         let mut layers = image.layers.iter();
@@ -195,7 +196,7 @@ impl Store {
         Ok(steps)
     }
 
-    /// Gives an image another name. A name that another image had moves over.
+    /// Tags an image. If another image has the tag, the tag is moved.
     pub fn tag(&self, source: &str, target: &str) -> Result<()> {
         let reference = ImageReference::tagged(target)?;
         if reference.digest.is_some() {
@@ -210,7 +211,7 @@ impl Store {
         Ok(())
     }
 
-    /// Loads a docker-save or OCI archive: all of it, or nothing. Blocking: call it on a blocking thread.
+    /// Loads a `docker save` or OCI archive atomically. This function blocks, so call it on a blocking thread.
     pub fn load(&self, archive: impl std::io::Read) -> Result<Vec<Loaded>> {
         let mut parcel = self.parcel()?;
         load::read(archive, &mut parcel, &self.limits, &|diff_id| self.has_layer(diff_id))?;
@@ -220,7 +221,7 @@ impl Store {
     fn save(&self, index: &Index) -> Result<()> {
         let path = self.dir.join("index.state");
         let prev = self.dir.join("index.state.prev");
-        // The one before stays readable should this one be damaged later.
+        // Keep the previous index as a fallback in case the new one gets corrupted.
         let _ = std::fs::remove_file(&prev);
         let _ = std::fs::hard_link(&path, &prev);
         durable::write_synced(&path, index)
@@ -241,7 +242,7 @@ fn find(index: &Index, name: &str) -> Result<Arc<Image>> {
             return index
                 .images
                 .values()
-                // The image's own id serves as a digest too: an image that never was in a registry has no other.
+                // Accept the image ID as a digest too, because an image that has never been in a registry has no other.
                 .find(|i| {
                     i.digests.contains(&repo)
                         || (i.id == *d && index.tags.iter().any(|(t, id)| *id == i.id && same_repo(t, &r)))
@@ -275,7 +276,7 @@ fn info(index: &Index, image: &Arc<Image>) -> ImageInfo {
     ImageInfo { tags, digests: image.digests.iter().map(|d| familiar(d)).collect(), image: image.clone() }
 }
 
-/// The hexadecimal half of a `sha256:` digest.
+/// Validates a `sha256:` digest and returns its hexadecimal part.
 pub(crate) fn check_digest(digest: &str) -> Result<&str> {
     match digest.strip_prefix("sha256:") {
         Some(hex) if hex.len() == 64 && hex.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f')) => Ok(hex),
@@ -283,13 +284,13 @@ pub(crate) fn check_digest(digest: &str) -> Result<&str> {
     }
 }
 
-/// A layer's directory name: 96 bits of its digest, so that 127 of them fit into one page of mount options.
+/// Returns a layer's directory name. It uses 96 bits of the digest, so that 127 names fit in one page of mount options.
 pub(crate) fn layer_dir(diff_id: &str) -> Result<String> {
     Ok(check_digest(diff_id)?[..24].to_owned())
 }
 
 fn tempdir(parent: &Path) -> Result<PathBuf> {
     let dir = parent.join(&crate::id::random_id()?[..16]);
-    std::fs::create_dir_all(&dir).context(|| format!("making {}", dir.display()))?;
+    std::fs::create_dir_all(&dir).context(|| format!("creating {}", dir.display()))?;
     Ok(dir)
 }

@@ -1,4 +1,4 @@
-//! Taking names from images, and images from the disk with their last name.
+//! Untags images, and deletes an image when its last name is removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,18 +10,20 @@ use crate::error::{Error, Result};
 use crate::lock;
 use image_reference::familiar;
 
-/// What a removal did.
+/// One effect of removing an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Removed {
-    /// This name is gone.
+    /// This name was removed.
     Untagged(String),
-    /// This image is gone.
+    /// The image with this ID was deleted.
     Deleted(String),
 }
 
 impl Store {
-    /// Removes a name; with the last one, the image. `used` tells which image ids containers use: those are refused
-    /// unless `force`, which then takes away only the names and leaves the containers their files.
+    /// Removes a name, and deletes the image if that was its last name.
+    ///
+    /// `used` maps the IDs of images in use to a container that uses them. Deleting such an image fails unless `force`
+    /// is set, in which case only its names are removed and the containers keep their files.
     pub fn remove(&self, name: &str, force: bool, used: &BTreeMap<String, String>) -> Result<Vec<Removed>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
@@ -51,7 +53,7 @@ impl Store {
             next.tags.remove(gone);
             removed.push(Removed::Untagged(familiar(gone)));
         }
-        // A used image keeps its files and its id; only its names go.
+        // An image in use keeps its files and ID. Only its names are removed.
         let delete = last && !used.contains_key(&image.id);
         if delete {
             next.images.remove(&image.id);
@@ -80,14 +82,14 @@ impl Store {
     }
 }
 
-/// The name that is to go; none if the image was meant by its id.
+/// Returns the reference to untag, or `None` if `name` is the image's ID.
 fn meant(name: &str, id: &str, tags: &[String]) -> Option<ImageReference> {
     let reference = ImageReference::tagged(name).ok()?;
     let begins = id.strip_prefix("sha256:").is_some_and(|hex| hex.starts_with(name.trim_start_matches("sha256:")));
     (!begins || tags.contains(&reference.to_string())).then_some(reference)
 }
 
-/// A repository's digests go with its last tag, as in Docker.
+/// Returns the tags and digests to remove. As in Docker, removing a repository's last tag also removes its digests.
 fn names_going(name: &ImageReference, tags: &[String], digests: &BTreeSet<String>) -> (Vec<String>, BTreeSet<String>) {
     let repository = name.repository();
     if let Some(digest) = &name.digest {

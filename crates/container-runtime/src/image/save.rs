@@ -1,5 +1,6 @@
-//! Images as an archive: an OCI layout that has docker-save's `manifest.json` too, as Docker writes it since version 25, so that
-//! new and old engines read it. Layers stand in it as they came, uncompressed.
+//! Saves images to an archive. As in Docker 25 and later, it is an OCI layout that also has a `docker save`
+//! `manifest.json`, so that both new and old engines can read it. Layers are stored as their original uncompressed
+//! archives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -13,18 +14,19 @@ use super::{Image, Store, find};
 use crate::error::{Context, Error, Result};
 use crate::lock;
 
-/// Images that are to be written, all of which are here.
+/// A set of resolved images that is ready to be written to an archive.
 pub struct Saving<'a> {
     store: &'a Store,
-    /// Each with the names that it is to have, normalised.
+    /// Each image with the normalised names to save for it.
     images: Vec<(Arc<Image>, BTreeSet<String>)>,
 }
 
 impl Store {
-    /// Chooses images by name or id. An id saves no name; a repository without a tag means all its tags.
+    /// Selects images to save by name or ID. An ID saves the image untagged, and a repository without a tag selects all
+    /// its tags.
     ///
     /// # Errors
-    /// One of them is not here.
+    /// Fails if one of the images doesn't exist.
     pub fn saving(&self, names: &[String]) -> Result<Saving<'_>> {
         let index = lock(&self.index);
         let mut images: Vec<(Arc<Image>, BTreeSet<String>)> = Vec::new();
@@ -46,7 +48,7 @@ impl Store {
                 None => Vec::new(),
             };
             if tags.is_empty() {
-                // Docker's words differ by what is missing: a tag, or all of it
+                // Docker uses different messages for a missing tag and a missing repository.
                 let missing = match last.contains(':') {
                     true => "reference does not exist".to_owned(),
                     false => format!("No such image: {name}"),
@@ -62,15 +64,15 @@ impl Store {
 }
 
 impl Saving<'_> {
-    /// The images' ids.
+    /// Returns the IDs of the selected images.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.images.iter().map(|(image, _)| image.id.as_str())
     }
 
-    /// Writes the archive. Blocking.
+    /// Writes the archive. This function blocks.
     ///
     /// # Errors
-    /// The reader went away, or a layer is no longer what it was; the archive then lacks its end.
+    /// Fails if the output is closed or a layer has changed on disk. The archive is then truncated.
     pub fn write(&self, out: impl Write) -> Result<()> {
         let mut archive = Writer { tar: tar::Builder::new(out), there: BTreeSet::new() };
         let (mut manifests, mut old) = (Vec::new(), Vec::new());
@@ -126,7 +128,7 @@ fn blob(digest: &str) -> String {
 
 struct Writer<W: Write> {
     tar: tar::Builder<W>,
-    /// What was written, since images share layers.
+    /// The paths already written, so that shared layers are stored only once.
     there: BTreeSet<String>,
 }
 
@@ -146,7 +148,7 @@ impl<W: Write> Writer<W> {
         self.tar.append_data(&mut header, path, content).context(writing)
     }
 
-    /// A blob of a few lines; answers its descriptor.
+    /// Writes a small in-memory blob and returns its descriptor.
     fn small(&mut self, kind: &str, content: &[u8]) -> Result<Value> {
         let digest = format!("sha256:{}", crate::id::hex(&Sha256::digest(content)));
         self.file(&blob(&digest), content)?;

@@ -1,15 +1,15 @@
-//! Reads a zstd stream: frame after frame, as RFC 8878 allows, those that only carry notes left out. Tools that pack
-//! layers in pieces, so that parts can be fetched alone, write many.
+//! Decompresses a zstd stream of multiple frames (RFC 8878), ignoring skippable frames. Tools that chunk layers for
+//! partial pulls write many frames.
 
 use std::io::{self, BufRead, BufReader, Read};
 
 use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
-/// What an archive may make us hold at once.
+/// The maximum window size, which limits how much memory an archive can make the decoder use.
 const LARGEST_WINDOW: u64 = 128 << 20;
 
-/// The content of all frames.
+/// A reader for the concatenated contents of all frames.
 pub(super) struct Frames<R: Read> {
     source: BufReader<R>,
     decoder: FrameDecoder,
@@ -23,7 +23,7 @@ impl<R: Read> Frames<R> {
         Self { source: BufReader::new(input), decoder, in_frame: false }
     }
 
-    /// Begins the next frame; `false` at the end of the stream.
+    /// Starts decoding the next frame. Returns `false` at the end of the stream.
     fn begin(&mut self) -> io::Result<bool> {
         loop {
             if self.source.fill_buf()?.is_empty() {
@@ -66,7 +66,7 @@ impl<R: Read> Read for Frames<R> {
             self.in_frame = false;
             let (told, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
             if told.is_some() && told != found {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: a frame's checksum is wrong"));
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: frame checksum mismatch"));
             }
         }
     }

@@ -1,4 +1,4 @@
-//! A client's connection to the shim: bytes in, frames out, never blocking. Leaves out what frames mean.
+//! A non-blocking, framed client connection to the shim. The frames are defined in `wire`.
 
 use std::collections::VecDeque;
 use std::io::{ErrorKind, Read, Write};
@@ -8,11 +8,11 @@ use serde::Serialize;
 
 use super::wire::{self, Kind};
 
-/// Output that a client has not taken yet. Exec output waits (the process is held back); an attached client or
-/// follower that lags further is dropped, since a container must not stall because a terminal was suspended.
+/// The limit on buffered output per client. Beyond it, an exec instance is blocked. An attached client that lags far
+/// behind is disconnected instead, because a suspended terminal must not stall the container.
 pub(super) const BACKLOG: usize = 1 << 20;
 
-/// What a connection is for, after its first frame.
+/// The role of a connection, which is set by its first frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     New,
@@ -27,7 +27,7 @@ pub(super) struct Conn {
     pub role: Role,
     input: Vec<u8>,
     out: VecDeque<u8>,
-    /// Close once everything is written.
+    /// Whether to close the connection once the buffered output is written.
     pub finish: bool,
     pub dead: bool,
 }
@@ -38,7 +38,7 @@ impl Conn {
         Ok(Conn { stream, role: Role::New, input: Vec::new(), out: VecDeque::new(), finish: false, dead: false })
     }
 
-    /// Reads what is there. Returns false when the client has closed.
+    /// Reads the available input. Returns `false` if the client has disconnected.
     pub(super) fn fill(&mut self, buf: &mut [u8]) -> bool {
         match self.stream.read(buf) {
             Ok(0) => false,
@@ -50,7 +50,7 @@ impl Conn {
         }
     }
 
-    /// The next whole frame. A malformed one ends the connection.
+    /// Returns the next complete frame. A malformed frame closes the connection.
     pub(super) fn next_frame(&mut self) -> Option<(Kind, Vec<u8>)> {
         let head = self.input.first_chunk::<{ wire::HEADER }>()?;
         match wire::header(head) {
@@ -85,7 +85,7 @@ impl Conn {
         self.push(&bytes);
     }
 
-    // Straight to the socket when nothing waits: the queue then never allocates.
+    // Write directly to the socket if nothing is queued, so that the queue normally never allocates.
     fn push(&mut self, mut bytes: &[u8]) {
         if self.out.is_empty() {
             while !bytes.is_empty() {

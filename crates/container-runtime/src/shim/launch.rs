@@ -1,7 +1,8 @@
-//! The forks that end in a process of the container.
+//! Forks the shim to create a container process.
 //!
-//! Only a child gets into a pid namespace, so each step to a further one takes a process that then ends. All are children of the
-//! shim, which reaps them. What each does is in its own memory, and gone with it.
+//! Only the child of a process can enter a PID namespace, so each level of nesting needs an intermediate process that
+//! then exits. All of them are children of the shim, which reaps them. Their setup work doesn't affect the shim's
+//! memory.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -23,18 +24,18 @@ use crate::host::{Host, open_process};
 use crate::plan::Plan;
 use crate::program::Program;
 
-/// The namespaces that every container has of its own.
+/// The namespaces that are created for every container.
 const OWN: CloneFlags = CloneFlags::CLONE_NEWPID
     .union(CloneFlags::CLONE_NEWNS)
     .union(CloneFlags::CLONE_NEWIPC)
     .union(CloneFlags::CLONE_NEWUTS);
 
-/// Makes the container and its first process, which waits there for [`Expected::start`].
+/// Creates the container and its init process, which waits for [`Expected::start`].
 pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Streams) -> Result<Expected> {
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New);
     begin(plan, |shim, groups| {
-        let what = || "making the container's namespaces".to_owned();
+        let what = || "creating the container's namespaces".to_owned();
         if let Some(host) = plan.host {
             host.enter().context(what)?;
             go_on_as_child(CloneFlags::empty()).context(what)?;
@@ -46,7 +47,7 @@ pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Stream
     })
 }
 
-/// Runs a program beside the container's first process.
+/// Starts a program in the namespaces of the container's init process.
 pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams) -> Result<Expected> {
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New || plan.network_path.is_some());
@@ -61,23 +62,24 @@ pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams)
     })
 }
 
-/// Does it in a fork, and tells the shim if it fails. The work is given the control groups that the last process is to join.
+/// Runs `work` in a fork and reports any failure to the shim. `work` receives the cgroups that the final process must
+/// join.
 fn begin(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible>) -> Result<Expected> {
     let (expected, shim) = link::pair()?;
-    // SAFETY: the shim has a single thread, so the child may go on as usual after the fork.
+    // SAFETY: the shim is single-threaded, so the child can safely run arbitrary code after the fork.
     if let ForkResult::Parent { .. } = unsafe { fork() }.context(|| "forking the shim".into())? {
         return Ok(expected);
     }
     drop(expected);
-    // A panic must end the child here, and never return into the shim's loop.
+    // A panic must terminate the child here instead of unwinding into the shim's event loop.
     let done = catch_unwind(AssertUnwindSafe(|| {
-        // both while this process still has the shim's powers and files
+        // Open the cgroups and set the OOM score while this process still has the shim's privileges and mounts.
         let groups = plan.cgroup.as_deref().map_or(Ok(Vec::new()), cgroup::open)?;
         if let Some(score) = plan.oom_score_adj {
             std::fs::write("/proc/self/oom_score_adj", score.to_string())
-                .context(|| format!("setting the score for lack of memory to {score}"))?;
+                .context(|| format!("setting oom_score_adj to {score}"))?;
         }
-        // Nobody in the container looks into a copy of the shim.
+        // Keep processes in the container from inspecting this copy of the shim.
         prctl::set_dumpable(false).context(|| "forking the shim".into())?;
         work(&shim, groups)
     }));
@@ -89,17 +91,17 @@ fn begin(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible
     if let Err(error) = shim.failed(error) {
         eprintln!("{error}");
     }
-    // SAFETY: ends the process without running the shim's exit handlers a second time.
+    // SAFETY: `_exit` terminates the process without running the shim's exit handlers.
     unsafe { libc::_exit(code) }
 }
 
-/// Ends this process and goes on as a new one, which has these namespaces of its own.
+/// Continues in a new sibling process that has new namespaces of the given kinds. The current process exits.
 fn go_on_as_child(spaces: CloneFlags) -> nix::Result<()> {
     let flags = spaces.bits() | libc::CLONE_PARENT | libc::SIGCHLD;
-    // SAFETY: no new stack and no pointers: the child goes on with a copy, exactly as after fork.
+    // SAFETY: no new stack or pointers are passed, so the child continues with a copy of the process, as after `fork`.
     match Errno::result(unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) })? {
         0 => Ok(()),
-        // SAFETY: as where a fork fails.
+        // SAFETY: `_exit` terminates the process without running the shim's exit handlers.
         _ => unsafe { libc::_exit(0) },
     }
 }

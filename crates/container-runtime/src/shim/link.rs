@@ -1,5 +1,5 @@
-//! The line between the shim and a process of the container that does not run its program yet: a socket whose messages tell, by
-//! the kernel's word, who sends them. It closes as the program begins.
+//! The socket between the shim and a container process that hasn't called `exec` yet. The kernel attaches the sender's
+//! credentials to each message. The socket closes on `exec`.
 
 use std::io::{IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -12,26 +12,26 @@ use nix::sys::socket::{
 
 use crate::error::{Context, Error, Result};
 
-/// Longest message: an error's text.
+/// The maximum message size. The longest messages are errors.
 const MAX_MESSAGE: usize = 64 << 10;
 
-/// The shim's end.
+/// The shim's end of the socket.
 pub(super) struct Expected(OwnedFd);
 
-/// The other end.
+/// The container process's end of the socket.
 pub(super) struct ToShim(OwnedFd);
 
-/// A process that has everything but its program.
+/// A process that is fully set up and ready to call `exec`.
 pub(super) struct Ready {
-    /// Its number here.
+    /// The PID in the shim's PID namespace.
     pub pid: i32,
-    /// The shim's side of its terminal, if it has one.
+    /// The master end of the process's terminal, if it has one.
     pub terminal: Option<OwnedFd>,
 }
 
-/// Both ends.
+/// Creates both ends of the socket.
 pub(super) fn pair() -> Result<(Expected, ToShim)> {
-    let what = || "making a socket".to_owned();
+    let what = || "creating a socket pair".to_owned();
     let (ours, theirs) =
         socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC).context(what)?;
     setsockopt(&ours, sockopt::PassCred, &true).context(what)?;
@@ -39,10 +39,10 @@ pub(super) fn pair() -> Result<(Expected, ToShim)> {
 }
 
 impl Expected {
-    /// Waits for what it says next: that it is ready, or why it cannot be. Nothing more comes once it runs its program, or has
-    /// died.
+    /// Waits for the next message, which is either readiness or an error. Returns `None` once the process has called
+    /// `exec` or died.
     pub(super) fn hear(&self) -> Result<Option<Ready>> {
-        let what = || "hearing from the container's process".to_owned();
+        let what = || "reading a message from the container's process".to_owned();
         let mut bytes = vec![0; MAX_MESSAGE];
         let mut space = nix::cmsg_space!(UnixCredentials, RawFd);
         let mut slices = [IoSliceMut::new(&mut bytes)];
@@ -56,7 +56,7 @@ impl Expected {
         for one in message.cmsgs().context(what)? {
             match one {
                 ControlMessageOwned::ScmCredentials(sender) => pid = sender.pid(),
-                // SAFETY: the kernel just gave these descriptors to us alone.
+                // SAFETY: the kernel has just passed these descriptors to this process, so nothing else owns them.
                 ControlMessageOwned::ScmRights(all) => {
                     terminal = all.first().map(|one| unsafe { OwnedFd::from_raw_fd(*one) });
                 }
@@ -68,11 +68,11 @@ impl Expected {
             return Ok(None);
         }
         let said: Result<()> = serde_json::from_slice(&bytes[..length])
-            .map_err(|error| Error::internal(format!("hearing from the container's process: {error}")))?;
+            .map_err(|error| Error::internal(format!("decoding a message from the container's process: {error}")))?;
         said.map(|()| Some(Ready { pid, terminal }))
     }
 
-    /// Lets the first process run its program.
+    /// Tells the init process to execute its program.
     pub(super) fn start(&self) -> Result<()> {
         send(self.0.as_raw_fd(), b"start", MsgFlags::MSG_NOSIGNAL)
             .map(drop)
@@ -87,14 +87,14 @@ impl AsFd for Expected {
 }
 
 impl ToShim {
-    /// Tells that everything but the program is there.
+    /// Reports that the process is ready to call `exec`.
     pub(super) fn ready(&self, terminal: Option<&OwnedFd>) -> Result<()> {
         let terminal: Vec<RawFd> = terminal.iter().map(|terminal| terminal.as_raw_fd()).collect();
         let rights = [ControlMessage::ScmRights(&terminal)];
         self.tell(&Ok(()), if terminal.is_empty() { &[] } else { &rights })
     }
 
-    /// Tells why there will be no program.
+    /// Reports why the program can't be started.
     pub(super) fn failed(&self, error: Error) -> Result<()> {
         self.tell(&Err(error), &[])
     }
@@ -103,7 +103,7 @@ impl ToShim {
         let bytes = serde_json::to_vec(what).map_err(|error| Error::internal(error.to_string()))?;
         sendmsg::<()>(self.0.as_raw_fd(), &[IoSlice::new(&bytes)], with, MsgFlags::MSG_NOSIGNAL, None)
             .map(drop)
-            .context(|| "telling the shim".into())
+            .context(|| "sending a message to the shim".into())
     }
 
     /// Waits for [`Expected::start`].
@@ -111,8 +111,8 @@ impl ToShim {
         loop {
             match recv(self.0.as_raw_fd(), &mut [0; 8], MsgFlags::empty()) {
                 Err(Errno::EINTR) => {}
-                Ok(0) => return Err(Error::internal("the shim has gone")),
-                other => return other.map(drop).context(|| "waiting for the start".into()),
+                Ok(0) => return Err(Error::internal("the shim exited before starting the container")),
+                other => return other.map(drop).context(|| "waiting for the start request".into()),
             }
         }
     }

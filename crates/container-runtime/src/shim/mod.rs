@@ -1,12 +1,11 @@
-//! The shim: one small single-threaded process per running container.
+//! The shim, a small single-threaded process that supervises one running container.
 //!
-//! It makes the container, holds its standard streams, stores its output, serves its control
-//! socket, runs execs, and records how it ended. It outlives the node daemon, and dies when its container has
-//! ended; if the shim itself is killed, the kernel kills the container with it. Leaves out policy: restarts, health
-//! checks and grace periods belong to the daemon.
+//! It creates the container, owns its standard streams, logs its output, serves the control socket, runs execs, and
+//! records the exit status. It outlives the node daemon and exits when the container does. If the shim is killed, the
+//! kernel kills the container too. Restarts, health checks and grace periods are handled by the daemon.
 //!
-//! Started as `swarmlab shim DIR` with the container's directory. Standard output carries one JSON line, the
-//! result of creating the container, and is then closed; standard error is the container's `shim.log`.
+//! It runs as `swarmlab shim DIR`, where `DIR` is the container's directory. It writes the result of creating the
+//! container to stdout as one JSON line, then closes stdout. Stderr goes to the container's `shim.log`.
 
 pub(crate) mod cgroup;
 mod conn;
@@ -40,7 +39,7 @@ use inside::Streams;
 use link::Expected;
 use process::Process;
 
-/// Entry of the mode `swarmlab shim DIR`. Must be called before any thread exists.
+/// The entry point of `swarmlab shim DIR`. It must be called before any thread is spawned.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let Some(dir) = args.into_iter().next().map(PathBuf::from) else {
         eprintln!("swarmlab shim: expected the container's directory");
@@ -56,7 +55,7 @@ pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
 }
 
 fn run(dir: &Path) -> Result<()> {
-    let _ = setsid(); // already a leader is fine
+    let _ = setsid(); // This fails harmlessly if the process is already a group leader.
     let mut ready = detach_stdio()?;
     let signals = watch_signals()?;
     let _ = prctl::set_child_subreaper(true);
@@ -66,7 +65,8 @@ fn run(dir: &Path) -> Result<()> {
         Ok(c) => serde_json::to_vec(&Ok::<i32, Error>(c.init.pid)),
         Err(e) => serde_json::to_vec(&Err::<i32, Error>(e.clone())),
     };
-    // Ended by a newline, not by closing: the forks on the way to the container may still hold copies of this pipe.
+    // Terminate the message with a newline instead of EOF, because the intermediate forks may still have this pipe
+    // open.
     let mut line = line.unwrap_or_default();
     line.push(b'\n');
     ready.write_all(&line).context(|| "reporting to the daemon".into())?;
@@ -80,7 +80,7 @@ struct Created {
     plan: Plan,
     init: Process,
     run: RunState,
-    /// Waits for its start.
+    /// The connection to the init process, which is waiting to be started.
     expected: Expected,
     listener: UnixListener,
     log: LogWriter,
@@ -116,7 +116,8 @@ fn create(dir: &Path) -> Result<Created> {
     }
 }
 
-/// Has the container made around its first process. `init` names that process also where something fails once it is there.
+/// Creates the container and its init process. `init` is filled in as soon as the process exists, so that the caller
+/// can clean up after a later failure.
 fn start_first(
     plan: &Plan,
     dir: &Path,
@@ -130,7 +131,7 @@ fn start_first(
     let (ours, theirs) = streams(plan.tty, plan.open_stdin)?;
     *init = ours;
     let expected = launch::create(plan, dir, program, theirs)?;
-    let gone = || Error::internal("the container's process ended before it was started");
+    let gone = || Error::internal("the container's process exited before it was started");
     let ready = expected.hear()?.ok_or_else(gone)?;
     init.expect(ready)?;
     let listener = listen(dir, Paths::SOCKET)?;
@@ -143,14 +144,15 @@ fn start_first(
     Ok((expected, listener, run))
 }
 
-/// The shim's and the process's ends of standard streams. A terminal comes from the process.
+/// Creates the pipes for the standard streams and returns the shim's and the child's ends. A terminal is opened by the
+/// child instead.
 fn streams(tty: bool, stdin: bool) -> Result<(Process, Streams)> {
     let mut ours = Process::default();
     let mut theirs = Streams::default();
     if tty {
         return Ok((ours, theirs));
     }
-    let pipe = || pipe2(nix::fcntl::OFlag::O_CLOEXEC).context(|| "making a pipe".into());
+    let pipe = || pipe2(nix::fcntl::OFlag::O_CLOEXEC).context(|| "creating a pipe".into());
     let (out, their_out) = pipe()?;
     let (err, their_err) = pipe()?;
     (ours.out, theirs.stdout) = (Some(nonblocking(out)?), Some(their_out));
@@ -163,7 +165,8 @@ fn streams(tty: bool, stdin: bool) -> Result<(Process, Streams)> {
 }
 
 fn nonblocking(fd: OwnedFd) -> Result<OwnedFd> {
-    fcntl(fd.as_fd(), FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK)).context(|| "making a pipe".into())?;
+    fcntl(fd.as_fd(), FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK))
+        .context(|| "making a stream non-blocking".into())?;
     Ok(fd)
 }
 
@@ -174,9 +177,9 @@ fn listen(dir: &Path, name: &str) -> Result<UnixListener> {
         .context(|| format!("listening on {}", dir.join(name).display()))
 }
 
-/// Moves the readiness pipe out of the way, so that no process of the container inherits it as its output.
+/// Moves the readiness pipe off stdout, so that no container process inherits it.
 fn detach_stdio() -> Result<File> {
-    let ready = std::io::stdout().as_fd().try_clone_to_owned().context(|| "keeping the readiness pipe".into())?;
+    let ready = std::io::stdout().as_fd().try_clone_to_owned().context(|| "duplicating the readiness pipe".into())?;
     let null = File::options().read(true).write(true).open("/dev/null").context(|| "opening /dev/null".into())?;
     dup2_stdin(&null).context(|| "detaching standard input".into())?;
     dup2_stdout(&null).context(|| "detaching standard output".into())?;
@@ -189,5 +192,5 @@ fn watch_signals() -> Result<SignalFd> {
         set.add(s);
     }
     set.thread_block().context(|| "blocking signals".into())?;
-    SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK).context(|| "making a signalfd".into())
+    SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK).context(|| "creating a signalfd".into())
 }

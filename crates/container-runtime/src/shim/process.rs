@@ -1,4 +1,4 @@
-//! A process of the container as the shim sees it: its number, its streams, what waits for its input.
+//! The shim's view of a container process: its PID, its streams and its pending input.
 
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 
@@ -8,7 +8,7 @@ use super::link::Ready;
 use crate::error::Result;
 use crate::log::Stream;
 
-/// How much input may wait for a process before its senders are held back.
+/// The amount of input that may be buffered for a process before the shim stops reading from clients.
 pub(super) const INPUT_BACKLOG: usize = 256 << 10;
 
 nix::ioctl_write_ptr_bad!(set_size, nix::libc::TIOCSWINSZ, Winsize);
@@ -25,7 +25,7 @@ pub(super) struct Process {
 }
 
 impl Process {
-    /// Takes over what a process has told of itself. Its terminal serves both directions.
+    /// Records the PID and terminal from a process's ready message. A terminal is used for both input and output.
     pub(super) fn expect(&mut self, ready: Ready) -> Result<()> {
         self.pid = ready.pid;
         let Some(master) = ready.terminal else { return Ok(()) };
@@ -43,7 +43,7 @@ impl Process {
         .map(|f| f.as_fd())
     }
 
-    /// Reads what is there: bytes, or nothing for now. At the end the stream is closed.
+    /// Reads the available output and returns its length, which is 0 if there is none. Closes the stream at EOF.
     pub(super) fn read(&mut self, stream: Stream, buf: &mut [u8]) -> usize {
         let slot = match stream {
             Stream::Stdout => &mut self.out,
@@ -53,7 +53,7 @@ impl Process {
         match nix::unistd::read(&*fd, buf) {
             Ok(n) if n > 0 => n,
             Err(nix::errno::Errno::EAGAIN | nix::errno::Errno::EINTR) => 0,
-            // End of file; a terminal says EIO once its last holder is gone.
+            // This is EOF. A terminal returns `EIO` instead once its other end is closed.
             _ => {
                 *slot = None;
                 0
@@ -61,7 +61,7 @@ impl Process {
         }
     }
 
-    /// Takes input for the process.
+    /// Queues input for the process.
     pub(super) fn feed(&mut self, bytes: &[u8]) {
         if self.stdin.is_some() && !self.input_ends {
             self.pending.extend_from_slice(bytes);
@@ -69,7 +69,8 @@ impl Process {
         }
     }
 
-    /// Closes standard input once what waits is written. A terminal stays open: it is also the output.
+    /// Closes standard input once the pending input is written. A terminal stays open because it also carries the
+    /// output.
     pub(super) fn end_input(&mut self) {
         if !self.tty {
             self.input_ends = true;

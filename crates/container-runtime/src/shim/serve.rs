@@ -1,4 +1,4 @@
-//! The shim's event loop: signals, clients, output. Everything happens on one thread, driven by poll(2).
+//! The shim's single-threaded poll(2) event loop, which handles signals, clients and output.
 
 use std::collections::BTreeMap;
 use std::os::fd::AsFd;
@@ -25,7 +25,7 @@ use crate::plan::{ExitState, Paths, Plan, RunState};
 use crate::program::{ExecSpec, Program};
 use crate::{memory, rootfs};
 
-/// How long a container that has ended waits for slow clients to take its last output.
+/// How long the shim waits after the container exits for slow clients to read the remaining output.
 const LINGER: Duration = Duration::from_secs(2);
 const MAX_CLIENTS: usize = 512;
 
@@ -34,7 +34,7 @@ pub(super) struct Shim {
     plan: Plan,
     run: RunState,
     init: Process,
-    /// Until the container is started.
+    /// The connection to the init process. Set until the container is started.
     expected: Option<Expected>,
     log: LogWriter,
     listener: UnixListener,
@@ -42,18 +42,19 @@ pub(super) struct Shim {
     conns: BTreeMap<u64, Conn>,
     execs: BTreeMap<u64, Exec>,
     next: u64,
-    /// Ended children that nobody has claimed yet: an exec may end before its number is read.
+    /// The exit codes of reaped children that haven't been claimed yet. An exec may exit before the shim learns its
+    /// PID.
     reaped: BTreeMap<i32, i32>,
     ended: Option<Instant>,
     log_failed: bool,
     buf: Vec<u8>,
 }
 
-/// A process run by `exec`; its connection has the same number.
+/// An exec process. It has the same key as its connection.
 struct Exec {
     spec: ExecSpec,
     process: Process,
-    /// Until the process runs.
+    /// The connection to the process. Set until the process has called `exec`.
     starting: Option<Expected>,
 }
 
@@ -139,10 +140,11 @@ impl Shim {
         for (n, e) in &self.execs {
             if let Some(expected) = &e.starting {
                 add(Token::ExecStarting(*n), expected.as_fd(), PollFlags::POLLIN);
-                // A quick process may have written already: the acknowledgement goes first.
+                // Don't read any output yet, because the acknowledgement must reach the client first.
                 continue;
             }
-            // A process whose reader lags is held back, as by any full pipe: nothing of its output may be lost.
+            // Exec output must not be lost, so stop reading while the client lags. The full pipe then blocks the
+            // process.
             let room = self.conns.get(n).is_none_or(|c| c.backlog() < BACKLOG);
             for s in [Stream::Stdout, Stream::Stderr] {
                 if let (Some(fd), true) = (e.process.fd(s), room) {
@@ -199,7 +201,7 @@ impl Shim {
         }
     }
 
-    /// Drops what is finished.
+    /// Removes closed connections and finished execs.
     fn settle(&mut self) {
         let gone: Vec<u64> =
             self.conns.iter().filter(|(_, c)| c.dead || (c.finish && c.backlog() == 0)).map(|(id, _)| *id).collect();
@@ -235,15 +237,15 @@ impl Shim {
     fn signalled(&mut self) {
         while let Ok(Some(info)) = self.signals.read_signal() {
             if info.ssi_signo != Signal::SIGCHLD as u32 && self.ended.is_none() {
-                // The node goes down: so does the container, at once.
+                // The node is shutting down, so kill the container immediately.
                 let _ = kill(Pid::from_raw(self.init.pid), Signal::SIGKILL);
             }
         }
         self.reap();
     }
 
-    /// Collects children that have ended. While an exec starts, only those whose numbers are known: it may have ended already, and
-    /// its number is its own until it is collected.
+    /// Reaps exited children. While an exec is starting, only known PIDs are reaped. That exec may already have exited,
+    /// and leaving it unreaped keeps its PID from being reused.
     fn reap(&mut self) {
         let mut known: Vec<Option<Pid>> = vec![None];
         if self.execs.values().any(|exec| exec.starting.is_some()) {
@@ -265,7 +267,7 @@ impl Shim {
         if let (Some(code), None) = (self.reaped.get(&self.init.pid).copied(), self.ended) {
             self.init_ended(code);
         }
-        // The forks on the way to a process are nobody's: forget them unless an exec is still starting.
+        // Discard the exit codes of intermediate forks, unless an exec is still starting and may claim one.
         if self.execs.values().all(|e| e.starting.is_none()) {
             let mine: Vec<i32> = self.execs.values().map(|e| e.process.pid).collect();
             self.reaped.retain(|pid, _| mine.contains(pid));
@@ -276,10 +278,10 @@ impl Shim {
         let mut buf = std::mem::take(&mut self.buf);
         let n = self.init.read(stream, &mut buf);
         if n > 0 {
-            // A full disk must not stop the container: its output is lost, and shim.log says so once.
+            // A full disk must not stop the container. Drop the output and log the failure to `shim.log` once.
             let stored = self.log.write(stream, &buf[..n], durable::now_nanos()).unwrap_or_else(|e| {
                 if !std::mem::replace(&mut self.log_failed, true) {
-                    eprintln!("storing output: {e}; some of it is lost");
+                    eprintln!("writing the container's log: {e}; some output was lost");
                 }
                 false
             });
@@ -290,7 +292,7 @@ impl Shim {
                         c.send(kind, &buf[..n]);
                         c.dead |= c.backlog() > 4 * BACKLOG;
                     }
-                    // One waiting wake-up is enough: the reader reads to the end of the log.
+                    // One pending notification is enough, because the follower reads to the end of the log.
                     Role::Follow if stored && c.backlog() == 0 => c.send_json(&Reply::Notice(Notice::LogGrew)),
                     _ => {}
                 }
@@ -350,11 +352,11 @@ impl Shim {
         };
         match (kind, target) {
             (Kind::Data, Some(p)) => p.feed(&payload),
-            // A container's input is shared: only with `stdin_once` does one client's end close it.
+            // Clients share the container's stdin, so one client's EOF closes it only if `stdin_once` is set.
             (Kind::Eof, Some(p)) if self.plan.stdin_once || matches!(role, Role::Exec(_)) => p.end_input(),
             (Kind::Json, _) => match serde_json::from_slice::<Request>(&payload) {
                 Ok(r) => self.request(id, role, r),
-                Err(e) => self.answer(id, Reply::Error(Error::internal(format!("request: {e}")))),
+                Err(e) => self.answer(id, Reply::Error(Error::internal(format!("invalid request: {e}")))),
             },
             _ => {}
         }
@@ -416,11 +418,11 @@ impl Shim {
                 }
                 Err(e) => self.answer(id, Reply::Error(e)),
             },
-            _ => self.answer(id, Reply::Error(Error::internal("a request that this connection cannot carry"))),
+            _ => self.answer(id, Reply::Error(Error::internal("this request is not allowed on this shim connection"))),
         }
     }
 
-    // Streams begin with an acknowledgement: whoever has it misses nothing that comes after.
+    // A stream starts with an acknowledgement. A client that has received it misses no later event.
     fn become_role(&mut self, id: u64, role: Role) {
         let pid = self.init.pid;
         if let Some(c) = self.conns.get_mut(&id) {
@@ -431,10 +433,10 @@ impl Shim {
 
     fn start(&mut self) -> Result<()> {
         let Some(expected) = self.expected.take() else {
-            return Err(Error::conflict("the container has been started already"));
+            return Err(Error::conflict("the container has already been started"));
         };
         expected.start()?;
-        // its last word would be why the program does not run
+        // The socket closes on a successful `exec`. Otherwise, the process sends an error.
         expected.hear()?;
         let at = durable::now_nanos();
         self.run.started_at = Some(at);
@@ -442,7 +444,7 @@ impl Shim {
         for c in self.conns.values_mut().filter(|c| c.role == Role::Watch) {
             c.send_json(&Reply::Notice(Notice::Started { at }));
         }
-        // most shims do nothing from here on
+        // Most shims are idle from here on, so release the startup memory.
         memory::give_back();
         Ok(())
     }
@@ -471,11 +473,11 @@ impl Shim {
                 Err(error) => Err(error),
             },
             Ok(None) if exec.process.pid > 0 => Ok(exec.process.pid),
-            Ok(None) => Err(Error::internal("the exec's process died before its program ran: see shim.log")),
+            Ok(None) => Err(Error::internal("the exec process exited before running its command: see shim.log")),
             Err(error) => Err(error),
         };
         exec.starting = None;
-        // it may have changed since the request came
+        // The terminal size may have changed since the request arrived.
         if let Some((height, width)) = exec.spec.size {
             exec.process.resize(height, width);
         }
@@ -490,7 +492,7 @@ impl Shim {
             }
         };
         self.answer(n, reply);
-        // what was left until now
+        // Reap any children that were skipped while this exec was starting.
         self.reap();
     }
 
@@ -525,8 +527,8 @@ impl Shim {
 }
 
 fn send_signal(pid: i32, signal: i32) -> Result<()> {
-    // By number: the realtime signals have no names in the enum.
-    // SAFETY: a plain system call on a child that this process has not reaped, so the number is still its.
+    // Use the raw call, because nix's `Signal` has no variants for realtime signals.
+    // SAFETY: the call takes no pointers. The PID can't have been reused, because this child hasn't been reaped.
     match unsafe { nix::libc::kill(pid, signal) } {
         0 => Ok(()),
         _ => Err(Error::conflict(format!("cannot send signal {signal}: {}", nix::errno::Errno::last()))),

@@ -1,55 +1,55 @@
-//! What daemon and shim say to each other: frames on the container's control socket.
+//! The protocol between the daemon and a shim, on the container's control socket.
 //!
-//! One connection, one purpose: the first frame a client sends is a [`Request`]. `Start`, `Signal`, `Resize` and
-//! `Status` are answered by one [`Reply`] and the connection closes. `Watch`, `Follow`, `Attach` and `Exec` turn the
-//! connection into a stream. A frame is a kind byte, a little-endian length, and that many bytes.
+//! Each connection has one purpose, which is set by the client's first frame, a [`Request`]. `Start`, `Signal`,
+//! `Resize` and `Status` get one [`Reply`], and then the connection closes. `Watch`, `Follow`, `Attach` and `Exec` turn
+//! the connection into a stream. A frame consists of a kind byte, a little-endian length and the payload.
 
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 use crate::program::ExecSpec;
 
-/// Bytes before a frame's payload.
+/// The size of a frame header in bytes.
 pub(crate) const HEADER: usize = 5;
-/// No frame is longer; a longer one means that something else speaks on the socket.
+/// The maximum payload size. A larger frame means that the peer isn't speaking this protocol.
 pub(crate) const MAX_FRAME: usize = 2 << 20;
 
-/// What a frame holds.
+/// The type of a frame's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(crate) enum Kind {
-    /// JSON: [`Request`] towards the shim, [`Reply`] from it.
+    /// JSON: a [`Request`] to the shim, or a [`Reply`] from it.
     Json = 0,
     /// Bytes for standard input, or from standard output.
     Data = 1,
     /// Bytes from standard error.
     Err = 2,
-    /// Standard input ends here.
+    /// The end of standard input.
     Eof = 3,
 }
 
-/// What a client wants.
+/// A request from a client to the shim.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Request {
-    /// Let the waiting process run. Answered when it has called exec, or failed to.
+    /// Start the waiting init process. The reply is sent once its `exec` has succeeded or failed.
     Start,
-    /// Send a signal to the container's first process (or on an exec's stream: to that).
+    /// Send a signal to the init process or, on an exec stream, to the exec process.
     Signal { signal: i32 },
-    /// Set the terminal's size (or on an exec's stream: of that).
+    /// Resize the container's terminal or, on an exec stream, the exec's terminal.
     Resize { height: u16, width: u16 },
-    /// Where things stand.
+    /// Get the init PID and whether the container has started.
     Status,
     /// Stream [`Reply::Notice`]s.
     Watch,
-    /// Stream [`Notice::LogGrew`] until the container ends.
+    /// Stream [`Notice::LogGrew`] until the container exits.
     Follow,
-    /// Stream output from now on, accept input.
+    /// Stream new output and accept input.
     Attach { stdin: bool, stdout: bool, stderr: bool },
     /// Run a process; the stream carries its output and ends with [`Notice::ExecDied`].
     Exec(ExecSpec),
 }
 
-/// What the shim answers.
+/// A message from the shim to a client.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum Reply {
     Ok { pid: i32 },
@@ -58,7 +58,7 @@ pub(crate) enum Reply {
     Notice(Notice),
 }
 
-/// What the shim tells by itself.
+/// An unsolicited notification from the shim.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Notice {
     Started { at: i64 },
@@ -67,7 +67,7 @@ pub(crate) enum Notice {
     LogGrew,
 }
 
-/// A frame's bytes.
+/// Appends an encoded frame to `out`.
 pub(crate) fn frame(kind: Kind, payload: &[u8], out: &mut Vec<u8>) {
     out.reserve(HEADER + payload.len());
     out.push(kind as u8);
@@ -75,14 +75,14 @@ pub(crate) fn frame(kind: Kind, payload: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(payload);
 }
 
-/// A JSON frame's bytes.
+/// Appends a JSON frame to `out`.
 pub(crate) fn json<T: Serialize>(value: &T, out: &mut Vec<u8>) {
-    // These types hold only strings, numbers and lists, which always encode.
+    // These types contain only strings, numbers and lists, so encoding can't fail.
     let body = serde_json::to_vec(value).unwrap_or_default();
     frame(Kind::Json, &body, out);
 }
 
-/// Reads a header: the kind and the payload's length.
+/// Parses a frame header into the kind and the payload length.
 pub(crate) fn header(bytes: &[u8; HEADER]) -> Result<(Kind, usize)> {
     let kind = match bytes[0] {
         0 => Kind::Json,
@@ -95,7 +95,7 @@ pub(crate) fn header(bytes: &[u8; HEADER]) -> Result<(Kind, usize)> {
     };
     let len = u32::from_le_bytes([bytes[1], bytes[2], bytes[3], bytes[4]]) as usize;
     if len > MAX_FRAME {
-        return Err(Error::internal(format!("a frame of {len} bytes on the shim's socket")));
+        return Err(Error::internal(format!("oversized frame ({len} bytes) on the shim's socket")));
     }
     Ok((kind, len))
 }

@@ -1,10 +1,10 @@
-//! Image archives made by hand, good and bad.
+//! Builders for valid and invalid image archives.
 
 use std::io::Write;
 
 use sha2::{Digest, Sha256};
 
-/// A tar of these entries, in order.
+/// A builder for a tar archive.
 #[derive(Default)]
 pub struct Tar(Vec<u8>);
 
@@ -25,7 +25,7 @@ impl Tar {
         self.entry(path, tar::EntryType::Link, target, b"")
     }
 
-    // By hand: the tar crate's own builder refuses the unsafe names that these tests need.
+    // Write the header directly, because the tar crate's builder rejects the unsafe names that these tests need.
     fn entry(mut self, path: &str, kind: tar::EntryType, target: &str, content: &[u8]) -> Self {
         let mut h = tar::Header::new_gnu();
         h.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
@@ -68,7 +68,7 @@ fn config(layers: &[Vec<u8>], config: serde_json::Value) -> Vec<u8> {
     .into_bytes()
 }
 
-/// As `docker save` writes.
+/// Builds an archive in the `docker save` format.
 pub fn docker(tag: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec<u8> {
     let config = config(layers, settings);
     let name = format!("{}.json", digest(&config));
@@ -81,7 +81,7 @@ pub fn docker(tag: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec
     t.file(&name, config).file("manifest.json", manifest).end()
 }
 
-/// An OCI layout with zstd layers.
+/// Builds an OCI layout with zstd layers.
 pub fn oci(name: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec<u8> {
     let config = config(layers, settings);
     let mut t = Tar::default();
@@ -106,7 +106,7 @@ pub fn oci(name: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec<u
         .end()
 }
 
-/// A layer whose /bin and /lib* lead into /usr, which the test binds in.
+/// Builds a layer whose `/bin` and `/lib*` link into `/usr`, which the test bind-mounts.
 pub fn userland() -> Tar {
     let mut t = Tar::default()
         .dir("usr/")

@@ -1,6 +1,8 @@
-//! Real containers, as root and inside a user namespace with one mapped id. One binary that is also its own shim:
-//! `runtime shim DIR` and `runtime lab-image ..` run what swarmlab would. `runtime rootless` re-runs the cases in a
-//! namespace tree like the lab's sandbox. Arguments filter cases by name, as with the usual harness.
+//! Integration tests that run real containers, both as root and in a user namespace with one mapped ID.
+//!
+//! The binary is also its own shim: `runtime shim DIR` and `runtime lab-image ..` behave as in swarmlab. The harness
+//! runs the cases a second time in namespaces like those of the lab's sandbox. Arguments filter cases by name, as in
+//! the standard harness.
 
 #![allow(clippy::unwrap_used, missing_docs)]
 

@@ -1,5 +1,5 @@
-//! A stand-in for the lab's sandbox: new user, mount, pid, net, uts and ipc namespaces, a tmpfs root with the
-//! machine's /usr and friends, a tmpfs on /sys/fs/cgroup.
+//! Imitates the lab's sandbox: new user, mount, PID, network, UTS and IPC namespaces, a tmpfs root with the machine's
+//! `/usr` and related paths, and a tmpfs on `/sys/fs/cgroup`.
 
 use std::ffi::CString;
 use std::fs;
@@ -11,8 +11,8 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{ForkResult, fork, getegid, geteuid, pivot_root};
 
-/// Starts this binary again with `args`, as root of a new user namespace, with its state in `state`. Its output is kept for
-/// whoever waits for its end.
+/// Re-executes this binary with `args` as root in a new user namespace, with its state in `state`. Its output is
+/// captured.
 pub fn rootless(args: &[String], state: &Path) -> Child {
     let exe = std::env::current_exe().unwrap();
     let mut command = Command::new(exe);
@@ -20,7 +20,7 @@ pub fn rootless(args: &[String], state: &Path) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// The mode `sandbox-init`.
+/// The entry point of the `sandbox-init` mode.
 pub fn init(args: Vec<String>) -> ExitCode {
     let (uid, gid) = (geteuid(), getegid());
     unshare(
@@ -45,7 +45,7 @@ pub fn init(args: Vec<String>) -> ExitCode {
         }
         ForkResult::Child => {
             root();
-            // PID 1 reaps, and a child does the work.
+            // PID 1 only reaps processes. A child runs the tests.
             match unsafe { fork() }.unwrap() {
                 ForkResult::Child => {
                     let exe = CString::new("/swarmlab-test").unwrap();
@@ -75,7 +75,7 @@ fn root() {
     let tmpfs = |at: &Path| mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), none).unwrap();
     let bind = |from: &Path, to: &Path| mount(Some(from), to, none, MsFlags::MS_BIND | MsFlags::MS_REC, none).unwrap();
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none).unwrap();
-    // The state lies on a real filesystem, and so does the binary.
+    // The state directory and the binary are on a real filesystem, so open them before the tmpfs covers them.
     let state = std::env::var_os("RUNTIME_TEST_STATE").map(std::path::PathBuf::from).unwrap();
     let exe = fs::File::open(std::env::current_exe().unwrap()).unwrap();
     let state_fd = fs::File::open(&state).unwrap();

@@ -1,4 +1,4 @@
-//! A small harness: cases by name, filtered by arguments, each with a runtime of its own.
+//! A small test harness that filters cases by name and gives each one its own runtime.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use container_runtime::*;
 use tokio::sync::broadcast;
 
-/// What a case gets.
+/// The fixture that each test case receives.
 pub struct Lab {
     pub runtime: Runtime,
     pub events: broadcast::Sender<Event>,
@@ -21,23 +21,23 @@ pub type Case = (&'static str, fn(Lab) -> Pin<Box<dyn Future<Output = Lab>>>);
 
 pub async fn open(dir: &Path, rootless: bool) -> Lab {
     let cgroups = if rootless { CgroupMode::Ignore } else { CgroupMode::Enforce { parent: group_of(dir) } };
-    // Another program's shim can be measured too.
+    // `RUNTIME_TEST_EXE` allows benchmarking the shim of another binary.
     let shim_exe = std::env::var_os("RUNTIME_TEST_EXE").unwrap_or("/proc/self/exe".into()).into();
     let events = broadcast::Sender::new(1024);
     let told = events.clone();
-    // nobody listening is no error
+    // Sending fails if there are no subscribers, which is fine.
     let listener = move |event| drop(told.send(event));
     let runtime = Runtime::open(dir, Options { shim_exe, cgroups, host: None }, listener).await.unwrap();
     Lab { runtime, events, dir: dir.to_owned(), rootless }
 }
 
-/// Every case has its own, so that nothing is there that another has made.
+/// Returns the parent cgroup for a test case. Each case has its own, so that cases can't affect each other.
 pub fn group_of(dir: &Path) -> String {
     format!("swarmlab-test/{}/{}", std::process::id(), dir.file_name().unwrap().to_string_lossy())
 }
 
 impl Lab {
-    /// The daemon dies and comes back.
+    /// Simulates a daemon restart.
     pub async fn restart(self) -> Lab {
         let Lab { runtime, dir, rootless, .. } = self;
         drop(runtime);
@@ -48,7 +48,7 @@ impl Lab {
         self.runtime.create(config).await.unwrap().id
     }
 
-    /// Runs a shell line to its end; returns status and output.
+    /// Runs a shell command to completion and returns its exit code and output.
     pub async fn sh(&self, line: &str) -> (i32, String) {
         self.run(sh(line)).await
     }
@@ -100,9 +100,9 @@ pub async fn output(mut a: Attached) -> (i32, String) {
     panic!("the stream ended without a status; output so far: {}", String::from_utf8_lossy(&out));
 }
 
-/// No test hangs for ever.
+/// Applies a timeout, so that no test hangs forever.
 pub async fn within<T>(f: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(60), f).await.expect("this took more than a minute")
+    tokio::time::timeout(Duration::from_secs(60), f).await.expect("timed out after one minute")
 }
 
 pub fn run(args: Vec<String>) -> ExitCode {
@@ -110,19 +110,19 @@ pub fn run(args: Vec<String>) -> ExitCode {
     let filters: Vec<&String> = args.iter().filter(|a| !a.starts_with('-') && *a != "rootless-inside").collect();
     let has = |flag: &str| args.iter().any(|a| a == flag);
     let matches = |name: &str, filter: &str| if has("--exact") { name == filter } else { name.contains(filter) };
-    // Figures are taken only when asked for by name.
+    // The benchmark only runs when it is selected by name.
     let chosen = |name: &str| {
         (filters.is_empty() && name != "measure") || filters.iter().any(|filter| matches(name, filter.as_str()))
     };
     if has("--list") {
-        // `cargo nextest` asks for the ignored ones in particular, and runs each of the others by itself.
+        // `cargo nextest` lists ignored tests separately, and runs each test in its own process.
         for (name, _) in crate::cases::ALL.iter().filter(|(name, _)| has("--ignored") == (*name == "measure")) {
             println!("{name}: test");
         }
         return ExitCode::SUCCESS;
     }
     let root = nix::unistd::geteuid().is_root();
-    // Both ways side by side: most cases wait for processes, not for the processor.
+    // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir().unwrap();
     let rootless = (!inside).then(|| {
         let again: Vec<String> = std::iter::once("rootless-inside".into()).chain(args.iter().cloned()).collect();
@@ -142,7 +142,7 @@ pub fn run(args: Vec<String>) -> ExitCode {
             println!("test {mode}::{name} ... {} ({:?})", if ok { "ok" } else { "FAILED" }, started.elapsed());
             if !ok {
                 failed += 1;
-                // Keep what helps.
+                // Keep the state directory for debugging.
                 println!("state kept in {}", dir.keep().display());
             }
         }
@@ -173,9 +173,9 @@ fn one(dir: &Path, rootless: bool, case: fn(Lab) -> Pin<Box<dyn Future<Output = 
         for c in lab.runtime.list() {
             lab.runtime.remove(&c.id, true).await.unwrap();
         }
-        // Nothing is left: no mount, no control group, no file of a container.
+        // Check that no mounts, cgroups or container files were left behind.
         let mounts = std::fs::read_to_string("/proc/self/mountinfo").unwrap();
-        assert!(!mounts.contains(dir.to_str().unwrap()), "a mount is left:\n{mounts}");
+        assert!(!mounts.contains(dir.to_str().unwrap()), "a mount was left behind:\n{mounts}");
         assert_eq!(std::fs::read_dir(dir.join("containers")).unwrap().count(), 0);
         remove_group(&group_of(dir));
     });
@@ -185,13 +185,13 @@ fn remove_group(own: &str) {
     for hierarchy in std::fs::read_dir("/sys/fs/cgroup").into_iter().flatten().flatten() {
         let dir = hierarchy.path().join(own);
         if dir.join("cgroup.procs").exists() {
-            // Fails if a container's group is left below.
+            // This fails if a container's cgroup was left behind.
             std::fs::remove_dir(&dir).unwrap_or_else(|e| panic!("{}: {e}", dir.display()));
         }
     }
 }
 
-/// Changes a value in passing.
+/// Modifies a value inside an expression.
 pub trait Tap: Sized {
     fn tap(mut self, change: impl FnOnce(&mut Self)) -> Self {
         change(&mut self);
@@ -202,7 +202,7 @@ pub trait Tap: Sized {
 impl Tap for ContainerConfig {}
 
 impl Lab {
-    /// Waits until the container has said this.
+    /// Waits until the container's log contains `text`.
     pub async fn until_log(&self, id: &ContainerId, text: &str) {
         let mut lines = self.runtime.logs(id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
         let mut all = String::new();
@@ -212,6 +212,6 @@ impl Lab {
                 return;
             }
         }
-        panic!("{text:?} was never said; only {all:?}");
+        panic!("{text:?} never appeared in the log: {all:?}");
     }
 }

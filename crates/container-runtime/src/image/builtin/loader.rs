@@ -1,5 +1,5 @@
-//! Lets the swarmlab binary run in an ordinary image, which may have no C library, or another one: the dynamic linker and the
-//! libraries of this very process come along, and are asked for by name.
+//! Runs the swarmlab binary in ordinary images, which may have a different C library or none. The dynamic linker and
+//! libraries of the current process are mounted into the container, and the linker is invoked explicitly.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,10 +8,10 @@ use std::sync::OnceLock;
 
 use super::EXE;
 
-/// Where they appear in a container.
+/// The directory in the container where the libraries are mounted.
 const DIR: &str = "/.swarmlab/lib";
 
-/// What the binary is linked with: names in the container, files here. Nothing where it is linked statically.
+/// Returns the binary's shared libraries, as a map from container path to host path. Empty for a static binary.
 pub fn libraries() -> &'static BTreeMap<String, PathBuf> {
     static FOUND: OnceLock<BTreeMap<String, PathBuf>> = OnceLock::new();
     FOUND.get_or_init(|| {
@@ -20,14 +20,14 @@ pub fn libraries() -> &'static BTreeMap<String, PathBuf> {
     })
 }
 
-/// How the binary is started there.
+/// Returns the command that runs the binary in a container.
 pub fn command() -> Vec<String> {
     let linker = libraries().keys().find(|name| name.rsplit('/').next().is_some_and(|name| name.starts_with("ld")));
     let linker = linker.map(|linker| [linker.clone(), "--library-path".to_owned(), DIR.to_owned()]);
     linker.into_iter().flatten().chain([EXE.to_owned()]).collect()
 }
 
-/// The libraries in a process's memory map.
+/// Returns the shared libraries listed in `/proc/PID/maps`.
 fn mapped(maps: &str) -> Vec<PathBuf> {
     let files = maps.lines().filter_map(|line| line.find('/').and_then(|at| line.get(at..)));
     let mut files: Vec<PathBuf> = files.filter(|file| file.contains(".so")).map(PathBuf::from).collect();
@@ -36,7 +36,7 @@ fn mapped(maps: &str) -> Vec<PathBuf> {
     files
 }
 
-/// A library by all its names: it is asked for by one that may only lead to the file (`libc.so.6` to `libc-2.31.so`).
+/// Returns all names of a library, because the linker may request it by a symlink (`libc.so.6` for `libc-2.31.so`).
 fn names(file: PathBuf) -> Vec<(String, PathBuf)> {
     let own = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let stem = own.split(['.', '-']).next().unwrap_or_default();

@@ -1,7 +1,8 @@
-//! The built-in lab images: no download, listed like all others. Their root filesystem is a small skeleton made
-//! here; /usr and what belongs to it come read-only from the machine. The web images run the swarmlab binary
-//! itself, bound to [`EXE`]; so are the network commands of all of them. Leaves out what the programs do
-//! (`lab-programs`).
+//! The built-in lab images, which need no download but are listed like any other image.
+//!
+//! Their root filesystem is a small generated skeleton, with `/usr` and related paths mounted read-only from the
+//! machine. The web servers and the network commands are the swarmlab binary itself, mounted at [`EXE`]. The programs
+//! are implemented in `lab-programs`.
 
 pub(crate) mod loader;
 
@@ -22,17 +23,17 @@ use crate::image::{Image, ImageConfig, Layer, layer_dir};
 /// Where the swarmlab binary appears in a container.
 pub const EXE: &str = "/.swarmlab/bin";
 
-/// The folder that is ours in every container.
+/// The directory that swarmlab reserves in every container.
 pub(crate) const OWN: &str = "/.swarmlab";
 
-/// One image: name, command, health check.
+/// The definition of a built-in image.
 struct Builtin {
     name: &'static str,
     args: &'static [&'static str],
     healthy: Option<&'static [&'static str]>,
-    /// The program of ours that it runs; none: a shell.
+    /// The lab program that the image runs, or `None` for a shell.
     program: Option<&'static str>,
-    /// Where that listens.
+    /// The port that the program listens on.
     port: Option<u16>,
     says: &'static str,
 }
@@ -120,15 +121,17 @@ const fn web(
     Builtin { name, args, healthy, program: Some("web"), port: Some(80), says }
 }
 
-/// The images and their names, over the layer that [`skeleton`] is the archive of.
+/// Returns the built-in images and their names. Their only layer is the [`skeleton`].
 pub(crate) fn images() -> Result<Vec<(Image, &'static str)>> {
     let diff_id = skeleton_id().to_owned();
     let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size: 0 };
     Ok(ALL.iter().map(|b| (image(b, &layer), b.name)).collect())
 }
 
-/// Whether a layer is the one below our images. Whatever is built upon it needs the machine's own /usr as they do, also when it
-/// comes back from a registry; and nobody gains by sending it, since it is what each node has already.
+/// Returns whether a layer is the base layer of the built-in images.
+///
+/// Any image built on it needs the machine's `/usr` too, even after a round trip through a registry. Supplying this
+/// layer gives no extra access, because every node already has it.
 pub(crate) fn is_skeleton(diff_id: &str) -> bool {
     diff_id == skeleton_id()
 }
@@ -138,13 +141,14 @@ pub(crate) fn skeleton_id() -> &'static str {
     ID.get_or_init(|| format!("sha256:{}", crate::id::hex(&Sha256::digest(skeleton()))))
 }
 
-/// The names of all built-in images.
+/// Returns the names of all built-in images.
 pub fn names() -> impl Iterator<Item = &'static str> {
     ALL.iter().map(|image| image.name)
 }
 
-/// The images as another engine may load them, over one layer of its own making that holds a userland and the
-/// swarmlab binary at [`EXE`]: each image's name and configuration file.
+/// Returns the name and configuration file of each built-in image, for loading into another engine.
+///
+/// `diff_id` identifies a layer, built by the caller, that contains a userland and the swarmlab binary at [`EXE`].
 pub fn exported(diff_id: &str) -> Result<Vec<(&'static str, String)>> {
     let layer = Layer { dir: layer_dir(diff_id)?, diff_id: diff_id.to_owned(), size: 0 };
     Ok(ALL.iter().map(|b| (b.name, image(b, &layer).config_json)).collect())
@@ -167,12 +171,13 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         config["StopSignal"] = "SIGTERM".into();
     }
     if b.name.starts_with("swarmlab/registry") {
-        // whoever runs it without a volume keeps the images in one without a name, as with Docker's registry
+        // As with Docker's registry, images are stored in an anonymous volume unless another volume is mounted.
         config["Volumes"] = json!({ "/var/lib/registry": {} });
     }
     if let Some(test) = b.healthy {
-        // Fast, so that a lab does not wait: healthy at once, unhealthy after about three seconds. The first two versions are what most
-        // labs run, many times over, and never fall ill: checked every second, they would cost more than all the rest of a lab.
+        // Short intervals keep labs fast: a container is healthy immediately, or unhealthy after about three seconds.
+        // Versions 1.0 and 2.0 are probed less often. Most labs run many replicas of them and they never become
+        // unhealthy, so probing them every second would cost more than the rest of the lab.
         let (period, interval, later) = match b.name.rsplit_once(':') {
             Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
             Some((_, "slow")) => (10_000, 500, 1000),
@@ -195,7 +200,7 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
     let text = file.to_string();
     Image {
         id: format!("sha256:{}", crate::id::hex(&Sha256::digest(&text))),
-        // Our own text, so it parses; a mistake here fails every test that opens a store.
+        // The JSON is generated above, so it always parses. A mistake here fails every test that opens a store.
         config: ImageConfig::parse(text.as_bytes()).unwrap_or_default(),
         config_json: text,
         layers: vec![layer.clone()],
@@ -205,20 +210,21 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
     }
 }
 
-/// The first moment of 2026, in seconds since 1970.
+/// 2026-01-01T00:00:00Z, in seconds since the Unix epoch.
 const MADE: u64 = 1_767_225_600;
 
 const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n";
 const GROUP: &str = "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n";
 
-/// The layer's archive: the same bytes on every machine, so that images can be told by their digests everywhere. What depends on
-/// the machine is added by [`furnish`].
+/// Returns the base layer's archive. It is identical on every machine, so image digests are too. Machine-specific files
+/// are added by [`furnish`].
 pub(crate) fn skeleton() -> Vec<u8> {
     let mut tar = Vec::new();
     let mut entry = |kind: EntryType, path: &str, mode: u32, target: &str, content: &str| {
         let mut header = Header::new_ustar();
         header.set_entry_type(kind);
-        // Short names of ours: what does not fit would be missing, and the tests' containers with it.
+        // These names are short constants. One that didn't fit would be missing from the layer, and the container tests
+        // would fail.
         let _ = header.set_path(path).and_then(|()| match target {
             "" => Ok(()),
             target => header.set_link_name(target),
@@ -275,9 +281,9 @@ pub(crate) fn skeleton() -> Vec<u8> {
     tar
 }
 
-/// Adds what this machine's programs need to find in the unpacked layer.
+/// Adds the machine-specific links and mount points to the extracted base layer.
 pub(crate) fn furnish(dir: &Path) -> std::io::Result<()> {
-    // As on the machine: links into /usr where it has them, else mount points.
+    // Mirror the machine's layout: symlinks into `/usr` where it has them, and mount points otherwise.
     for d in ["bin", "sbin", "lib", "lib64", "lib32", "libx32"] {
         match fs::read_link(Path::new("/").join(d)) {
             Ok(target) => drop(symlink(target, dir.join(d))),
@@ -285,7 +291,7 @@ pub(crate) fn furnish(dir: &Path) -> std::io::Result<()> {
             Err(_) => {}
         }
     }
-    // Mount points, made once here rather than in the writable layer of every container.
+    // Create the mount points once here, instead of in every container's writable layer.
     for bind in machine_binds() {
         let at = dir.join(bind.trim_start_matches('/'));
         if Path::new(bind).is_dir() {
@@ -300,12 +306,12 @@ pub(crate) fn furnish(dir: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The machine's paths that a built-in image shows read-only.
+/// Returns the machine's paths that are mounted read-only into built-in images.
 pub(crate) fn machine_binds() -> Vec<&'static str> {
     let real_dir = |p: &&'static str| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir());
     let mut binds: Vec<&str> =
         ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/lib32", "/libx32"].into_iter().filter(real_dir).collect();
-    // What programs of /usr look for in /etc, and nothing that says who uses this machine.
+    // Only the files in `/etc` that programs in `/usr` need. Nothing here identifies the machine's users.
     let etc = [
         "/etc/ld.so.cache",
         "/etc/ld.so.conf",

@@ -1,5 +1,5 @@
-//! What a container's process does between its birth and its program: it makes or finds the container around itself, gives up
-//! what it may not have, tells the shim, and becomes the program. Runs in a fork of the shim, see `launch`.
+//! The setup that a container process performs between `fork` and `exec`: it creates or joins the container, drops
+//! privileges, reports to the shim, and executes the program. This runs in a fork of the shim; see `launch`.
 
 mod root;
 mod start_program;
@@ -32,7 +32,8 @@ use crate::program::Program;
 use crate::rootfs::Root;
 use terminal::Terminal;
 
-/// A process's ends of its standard streams; all absent with a terminal. Without input it reads the shim's, which is empty.
+/// The child's ends of its standard streams. All are `None` with a terminal. Without `stdin`, it inherits the shim's
+/// `/dev/null`.
 #[derive(Default)]
 pub(super) struct Streams {
     pub stdin: Option<OwnedFd>,
@@ -40,7 +41,7 @@ pub(super) struct Streams {
     pub stderr: Option<OwnedFd>,
 }
 
-/// The container's first process. Makes the container, waits to be started, and becomes its program.
+/// Runs in the container's init process. Sets up the container, waits for the start request, and executes the program.
 pub(super) fn first(plan: &Plan, dir: &Path, program: &Program, streams: Streams, shim: &ToShim) -> Result<Infallible> {
     settle(plan, &streams, shim)?;
     name(plan)?;
@@ -65,7 +66,7 @@ pub(super) fn first(plan: &Plan, dir: &Path, program: &Program, streams: Streams
     start_program::become_it(plan, program, &path)
 }
 
-/// A process in a running container, whose namespaces it is in already.
+/// Runs in an exec process, which has already joined the container's namespaces.
 pub(super) fn further(plan: &Plan, program: &Program, streams: Streams, shim: &ToShim) -> Result<Infallible> {
     settle(plan, &streams, shim)?;
     let terminal = match program.tty {
@@ -76,19 +77,19 @@ pub(super) fn further(plan: &Plan, program: &Program, streams: Streams, shim: &T
     start_program::become_it(plan, program, &path)
 }
 
-/// Cuts itself off from the shim it is a copy of.
+/// Detaches the forked process from the shim's descriptors and session, and applies the umask and ulimits.
 fn settle(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()> {
     die_with_shim();
     let given = [&streams.stdin, &streams.stdout, &streams.stderr];
     let given = given.into_iter().flatten().map(AsRawFd::as_raw_fd);
     close_all_but(&given.chain([0, 1, 2, shim.as_raw_fd()]).collect::<Vec<_>>());
-    setsid().context(|| "beginning a session".into())?;
+    setsid().context(|| "starting a new session".into())?;
     umask(Mode::from_bits_truncate(0o022));
     plan.ulimits.iter().try_for_each(limit)
 }
 
-/// A shim that is killed takes its container along: nobody else would reap it, log for it or report its end. The kernel forgets
-/// this when a process changes its user.
+/// Has the kernel kill this process if the shim dies, because nothing else would reap it, log its output or report its
+/// exit. The kernel resets this setting when the process changes user.
 fn die_with_shim() {
     let _ = prctl::set_pdeathsig(Signal::SIGKILL);
 }
@@ -96,7 +97,7 @@ fn die_with_shim() {
 fn name(plan: &Plan) -> Result<()> {
     sethostname(&plan.hostname).context(|| format!("setting the host name {}", plan.hostname))?;
     let Some(domain) = &plan.domainname else { return Ok(()) };
-    // SAFETY: the text lives through the call, which is told its length.
+    // SAFETY: the string outlives the call, and its length is passed with it.
     let named = unsafe { libc::setdomainname(domain.as_ptr().cast(), domain.len()) };
     Errno::result(named).map(drop).context(|| format!("setting the domain name {domain}"))
 }
@@ -111,7 +112,7 @@ fn loopback_up() -> nix::Result<()> {
         *to = *from as libc::c_char;
     }
     request.ifr_ifru.ifru_flags = (libc::IFF_UP | libc::IFF_RUNNING) as i16;
-    // SAFETY: the request lives through the call and names an interface and its flags, as this ioctl expects.
+    // SAFETY: the request outlives the call and holds an interface name and flags, as this ioctl requires.
     unsafe { set_flags(any.as_raw_fd(), &request) }.map(drop)
 }
 
@@ -140,7 +141,7 @@ fn limit(wanted: &Ulimit) -> Result<()> {
         .context(|| format!("setting the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard))
 }
 
-/// Becomes who the program runs as, and tells the shim that all is ready. Gives the program's path.
+/// Connects the streams, switches to the program's user, and reports readiness to the shim. Returns the program's path.
 fn give_up(
     plan: &Plan,
     program: &Program,
@@ -148,7 +149,8 @@ fn give_up(
     terminal: Option<Terminal>,
     shim: &ToShim,
 ) -> Result<CString> {
-    // programs open their streams by name as well: many an image links its log to /dev/stdout
+    // Programs also open their streams by path, so the user must own them. Many images link their logs to
+    // `/dev/stdout`.
     let hand_over = |stream: &OwnedFd| {
         let _ = nix::unistd::fchown(stream, Some(Uid::from_raw(program.user.uid)), None);
     };
@@ -161,7 +163,7 @@ fn give_up(
             Some(terminal.outer)
         }
         None => {
-            // only pipes are the container's own: /dev/null is everybody's
+            // Only change the owner of pipes, because `/dev/null` is shared with the whole machine.
             let is_pipe =
                 |stream: &&OwnedFd| fstat(stream).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFIFO);
             [&streams.stdin, &streams.stdout, &streams.stderr]
@@ -176,7 +178,7 @@ fn give_up(
     drop(streams);
     let begun = chdir(&*program.cwd);
     become_user(plan, program)?;
-    // what root may not enter, its owner perhaps may
+    // The user may be able to enter a directory that root can't, so try again.
     if begun.is_err()
         && let Err(errno) = chdir(&*program.cwd)
     {
@@ -199,7 +201,7 @@ fn stand_in(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&O
 
 fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let user = &program.user;
-    let what = || format!("becoming user {}:{}", user.uid, user.gid);
+    let what = || format!("switching to user {}:{}", user.uid, user.gid);
     program.caps.bound().context(what)?;
     if plan.powers.has_users() {
         let groups: Vec<Gid> = user.groups.iter().map(|group| Gid::from_raw(*group)).collect();
@@ -208,7 +210,7 @@ fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
     setresgid(gid, gid, gid).context(what)?;
     setresuid(uid, uid, uid).context(what)?;
-    // the kernel has taken all from anybody else
+    // For any other user, the kernel has already cleared all capabilities.
     if uid.is_root() {
         program.caps.hold().context(what)?;
     }

@@ -1,9 +1,9 @@
-//! The files that a container's processes see: the overlay, and on it the kernel's file systems, devices, and what the
-//! configuration binds. Every path is looked up with the container's root as `/`, before it becomes that, so that an image's
-//! links cannot lead out.
+//! Builds a container's mount tree: the overlay, kernel filesystems, devices and configured mounts. Before
+//! `pivot_root`, every path is resolved with the container's root as `/`, so that an image's symlinks can't escape.
 //!
-//! A device file that a container makes opens nothing: no file system of its own has devices, which come one by one from the
-//! node. Docker keeps a list of allowed devices in control groups instead, which a user namespace cannot.
+//! Device nodes that a container creates can't be opened, because its filesystems are mounted `nodev`. The usual
+//! devices are bind-mounted from the node one by one. Docker uses the device cgroup instead, which isn't available in a
+//! user namespace.
 
 use std::ffi::CStr;
 use std::fs::File;
@@ -51,14 +51,14 @@ const LINKS: [(&str, &str); 6] = [
     ("ptmx", "pts/ptmx"),
 ];
 
-/// Nothing there runs, opens a device or lends its owner's rights.
+/// Mount flags for filesystems that only hold data: `nosuid`, `nodev` and `noexec`.
 const DATA: u64 = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
 
-/// Mounts everything. The process must be in the container's namespaces, as the first in its pid namespace.
+/// Mounts the container's filesystems. The caller must be PID 1 in the container's namespaces.
 pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
-    let what = || "making the container's root".to_owned();
+    let what = || "setting up the container's root filesystem".to_owned();
     let mount_point = dir.join(Paths::ROOTFS);
-    // Once more onto itself: pivot_root(2) wants a mount that did not come here with its namespace.
+    // Bind the root onto itself, because pivot_root(2) rejects a mount that was inherited with the namespace.
     let tree = Tree::copy(&mount_point).context(what)?;
     restrict(&tree, no_devices(plan), Reach::Below).context(what)?;
     tree.attach(File::open(&mount_point).context(what)?).context(what)?;
@@ -81,19 +81,19 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     Ok(root)
 }
 
-/// Shows the first process's terminal as the container's console.
+/// Mounts the init process's terminal at `/dev/console`.
 pub(super) fn console(root: &Root, terminal: &OwnedFd) -> Result<()> {
     put(root, "/dev/console", Tree::copy_of(terminal))
 }
 
-/// Makes it this process's `/`. Nothing of the old one stays in reach.
+/// Makes `root` this process's `/` and detaches the old root.
 pub(super) fn enter(plan: &Plan, root: Root) -> Result<()> {
     let what = || "entering the container's root".to_owned();
     if plan.read_only {
         restrict(&root, MOUNT_ATTR_RDONLY, Reach::Here).context(what)?;
     }
     fchdir(&root).context(what)?;
-    // the old root lands on the new one, and is taken off it: see pivot_root(2)
+    // This stacks the old root on top of the new one, from where it is unmounted. See pivot_root(2).
     pivot_root(".", ".").context(what)?;
     umount2(".", MntFlags::MNT_DETACH).context(what)?;
     chdir("/").context(what)
@@ -118,14 +118,14 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     fresh("/proc", c"proc", &[], DATA)?;
     fresh("/dev", c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev)?;
     let mut terminals = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
-    // The terminal group exists only where more than one id is mapped.
+    // The `tty` group only exists if more than one ID is mapped.
     if plan.powers.has_users() {
         terminals.push((c"gid", "5"));
     }
     fresh("/dev/pts", c"devpts", &terminals, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC)?;
     let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
     if plan.network == Network::Host && plan.powers.is_confined() {
-        // It shows a network namespace's devices: its owner alone may make it, others see the one that is there.
+        // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing one.
         let there = Tree::copy(Path::new("/sys"));
         let restricted = there.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
         put(root, "/sys", restricted)?;
@@ -143,7 +143,7 @@ fn devices(root: &Root) -> Result<()> {
     }
     let folder = root.mount_point("/dev", true)?;
     for (name, aim) in LINKS {
-        symlinkat(aim, &folder, name).context(|| format!("making /dev/{name} in the container"))?;
+        symlinkat(aim, &folder, name).context(|| format!("creating /dev/{name} in the container"))?;
     }
     Ok(())
 }
@@ -162,7 +162,7 @@ fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) 
     put(root, target, Ok(tree))
 }
 
-/// What comes with every container, and with those of built-in images.
+/// Mounts the swarmlab binary and its libraries if needed, and the machine's userland for built-in images.
 fn ours(plan: &Plan, root: &Root) -> Result<()> {
     if plan.machine_userland {
         for path in builtin::machine_binds() {
@@ -180,7 +180,7 @@ fn ours(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// What the container is called and whom it asks for names: over a volume at `/etc`, too, as with Docker.
+/// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, they also cover a volume at `/etc`.
 fn naming(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
     for name in ["hosts", "hostname", "resolv.conf"] {
         let target = format!("/etc/{name}");
@@ -211,12 +211,12 @@ fn configured(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// What this machine's kernel has of these paths.
+/// Opens those of `paths` that exist with this kernel.
 fn present<'a>(root: &Root, paths: &'a [&str]) -> impl Iterator<Item = (&'a str, OwnedFd)> {
     paths.iter().filter_map(|path| Some((*path, root.open_at(path, OFlag::O_PATH).ok()?)))
 }
 
-/// Covers what tells or changes too much of the machine.
+/// Masks the paths that would expose or control too much of the machine.
 fn hide(root: &Root) -> Result<()> {
     let mut empty: Option<Tree> = None;
     for (path, mount_point) in present(root, &MASKED) {
@@ -236,12 +236,12 @@ fn hide(root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Lets nothing be written to what sets up the machine.
+/// Makes the paths that configure the kernel read-only.
 fn freeze(root: &Root) -> Result<()> {
     for (path, mount_point) in present(root, &READ_ONLY) {
         let frozen = Tree::copy_of(&mount_point)
             .and_then(|copy| restrict(&copy, MOUNT_ATTR_RDONLY, Reach::Below).and_then(|()| copy.attach(mount_point)));
-        frozen.context(|| format!("keeping the container from writing to {path}"))?;
+        frozen.context(|| format!("making {path} read-only in the container"))?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Finding the program and becoming it, with the words of Docker where that fails.
+//! Finds and executes a container's program. The error messages match Docker's.
 
 use std::convert::Infallible;
 use std::ffi::CString;
@@ -16,36 +16,36 @@ use crate::plan::Plan;
 use crate::program::Program;
 use crate::seccomp;
 
-/// Lets this process go on as the program. Returns only if that fails.
+/// Replaces the current process with the program. Returns only on failure.
 pub(super) fn become_it(plan: &Plan, program: &Program, path: &CString) -> Result<Infallible> {
     super::die_with_shim();
-    // What the shim set for itself must not leak: blocked signals, and Rust's ignored SIGPIPE; nor what the daemon was started
-    // with.
+    // Reset the signal state, so that the program doesn't inherit the shim's blocked signals, Rust's ignored SIGPIPE,
+    // or anything that the daemon inherited.
     let _ = SigSet::all().thread_unblock();
     default_signals();
-    // Only who may gain no privileges can be filtered without being an administrator.
+    // Without `CAP_SYS_ADMIN`, installing a seccomp filter requires `no_new_privs`.
     if program.no_new_privileges && !plan.seccomp_unconfined {
         seccomp::confine(program.caps)
-            .map_err(|error| Error::internal(format!("filtering the container's system calls: {error}")))?;
+            .map_err(|error| Error::internal(format!("installing the container's seccomp filter: {error}")))?;
     }
     let texts = |all: &[String]| -> Vec<CString> { all.iter().filter_map(|text| CString::new(&**text).ok()).collect() };
     let Err(errno) = execve(path, &texts(&program.args), &texts(&program.env));
     Err(refusal(program.args.first().map_or("", |name| name), errno))
 }
 
-// By the bare system call: the C library keeps two signals to itself, and a parent may have ignored those too.
+// Use the raw system call, because the C library reserves two signals and a parent may have ignored those too.
 fn default_signals() {
     let default_action = [0usize; 4];
     for n in 1..=64 {
-        // SAFETY: the kernel reads a sigaction of four words, all zero, which is the default action; the mask has eight bytes.
-        // Signals that cannot be changed give an error, which is right.
+        // SAFETY: the kernel reads a four-word `sigaction`, and all zeros means the default action. The mask is eight
+        // bytes. The call fails harmlessly for signals that can't be changed.
         unsafe {
             libc::syscall(libc::SYS_rt_sigaction, n, default_action.as_ptr(), std::ptr::null_mut::<usize>(), 8);
         }
     }
 }
 
-/// Looks where a shell would, as the user and in the directory that the program will have.
+/// Searches `PATH` for the program like a shell. Call this as the program's user and in its working directory.
 pub(super) fn find(program: &Program) -> Result<CString> {
     let name = program.args.first().map_or("", |name| name);
     let found =
@@ -92,7 +92,7 @@ fn refusal(name: &str, errno: Errno) -> Error {
     Error::new(kind, format!("exec: \"{name}\": {}", words(errno)))
 }
 
-/// Go's words for what went wrong, which Docker shows.
+/// Returns Go's description of an errno, which is what Docker shows.
 pub(super) fn words(errno: Errno) -> &'static str {
     match errno {
         Errno::ENOENT => "no such file or directory",

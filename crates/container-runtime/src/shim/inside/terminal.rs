@@ -1,4 +1,4 @@
-//! A terminal of the container's own. Leaves out what goes through it: see [`process`](crate::shim::process).
+//! Allocates a pseudo-terminal in the container. Its I/O is handled in [`process`](crate::shim::process).
 
 use std::os::fd::{AsRawFd, OwnedFd};
 
@@ -12,40 +12,40 @@ use crate::error::{Context, Result};
 use crate::rootfs::Root;
 use crate::shim::process::set_size;
 
-/// Both of its sides.
+/// Both ends of a pseudo-terminal.
 pub(super) struct Terminal {
-    /// The shim's.
+    /// The master, which is sent to the shim.
     pub outer: OwnedFd,
-    /// That of the container's process.
+    /// The slave, which the container's process uses.
     pub inner: OwnedFd,
 }
 
 impl Terminal {
-    /// Opens a new one in the container's /dev/pts. It has its size before anybody looks.
+    /// Opens a terminal in the container's `/dev/pts`. The size is set before the program can query it.
     pub(super) fn open(root: &Root, size: Option<(u16, u16)>) -> Result<Self> {
         let what = || "opening a terminal in the container".to_owned();
         let flags = OFlag::O_RDWR | OFlag::O_NOCTTY;
         let outer = root.open_at("/dev/pts/ptmx", flags).context(what)?;
         let unlocked: libc::c_int = 0;
-        // SAFETY: the number lives through the call.
+        // SAFETY: `unlocked` outlives the call.
         let done = unsafe { libc::ioctl(outer.as_raw_fd(), libc::TIOCSPTLCK as _, &raw const unlocked) };
         Errno::result(done).context(what)?;
         let flags = (flags | OFlag::O_CLOEXEC).bits();
-        // SAFETY: a call without pointers.
+        // SAFETY: this call takes no pointers.
         let inner = unsafe { libc::ioctl(outer.as_raw_fd(), libc::TIOCGPTPEER as _, flags) };
         let inner = descriptor::made(inner.into()).context(what)?;
         if let Some((ws_row, ws_col)) = size {
             let size = Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
-            // SAFETY: the size lives through the call.
+            // SAFETY: `size` outlives the call.
             unsafe { set_size(outer.as_raw_fd(), &size) }.context(what)?;
         }
         Ok(Self { outer, inner })
     }
 
-    /// Makes it the terminal of this process, which leads a session.
+    /// Makes this the controlling terminal of the current process, which must be a session leader.
     pub(super) fn control(&self) -> Result<()> {
-        // SAFETY: a call without pointers.
+        // SAFETY: this call takes no pointers.
         let taken = unsafe { libc::ioctl(self.inner.as_raw_fd(), libc::TIOCSCTTY as _, 0) };
-        Errno::result(taken).map(drop).context(|| "taking the terminal".into())
+        Errno::result(taken).map(drop).context(|| "setting the controlling terminal".into())
     }
 }

@@ -51,7 +51,7 @@ pub async fn curl_fetches_from_the_web_server_and_ends_with_curls_codes(lab: Lab
         (7, "curl: (7) Failed to connect to localhost port 81: Connection refused\n".into())
     );
     assert_eq!(run("curl nowhere.").await, (6, "curl: (6) Could not resolve host: nowhere.\n".into()));
-    // by datagrams as well
+    // The server also answers over UDP.
     let (code, out) = run("echo | nc -u -W 1 127.0.0.1 80").await;
     assert!(code == 0 && out.contains("client: 127.0.0.1\n") && out.contains("version: 2.0\n"), "{code} {out}");
     assert_eq!(
@@ -90,10 +90,10 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
     assert!(lines[6].starts_with("round-trip min/avg/max = "), "{out}");
     let (code, out) = lab.sh("ping -q -c 1 localhost").await;
     assert!(code == 0 && !out.contains("64 bytes"), "{out}");
-    // no default route leads out of this container
+    // This container has no default route.
     assert_eq!(lab.sh("ping -c 1 192.0.2.1 2>&1 | tail -n 1").await.1, "ping: sendto: Network is unreachable\n");
     assert_eq!(lab.sh("ping -c 1 nowhere.").await, (1, "ping: bad address 'nowhere.'\n".into()));
-    // stopped, it sums up; also as the first process
+    // `ping` prints its summary when it is stopped, even as PID 1.
     let id =
         lab.create(ContainerConfig { cmd: Some(["ping", "127.0.0.1"].map(String::from).to_vec()), ..sh("") }).await;
     lab.runtime.start(&id).await.unwrap();
@@ -110,7 +110,7 @@ pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: 
     c.cap_drop = vec!["NET_RAW".into()];
     let (code, out) = lab.run(c).await;
     match lab.rootless {
-        // the range of groups that may ping cannot be set without root
+        // `ping_group_range` can't be set without root.
         true => assert_eq!((code, out.as_str()), (1, "ping: cannot open a socket for ICMP: Permission denied\n")),
         false => assert!(code == 0 && out.contains("64 bytes from 127.0.0.1: seq=0 time="), "{code} {out}"),
     }
@@ -128,7 +128,7 @@ pub async fn nslookup_tells_when_nobody_answers(lab: Lab) -> Lab {
             "Server:\t\t{server}\nAddress:\t{server}:53\n\n;; connection timed out; no servers could be reached\n\n"
         )
     };
-    assert_eq!(code, 0, "that of head");
+    assert_eq!(code, 0, "the exit code comes from head");
     let expected =
         timed_out("127.0.0.7") + &timed_out("127.0.0.1") + "nslookup: no type 'mx' here\nnslookup: 'a..b' is no name\n";
     assert_eq!(out, expected);

@@ -1,4 +1,4 @@
-//! A container's files from outside: copied in and out, compared, exported; and that none of it leads out.
+//! Tests for copying, diffing and exporting a container's files, and that none of these escapes the container.
 
 use std::io::Cursor;
 
@@ -8,7 +8,7 @@ use container_runtime::*;
 use crate::archives::Tar;
 use crate::support::*;
 
-/// Names and contents of what a path packs.
+/// Archives a path and returns the name and contents of each entry.
 async fn packed(lab: &Lab, id: &ContainerId, path: &str) -> Result<Vec<(String, String)>> {
     let (_, pieces) = within(lab.runtime.read_path(id, path)).await?;
     unpacked(pieces).await
@@ -57,7 +57,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     lab
 }
 
-/// The daemon's own files, as seen by a container that knows where they are.
+/// The container knows the path of one of the daemon's files and tries to reach it through links.
 pub async fn nothing_in_a_container_leads_a_copy_outside(lab: Lab) -> Lab {
     let secret = lab.dir.join("secret");
     std::fs::write(&secret, "daemon's").unwrap();
@@ -82,7 +82,7 @@ pub async fn nothing_in_a_container_leads_a_copy_outside(lab: Lab) -> Lab {
         let _ = put(&lab, &id, "/srv", hostile.end()).await;
     }
     assert_eq!(std::fs::read_to_string(&secret).unwrap(), "daemon's");
-    // neither waits for somebody at the other end
+    // Archiving must not block on the FIFO or read from the device.
     let all = packed(&lab, &id, "/srv").await.unwrap();
     assert!(all.contains(&one("srv/pipe", "")) && all.iter().all(|(_, text)| !text.contains("daemon's")), "{all:?}");
     lab
@@ -133,7 +133,7 @@ pub async fn changes_are_what_the_container_did_and_not_what_the_engine_made(lab
     lab
 }
 
-/// What a program in the container may do with them is up to the kernel; the daemon could do more.
+/// The kernel restricts what the container can do with these files, but a copy would use the daemon's privileges.
 pub async fn the_kernels_files_are_neither_read_nor_written_by_a_copy(lab: Lab) -> Lab {
     let mounts = vec![Mount { target: "/k".into(), read_only: false, source: MountSource::Bind("/proc".into()) }];
     let id = lab.create(sh("sleep 1000").tap(|c| c.mounts = mounts)).await;
@@ -145,7 +145,7 @@ pub async fn the_kernels_files_are_neither_read_nor_written_by_a_copy(lab: Lab) 
         assert_eq!(packed(&lab, &id, "/k/version").await.unwrap_err().kind, Kind::NotFound);
         for (path, name) in [("/", "k/sys/x"), ("/k", "x"), ("/k/sys", "x")] {
             let refused = put(&lab, &id, path, Tar::default().file(name, "x").end()).await.unwrap_err();
-            assert!(refused.message.contains("none of the container's files"), "{path}: {refused}");
+            assert!(refused.message.contains("kernel pseudo-filesystem"), "{path}: {refused}");
         }
     }
     lab

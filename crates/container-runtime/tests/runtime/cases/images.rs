@@ -1,4 +1,4 @@
-//! Images: what loads, what is refused, what is found and removed.
+//! Tests for loading, rejecting, finding and removing images.
 
 use container_runtime::config::*;
 use container_runtime::*;
@@ -124,7 +124,7 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
         assert_eq!(listing(&lab), before, "{name}");
     }
     assert!(!outside.exists());
-    // A link that leads out is harmless: it is resolved inside the layer.
+    // A symlink that points outside is harmless, because it is resolved inside the layer.
     let target = format!("/../../../../../..{}", lab.dir.display());
     if target.len() < 100 {
         let sly = docker(Tar::default().dir(&lab.dir.to_str().unwrap()[1..]).link("l", &target).file("l/outside", "x"));
@@ -147,7 +147,7 @@ pub async fn an_archive_cut_anywhere_is_refused(lab: Lab) -> Lab {
     let whole =
         archives::docker("cut:1", &[Tar::default().file("f", "content").end()], serde_json::json!({"Cmd": ["true"]}));
     let before = listing(&lab);
-    // The last 1024 bytes are the end marks; everything the image needs lies before them.
+    // The last 1024 bytes are the end-of-archive marker, which isn't needed to load the image.
     for cut in (0..whole.len() - 1024).step_by(173).chain([whole.len() - 1025]) {
         let part = whole[..cut].to_vec();
         assert!(lab.runtime.load_images(std::io::Cursor::new(part)).await.is_err(), "cut at {cut} of {}", whole.len());
@@ -182,7 +182,7 @@ pub async fn an_image_in_use_is_not_removed_unless_forced(lab: Lab) -> Lab {
     lab
 }
 
-/// Whatever bytes are changed: an error or a whole image, never a panic, never a part.
+/// Random corruption must produce an error or a complete image, never a panic or a partial image.
 pub async fn archives_changed_at_random_load_whole_or_not_at_all(lab: Lab) -> Lab {
     use proptest::strategy::{Strategy, ValueTree};
     let settings = serde_json::json!({"Cmd": ["true"]});
@@ -234,7 +234,7 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
         std::io::Read::read_to_end(&mut lab.runtime.images().layer_archive(&kept.diff_id).unwrap(), &mut back).unwrap();
         assert!(back == *sent);
     }
-    // A repository alone means all its tags, an id none.
+    // A bare repository saves all its tags, and an ID saves none.
     for (name, names) in
         [("team/app", vec!["team/app:1", "team/app:2"]), ("team/app:2", vec!["team/app:2"]), (&id, vec![])]
     {
@@ -253,7 +253,7 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     lab
 }
 
-/// Also one that somebody has built upon it, and by its content alone: no label, name or author makes an image ours.
+/// The same holds for images built on top of one. They are recognised by content alone, not by label, name or author.
 pub async fn a_built_in_image_still_runs_when_it_comes_back_from_an_archive(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();

@@ -1,4 +1,4 @@
-//! What must hold for containers, with and without root.
+//! The container test cases, which run both with and without root.
 
 mod commands;
 mod files;

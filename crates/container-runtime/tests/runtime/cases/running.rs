@@ -1,4 +1,4 @@
-//! How a container is set up, and what it may do.
+//! Tests for container setup and isolation.
 
 use container_runtime::config::*;
 use container_runtime::*;
@@ -33,7 +33,7 @@ pub async fn a_container_has_dockers_capabilities_and_masked_paths_and_cannot_ga
     assert!(out.contains("CapEff:\t00000000a80425fb") && out.contains("CapBnd:\t00000000a80425fb"), "{out}");
     assert!(out.contains("NoNewPrivs:\t1"), "{out}");
     assert!(out.contains("\n0\n") && !out.contains("written"), "{out}");
-    // SIGPIPE and the signals that the shim blocks are as a program expects them.
+    // The program must not inherit the ignored SIGPIPE or the shim's blocked signals.
     let (_, out) = lab.sh("grep -E 'SigBlk|SigIgn' /proc/self/status").await;
     assert!(out.contains("SigBlk:\t0000000000000000") && out.contains("SigIgn:\t0000000000000000"), "{out}");
     let mut c = sh("grep CapEff /proc/self/status");
@@ -45,12 +45,12 @@ pub async fn a_container_has_dockers_capabilities_and_masked_paths_and_cannot_ga
 pub async fn between_set_up_and_start_the_network_namespace_exists_and_nothing_runs(lab: Lab) -> Lab {
     let id = lab.create(sh("cat /proc/net/dev")).await;
     let pid = lab.runtime.set_up(&id).await.unwrap();
-    assert_eq!(lab.runtime.set_up(&id).await.unwrap(), pid, "twice is harmless");
+    assert_eq!(lab.runtime.set_up(&id).await.unwrap(), pid, "set_up is idempotent");
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.status, Status::SetUp);
     let ns = |p: String| std::fs::read_link(format!("/proc/{p}/ns/net")).unwrap();
     assert_ne!(ns(pid.to_string()), ns("self".into()));
     assert_eq!(lab.log(&id).await, "");
-    // A container that is set up survives the daemon, and can be given up.
+    // A container that is set up survives a daemon restart, and can be stopped without being started.
     let lab = lab.restart().await;
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.status, Status::SetUp);
     lab.runtime.stop(&id, None, None).await.unwrap();
@@ -97,7 +97,7 @@ pub async fn limits_are_enforced_as_root_and_accepted_without(lab: Lab) -> Lab {
     lab
 }
 
-/// A shell takes one of the two processes that are allowed, and the forks on its way take none.
+/// The limit is two processes and the main command uses one, so the intermediate forks must not count.
 pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
     let mut c = sh("exec sleep 1000");
     c.resources.pids = Some(2);
@@ -117,9 +117,9 @@ pub async fn a_device_file_that_a_container_makes_opens_nothing(lab: Lab) -> Lab
     std::fs::create_dir(&bound).unwrap();
     c.mounts = vec![Mount { target: "/bound".into(), read_only: false, source: MountSource::Bind(bound) }];
     let (_, out) = lab.run(c.clone()).await;
-    // what two streams say comes in any order
+    // The order of stdout and stderr is not defined.
     assert!(out.contains("given\n") && !out.contains("opened"), "{out}");
-    // a privileged one may, where its user is the machine's root
+    // A privileged container can open its own device nodes, but only with real root.
     c.privileged = true;
     c.cmd = sh("mknod /own c 1 3 && cat /own && echo opened").cmd;
     assert_eq!(lab.run(c).await.1.contains("opened"), !lab.rootless);
@@ -155,7 +155,7 @@ pub async fn binds_volumes_and_tmpfs_appear_and_read_only_holds(lab: Lab) -> Lab
     assert!(!host.join("g").exists());
     assert_eq!(std::fs::read_to_string(volume.join("h")).unwrap(), "data\n");
 
-    // An empty volume is filled from the image; one with content is left as it is.
+    // An empty volume is populated from the image.
     let fresh = lab.dir.join("fresh");
     std::fs::create_dir(&fresh).unwrap();
     let over = |path: std::path::PathBuf| {

@@ -43,7 +43,7 @@ pub async fn an_exec_has_its_own_output_status_input_and_terminal(lab: Lab) -> L
     let e = lab.runtime.exec_start(&lab.runtime.exec_create(&id, config).unwrap()).await.unwrap_err();
     assert_eq!(e.message, "chdir to cwd (\"/nope\") set in config.json failed: no such file or directory");
 
-    // An exec whose client leaves goes on, and its end is told.
+    // An exec keeps running after its client disconnects, and its exit is still reported.
     let mut events = lab.events.subscribe();
     let args = ["/bin/sh", "-c", "sleep 0.2; exit 9"].map(String::from).to_vec();
     let exec = lab.runtime.exec_create(&id, ExecConfig { args, ..Default::default() }).unwrap();
@@ -60,7 +60,7 @@ pub async fn an_exec_of_ten_megabytes_loses_nothing(lab: Lab) -> Lab {
     let args = ["/bin/sh", "-c", "head -c 10000000 /dev/zero"].map(String::from).to_vec();
     let exec = lab.runtime.exec_create(&id, ExecConfig { args, ..Default::default() }).unwrap();
     let mut streams = lab.runtime.exec_start(&exec).await.unwrap();
-    // A slow beginning fills every buffer on the way.
+    // Delay reading, so that every buffer along the way fills up.
     tokio::time::sleep(Duration::from_millis(200)).await;
     let mut total = 0;
     loop {
@@ -110,7 +110,7 @@ pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
     let id = lab.create(sh(lines).tap(|c| c.open_stdin = true)).await;
     lab.runtime.start(&id).await.unwrap();
     let follow = lab.runtime.logs(&id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
-    // Two streams have no common order: what is to be last is said once the other one has come.
+    // Stdout and stderr aren't ordered, so wait for the stderr line before triggering the last line.
     lab.until_log(&id, "bad").await;
     let streams = lab.runtime.attach(&id, true, false, false).await.unwrap();
     streams.input.send(Input::Data(Bytes::from_static(b"go\n"))).await.unwrap();

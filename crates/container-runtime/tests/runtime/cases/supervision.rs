@@ -1,4 +1,4 @@
-//! What is watched over: ends, restarts of the daemon, health, events, processes.
+//! Tests for supervision: exits, daemon restarts, health checks, events and processes.
 
 use std::time::{Duration, Instant};
 
@@ -40,7 +40,7 @@ pub async fn a_restarted_daemon_finds_running_and_finished_containers(lab: Lab) 
     let pid = lab.runtime.pid(&running).unwrap();
     let Lab { runtime, dir, rootless, .. } = lab;
     drop(runtime);
-    // This one ends while no daemon looks.
+    // The `short` container exits while no daemon is running.
     let gone = dir.join("containers").join(short.as_str()).join("exit.state");
     for _ in 0..500 {
         if gone.exists() {
@@ -150,7 +150,7 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
     let id = lab.create(c).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
-    // The orphan ends now. Until it is reaped it has its number, alive or not.
+    // The orphan exits now, but it stays in `/proc` as a zombie until it is reaped.
     let orphans = "cat /proc/[0-9]*/stat 2>/dev/null | grep -c '(echo)'";
     within(async { while lab.exec(&id, orphans).await.1.trim() != "0" {} }).await;
     lab.runtime.stop(&id, None, None).await.unwrap();
@@ -158,14 +158,14 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
     lab
 }
 
-/// The harness finds the control group that is left: whoever begins an exec makes the group anew if it is gone.
+/// The harness checks for a leftover cgroup, which would appear if a late exec recreated it after its removal.
 pub async fn an_exec_that_begins_while_the_container_ends_leaves_nothing_behind(lab: Lab) -> Lab {
     for _ in 0..10 {
         let id = lab.create(sh("sleep 1000")).await;
         lab.runtime.start(&id).await.unwrap();
         let begin = async || {
             let exec = lab.runtime.exec_create(&id, ExecConfig { args: vec!["true".into()], ..Default::default() });
-            // it may come too late
+            // The container may already be gone.
             if let Ok(exec) = exec {
                 let _ = lab.runtime.exec_start(&exec).await;
             }
@@ -197,7 +197,7 @@ pub async fn top_and_stats_see_all_processes(lab: Lab) -> Lab {
     lab
 }
 
-/// Figures, not a test: `cargo test -p container-runtime --test runtime -- measure`.
+/// A benchmark rather than a test. Run it with `cargo test -p container-runtime --test runtime -- measure`.
 pub async fn measure(lab: Lab) -> Lab {
     let mut times: Vec<[Duration; 4]> = Vec::new();
     let mut shims = Vec::new();
@@ -231,8 +231,8 @@ pub async fn measure(lab: Lab) -> Lab {
 }
 
 pub async fn many_containers_start_and_end_at_once(lab: Lab) -> Lab {
-    // As a node's first they make the control group above theirs together: one may find it as another has just made it, without
-    // any processor.
+    // A node's first containers race to create the parent cgroup. Simulate one that has just been created and has no
+    // CPUs yet.
     let _ = std::fs::create_dir_all(std::path::Path::new("/sys/fs/cgroup/cpuset").join(group_of(&lab.dir)));
     let mut all = tokio::task::JoinSet::new();
     for i in 0..15 {
@@ -266,7 +266,7 @@ pub async fn the_slow_web_server_is_starting_first_and_healthy_later(lab: Lab) -
     let state = within(state.wait_for(decided)).await.unwrap().clone();
     let health = state.health.unwrap();
     assert_eq!(health.status, HealthStatus::Healthy);
-    assert!(health.log[0].exit_code != 0, "the first probe came before it listened: {health:?}");
+    assert!(health.log[0].exit_code != 0, "the first probe should run before the server listens: {health:?}");
     lab
 }
 
@@ -278,12 +278,12 @@ pub async fn a_paused_container_stands_still_until_it_goes_on_or_is_stopped(lab:
     lab.runtime.pause(&id).await.unwrap();
     assert!(lab.runtime.pause(&id).await.unwrap_err().message.ends_with("is already paused"));
     let lab = lab.restart().await;
-    assert!(lab.runtime.inspect(&id).unwrap().state.paused, "a daemon that comes back knows");
+    assert!(lab.runtime.inspect(&id).unwrap().state.paused, "the paused state survives a daemon restart");
     let spent = || lab.runtime.top(&id).unwrap().iter().map(|one| one.cpu_ticks).sum::<u64>();
     let before = spent();
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(100) {
-        // leaves no doubt that the processor was to be had
+        // Yield, so that the container would get CPU time if it weren't paused.
         std::thread::yield_now();
     }
     assert_eq!(spent(), before);
