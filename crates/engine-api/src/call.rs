@@ -1,4 +1,4 @@
-//! One request as the handlers see it: the node, the query, the body within its limit.
+//! A request as the handlers see it, with helpers for reading its query and its size-limited body.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,30 +19,30 @@ use swarm_types::{Object, Version};
 use crate::Api;
 use crate::reply::{ApiError, Result};
 
-/// One request.
+/// An API request.
 pub(crate) struct Call {
-    /// The node.
+    /// The API's shared state.
     pub api: Arc<Api>,
-    /// Method, headers, extensions.
+    /// The method, URI, headers and extensions.
     pub parts: Parts,
-    /// The version that the client speaks.
+    /// The client's API version.
     pub version: ApiVersion,
-    /// The body, until taken.
+    /// The request body, which can be taken once.
     pub body: Body,
 }
 
-/// Longest rest of a body that is read for a request that was refused, and how long that may take.
+/// The maximum number of bytes drained from the body of a rejected request. The timeout below applies too.
 const REST: usize = 16 << 20;
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A request's body, for whoever takes it first.
+/// A shared request body that can be taken once.
 #[derive(Clone)]
 pub(crate) struct Body(Arc<Mutex<Option<Sent>>>);
 
-/// What a client sends, as it comes.
+/// A streaming request body.
 pub(crate) type Sent = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Why a body broke off, as servers tell it.
+/// The error type of an HTTP server's request body.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 impl Body {
@@ -50,13 +50,13 @@ impl Body {
         Self(Arc::new(Mutex::new(Some(body.map_err(io::Error::other).boxed_unsync()))))
     }
 
-    /// The body; `None` when it was taken.
+    /// Takes the body. Returns `None` if it has already been taken.
     pub fn take(&self) -> Option<Sent> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Reads the rest of a refused request. Answering before its end closes the connection, and many clients then report a broken
-    /// pipe instead of the refusal.
+    /// Drains the body of a rejected request. Responding earlier would close the connection, and many clients then
+    /// report a broken pipe instead of the error.
     pub async fn skip(&self) {
         let Some(body) = self.take() else { return };
         let _ = tokio::time::timeout(PATIENCE, Limited::new(body, REST).collect()).await;
@@ -64,12 +64,12 @@ impl Body {
 }
 
 impl Call {
-    /// The query parameters.
+    /// Parses the query parameters.
     pub fn query<Q: QueryParams>(&self) -> Result<Q> {
         Ok(Q::from_query(self.parts.uri.query().unwrap_or(""))?)
     }
 
-    /// The body as JSON; refuses other content types, an empty body, and more than the limit.
+    /// Parses the body as JSON. Fails if it is empty, too large or has another content type.
     pub async fn json(&mut self) -> Result<Value> {
         match self.opt_json().await? {
             Some(value) => Ok(value),
@@ -77,7 +77,7 @@ impl Call {
         }
     }
 
-    /// The body as JSON, if there is any.
+    /// Parses the body as JSON. Returns `None` if it is empty.
     pub async fn opt_json(&mut self) -> Result<Option<Value>> {
         let bytes = self.bytes(limits::MAX_JSON_BODY).await?;
         if bytes.iter().all(u8::is_ascii_whitespace) {
@@ -96,7 +96,7 @@ impl Call {
         })
     }
 
-    /// The body's bytes, at most `limit` of them.
+    /// Reads the body, failing if it is longer than `limit` bytes.
     pub async fn bytes(&mut self, limit: usize) -> Result<Bytes> {
         let Some(body) = self.body.take() else { return Ok(Bytes::new()) };
         match Limited::new(body, limit).collect().await {
@@ -105,16 +105,16 @@ impl Call {
                 http::StatusCode::PAYLOAD_TOO_LARGE,
                 format!("request body is larger than {limit} bytes"),
             )),
-            Err(error) => Err(ApiError::bad_request(format!("reading the request body: {error}"))),
+            Err(error) => Err(ApiError::bad_request(format!("failed to read the request body: {error}"))),
         }
     }
 
-    /// Asks the managers.
+    /// Sends a control API request to the managers.
     pub async fn control(&self, request: ControlRequest) -> Result<ControlResponse> {
         Ok(self.api.swarm.control(request).await?)
     }
 
-    /// Asks the managers for one object.
+    /// Sends a request that returns one object.
     pub async fn object(&self, request: ControlRequest) -> Result<Object> {
         match self.control(request).await? {
             ControlResponse::Object(object) => Ok(object),
@@ -122,7 +122,7 @@ impl Call {
         }
     }
 
-    /// Asks the managers for objects.
+    /// Sends a request that returns a list of objects.
     pub async fn objects(&self, request: ControlRequest) -> Result<Vec<Object>> {
         match self.control(request).await? {
             ControlResponse::Objects(objects) => Ok(objects),
@@ -130,7 +130,7 @@ impl Call {
         }
     }
 
-    /// Asks the managers to create something: its id and the warnings.
+    /// Sends a request that creates an object. Returns its ID and any warnings.
     pub async fn create(&self, request: ControlRequest) -> Result<(String, Vec<String>)> {
         match self.control(request).await? {
             ControlResponse::Created { id, warnings } => Ok((bare_id(&id), warnings)),
@@ -139,7 +139,7 @@ impl Call {
     }
 }
 
-/// An id's digits alone.
+/// Returns an ID as a string, without its object kind.
 fn bare_id(id: &swarm_types::ObjectId) -> String {
     use swarm_types::ObjectId;
     match id {
@@ -153,13 +153,13 @@ fn bare_id(id: &swarm_types::ObjectId) -> String {
     }
 }
 
-/// The managers answered something else than was asked: a mistake in this program, worth a line in the log.
+/// Logs and returns the error for a response of the wrong type, which indicates a bug.
 pub(crate) fn unexpected(response: &ControlResponse) -> ApiError {
-    tracing::error!(?response, "an answer of another kind than the question");
-    ApiError::new(http::StatusCode::INTERNAL_SERVER_ERROR, "the managers gave an unexpected answer")
+    tracing::error!(?response, "the manager's response does not match the request");
+    ApiError::new(http::StatusCode::INTERNAL_SERVER_ERROR, "the managers returned an unexpected response")
 }
 
-/// The version that an update is based on, which it must name.
+/// Returns the object version that an update must specify, or Docker's error if it is missing.
 pub(crate) fn required_version(version: Option<u64>, raw: &str, noun: &str) -> Result<Version> {
     match version {
         Some(version) => Ok(Version(version)),
@@ -169,7 +169,7 @@ pub(crate) fn required_version(version: Option<u64>, raw: &str, noun: &str) -> R
     }
 }
 
-/// Does what reads or counts many files elsewhere than on the event loop, which has heartbeats to send.
+/// Runs file-heavy work on a blocking thread, so that it doesn't delay the event loop's heartbeats.
 pub(crate) async fn blocking<T, E>(work: impl FnOnce() -> std::result::Result<T, E> + Send + 'static) -> Result<T>
 where
     T: Send + 'static,

@@ -1,12 +1,12 @@
-//! The Docker Engine HTTP API of one node, for any Docker client: a function from request to response.
+//! A node's Docker Engine HTTP API, implemented as a function from request to response.
 //!
-//! [`answer`] finds a request's handler (`route`); `handlers` has a file for each noun of the API. They read and write its JSON by
-//! way of [`convert`], and ask two sides: the swarm's, which is the trait [`Swarm`], and the containers', which is the [`Engine`].
-//! `reply` makes answers of results, and HTTP statuses of errors.
+//! [`answer`] routes a request to its handler. The handlers convert JSON with [`convert`] and call two backends: the
+//! [`Swarm`] trait for swarm objects and the [`Engine`] for containers. The `reply` module builds responses and maps
+//! errors to HTTP statuses.
 //!
-//! Left out: whatever happens behind the two sides, and the sockets that requests come by.
+//! This crate doesn't implement the backends or listen on sockets.
 
-// One JSON literal of a container has more fields than the default allows.
+// A container's `json!` literal has more fields than the default limit allows.
 #![recursion_limit = "256"]
 
 mod call;
@@ -35,22 +35,23 @@ pub use route::answer;
 pub use swarm_gossip::view::NetworkStatus;
 pub use swarm_side::{Asked, Swarm};
 
-/// All that the routes use.
+/// The state shared by all handlers.
 pub struct Api {
-    /// The swarm's side.
+    /// The swarm backend.
     swarm: Arc<dyn Swarm>,
-    /// The containers' side.
+    /// The container backend.
     engine: Engine,
-    /// The node's host name.
+    /// The node's hostname.
     hostname: String,
-    /// Where the node keeps its state, as `docker info` shows it.
+    /// The node's state directory, as shown by `docker info`.
     data_root: PathBuf,
-    /// The inputs of running execs, by which their terminals are resized.
+    /// The input channels of running execs, used to resize their terminals.
     exec_inputs: Mutex<BTreeMap<String, WeakSender<Input>>>,
 }
 
 impl Api {
-    /// The API of a node. Also begins to tell the swarm's changes among the node's events, hence within a runtime.
+    /// Creates a node's API. This must be called within a Tokio runtime, because it spawns a task that publishes swarm
+    /// events.
     pub fn new(
         swarm: Arc<dyn Swarm>,
         engine: Engine,
@@ -72,7 +73,7 @@ impl Api {
         let input =
             self.exec_inputs.lock().unwrap_or_else(PoisonError::into_inner).get(id).and_then(WeakSender::upgrade);
         if let Some(input) = input {
-            // one that has just ended needs no size
+            // The exec may have just exited, in which case there is nothing to resize.
             let _ = input.send(Input::Resize { height, width }).await;
         }
     }

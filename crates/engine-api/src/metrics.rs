@@ -1,6 +1,6 @@
-//! What there is to count on a node, as Prometheus reads it, at `metrics-addr`. The names are Docker's.
+//! The node's Prometheus metrics, served on `metrics-addr` under Docker's metric names.
 //!
-//! Left out of what Docker tells: how long raft and its store take, image builds, and all about the Go runtime.
+//! Docker's metrics for Raft and store latency, image builds and the Go runtime aren't provided.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use crate::{Api, reply};
 /// A node's metrics.
 pub struct Metrics {
     api: Arc<Api>,
-    /// How long containers took to be made, started and removed.
+    /// The latency of creating, starting and removing containers.
     actions: HistogramVec,
 }
 
 impl Metrics {
-    /// Those of the node that this API speaks for; begins to measure. Fails only by a mistake in this file.
+    /// Starts collecting metrics for the node behind `api`. An error indicates a bug in the metric definitions.
     pub fn of(api: &Arc<Api>) -> Result<Self> {
         let actions = actions()?;
         let clock = actions.clone();
@@ -29,7 +29,7 @@ impl Metrics {
         Ok(Self { api: api.clone(), actions })
     }
 
-    /// Answers a request for this path.
+    /// Returns the response to a request for `path`.
     pub async fn answer(&self, path: &str) -> reply::Answer {
         if path != "/metrics" {
             return reply::plain(StatusCode::NOT_FOUND, "404 page not found\n");
@@ -53,7 +53,7 @@ fn actions() -> Result<HistogramVec> {
     Ok(actions)
 }
 
-/// Collects values under their names.
+/// A registry with helpers for recording the values of one scrape.
 struct Told(Registry);
 
 impl Told {
@@ -63,7 +63,7 @@ impl Told {
         self.0.register(Box::new(gauge))
     }
 
-    /// Something that only grows.
+    /// Records a counter.
     fn total(&self, name: &str, help: &str, value: f64) -> Result<()> {
         let counter = Counter::new(name, help)?;
         counter.inc_by(value);
@@ -82,7 +82,7 @@ impl Told {
         self.0.register(Box::new(gauges))
     }
 
-    /// Something that only says who this is.
+    /// Records an info metric, which has the value 1 and carries its data in labels.
     fn info(&self, name: &str, help: &str, labels: &[(&str, &str)]) -> Result<()> {
         let (names, values): (Vec<&str>, Vec<&str>) = labels.iter().copied().unzip();
         let gauge = GaugeVec::new(Opts::new(name, help), &names)?;
@@ -175,13 +175,14 @@ async fn swarm(told: &Told, api: &Api) -> Result<()> {
     told.each("swarm_manager_tasks_total", "The number of tasks in the cluster object store", "state", tasks)
 }
 
-/// Of the daemon itself, as every Prometheus client tells it.
+/// Records the standard process metrics that Prometheus client libraries export.
 fn process(told: &Told) -> Result<()> {
-    // proc_pid_stat(5): what follows the name, of which fields 14 and 15 are times and 24 is memory in pages
+    // Parse the fields after the command name (see `proc_pid_stat(5)`). Fields 14 and 15 are CPU times, and field 24 is
+    // the RSS in pages.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);
-    // SAFETY: plain questions to the C library, without arguments that could be wrong.
+    // SAFETY: `sysconf` has no preconditions, and the arguments are constants.
     let (ticks, page) = unsafe {
         (nix::libc::sysconf(nix::libc::_SC_CLK_TCK) as f64, nix::libc::sysconf(nix::libc::_SC_PAGESIZE) as f64)
     };

@@ -1,4 +1,4 @@
-//! Answers: bodies, and the one place where an error becomes an HTTP status.
+//! Builds HTTP responses and maps errors to status codes.
 
 use std::io;
 
@@ -20,22 +20,22 @@ use tokio::sync::mpsc;
 
 use crate::convert::InvalidField;
 
-/// The body of an answer. One that fails ends the connection, so that nobody takes the half of it for all.
+/// A response body. An error closes the connection, so that the client can't mistake a partial body for a complete one.
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
-/// An answer.
+/// An HTTP response.
 pub type Answer = Response<Body>;
 
-/// What a handler returns.
+/// The result of a handler.
 pub(crate) type Result<T = Answer> = std::result::Result<T, ApiError>;
 
-/// A refusal: a status and a message in Docker's words.
+/// An error response, with a status and a message worded as in Docker.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct ApiError {
-    /// The status.
+    /// The HTTP status code.
     pub status: StatusCode,
-    /// The message.
+    /// The message for the client.
     pub message: String,
 }
 
@@ -73,7 +73,7 @@ impl ApiError {
 impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
         let status = match error.kind {
-            // swarmkit gives it no code of its own, so Docker takes it for a fault
+            // SwarmKit assigns no gRPC code to this error, so Docker reports it as an internal error.
             ControlErrorKind::Unavailable if error.message == NO_LEADER => StatusCode::INTERNAL_SERVER_ERROR,
             ControlErrorKind::InvalidArgument | ControlErrorKind::FailedPrecondition => StatusCode::BAD_REQUEST,
             ControlErrorKind::NotFound => StatusCode::NOT_FOUND,
@@ -94,7 +94,7 @@ impl From<container_runtime::Error> for ApiError {
             Kind::NotFound => StatusCode::NOT_FOUND,
             Kind::Conflict => StatusCode::CONFLICT,
             Kind::Forbidden => StatusCode::FORBIDDEN,
-            // a program that cannot be run is the request's fault; clients read the message for exit code 126 or 127
+            // A command that can't be run is a client error. Clients derive exit code 126 or 127 from the message.
             Kind::InvalidArgument | Kind::CommandNotFound | Kind::CommandNotExecutable => StatusCode::BAD_REQUEST,
             Kind::Unsupported => StatusCode::NOT_IMPLEMENTED,
             Kind::Corrupt | Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,
@@ -130,46 +130,46 @@ pub(crate) fn with(status: StatusCode, content_type: &'static str, body: Body) -
     answer
 }
 
-/// 200 with JSON.
+/// Returns a 200 response with a JSON body.
 pub(crate) fn json(value: impl Into<Value>) -> Answer {
     json_with(StatusCode::OK, value)
 }
 
-/// JSON with a status.
+/// Returns a JSON response with the given status.
 pub(crate) fn json_with(status: StatusCode, value: impl Into<Value>) -> Answer {
     let mut text = value.into().to_string();
     text.push('\n');
     with(status, "application/json", full(text))
 }
 
-/// 200 with text.
+/// Returns a 200 response with a plain text body.
 pub(crate) fn text(text: &'static str) -> Answer {
     plain(StatusCode::OK, text)
 }
 
-/// Plain text with a status.
+/// Returns a plain text response with the given status.
 pub(crate) fn plain(status: StatusCode, text: impl Into<Bytes>) -> Answer {
     with(status, "text/plain; charset=utf-8", full(text))
 }
 
-/// A status alone.
+/// Returns a response without a body.
 pub(crate) fn empty(status: StatusCode) -> Answer {
     let mut answer = Response::new(full(Bytes::new()));
     *answer.status_mut() = status;
     answer
 }
 
-/// 204.
+/// Returns a 204 response.
 pub(crate) fn no_content() -> Answer {
     empty(StatusCode::NO_CONTENT)
 }
 
-/// 200 with what a stream yields, sent as it comes.
+/// Returns a 200 response that streams `chunks`.
 pub(crate) fn stream(content_type: &'static str, chunks: impl Stream<Item = Bytes> + Send + 'static) -> Answer {
     stream_or_fail(content_type, chunks.map(Ok))
 }
 
-/// The same, of a stream that may break off.
+/// Like `stream`, but an error in the stream closes the connection.
 pub(crate) fn stream_or_fail(
     content_type: &'static str,
     chunks: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
@@ -178,7 +178,7 @@ pub(crate) fn stream_or_fail(
     with(StatusCode::OK, content_type, BodyExt::boxed_unsync(body))
 }
 
-/// 200 with an archive as it is made. One that cannot be made whole breaks the connection.
+/// Returns a 200 response that streams a tar archive. An error closes the connection.
 pub(crate) fn archive<E>(pieces: mpsc::Receiver<std::result::Result<Bytes, E>>) -> Answer
 where
     E: Into<Box<dyn std::error::Error + Send + Sync>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! From a request to its handler: version prefix, path segments, dispatch, common headers.
+//! Routes requests: parses the version prefix and the path, calls the handler, and adds the common headers.
 
 use std::sync::Arc;
 
@@ -18,14 +18,17 @@ use crate::handlers::{
 };
 use crate::reply::{self, Answer, ApiError, Result};
 
-/// Answers one request, whatever it is. For requests that take the connection over (`docker attach`), hyper's `OnUpgrade` must be among
-/// the extensions, as it is with hyper's own server.
+/// Handles one API request.
+///
+/// Requests that hijack the connection, such as `docker attach`, need hyper's `OnUpgrade` in their extensions. hyper's
+/// own server adds it.
 pub fn answer(
     api: Arc<Api>,
     request: Request<impl HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static>,
 ) -> BoxFuture<'static, Answer> {
     let (parts, body) = request.into_parts();
-    // boxed: all handlers' states in one type exceed what the compiler follows, and an idle connection needs none
+    // Box the future. The combined state of all handlers exceeds the compiler's type limits, and idle connections don't
+    // need it.
     whole(api, parts, Body::new(body)).boxed()
 }
 
@@ -60,7 +63,7 @@ async fn dispatch(api: Arc<Api>, parts: Parts, body: Body) -> Result {
     to_handler(call, &method, &segments).await
 }
 
-/// One line for each route, grouped by noun.
+/// Dispatches to the handler. There is one line per route, grouped by resource.
 async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
     let (get, post, delete, head, put) = (
         method == Method::GET,
@@ -184,7 +187,7 @@ async fn to_handler(call: Call, method: &Method, path: &[&str]) -> Result {
     }
 }
 
-/// The segments of a path, percent-decoded. Empty segments in the middle are no page.
+/// Splits a path into percent-decoded segments. Empty segments in the middle are kept.
 fn segments(path: &str) -> Result<Vec<String>> {
     path.trim_start_matches('/').split('/').map(decode).collect()
 }

@@ -1,6 +1,7 @@
-//! What the API asks of the swarm: of the node that it speaks for, and by way of it of the managers.
+//! The interface from the API to the local swarm node and, through it, to the managers.
 //!
-//! A trait, so that the routes know no event loop and no connections between nodes. The containers' side is the engine itself.
+//! It is a trait so that the handlers don't depend on the event loop or on the connections between nodes. For
+//! containers, they use the engine directly.
 
 use std::sync::Arc;
 
@@ -13,44 +14,44 @@ use swarm_types::{
 };
 use tokio::sync::{broadcast, mpsc};
 
-/// The answer to something that may be refused; the error's kind decides the HTTP status.
+/// The future of a fallible swarm request. The error's kind determines the HTTP status.
 pub type Asked<'a, T> = BoxFuture<'a, Result<T, ControlError>>;
 
-/// The swarm's side of the API.
+/// The swarm backend of the API.
 pub trait Swarm: Send + Sync + 'static {
-    /// Asks the managers, whichever leads.
+    /// Sends a control API request to the current leader.
     fn control(&self, request: ControlRequest) -> Asked<'_, ControlResponse>;
 
-    /// Makes a new swarm with this node as its first manager.
+    /// Creates a swarm with this node as its first manager.
     fn init(&self, options: InitOptions) -> Asked<'_, NodeId>;
 
     /// Joins a swarm.
     fn join(&self, options: JoinOptions) -> Asked<'_, NodeId>;
 
-    /// Leaves it.
+    /// Leaves the swarm.
     fn leave(&self, force: bool) -> Asked<'_, ()>;
 
-    /// Hands a locked manager its unlock key (`SWMKEY-1-...`).
+    /// Unlocks a locked manager with its unlock key (`SWMKEY-1-...`).
     fn unlock(&self, key: SecretString) -> Asked<'_, ()>;
 
-    /// Where the node stands with its swarm.
+    /// Returns the node's swarm status.
     fn info(&self) -> BoxFuture<'_, SwarmInfo>;
 
-    /// How much there is in the swarm; `None` on nodes that are no managers.
+    /// Returns the number of objects in the swarm, or `None` if this node isn't a manager.
     fn counts(&self) -> BoxFuture<'_, Option<SwarmCounts>>;
 
-    /// The changes of the swarm's objects from now on; silent on nodes that are no managers.
+    /// Subscribes to future changes of the swarm's objects. Only managers produce events.
     fn events(&self) -> broadcast::Receiver<SwarmEvent>;
 
-    /// Output of tasks on all nodes. The receiver ends with the logs; drop it to stop following.
+    /// Streams task logs from all nodes. The channel closes when the logs end. Drop the receiver to stop following.
     fn logs(&self, request: LogRequest) -> Asked<'_, mpsc::Receiver<LogMessage>>;
 
-    /// The swarm's networks that this node was told of.
+    /// Returns the swarm networks that the managers have sent to this node.
     fn networks(&self) -> BoxFuture<'_, Vec<Arc<Network>>>;
 
-    /// What this node knows of one; `None` when it knows nothing of it.
+    /// Returns this node's view of a network, or `None` if the network is unknown here.
     fn network(&self, id: NetworkId) -> BoxFuture<'_, Option<NetworkStatus>>;
 
-    /// Whether this machine can encrypt such networks; the error says what it lacks.
+    /// Checks that this machine supports encrypted overlay networks. The error says what is missing.
     fn can_encrypt(&self) -> Result<(), String>;
 }

@@ -1,5 +1,7 @@
-//! The API as a function: requests to a real engine, and to a swarm that is a store in memory. Nothing is started, since a test binary
-//! is no shim: what runs containers is tested end to end with the whole binary.
+//! Tests that call the API directly, with a real engine and an in-memory swarm.
+//!
+//! No container is started, because a test binary can't act as the shim. Running containers is tested end to end with
+//! the whole binary.
 
 #![allow(clippy::unwrap_used)]
 
@@ -18,13 +20,13 @@ mod swarm;
 use super::{Api, answer};
 use fake_swarm::FakeSwarm;
 
-/// A node.
+/// A node's API with a temporary state directory.
 struct Node {
     dir: tempfile::TempDir,
     api: Arc<Api>,
 }
 
-/// An answer, read to its end.
+/// A complete response.
 struct Answer {
     status: StatusCode,
     headers: http::HeaderMap,
@@ -41,7 +43,7 @@ impl Answer {
     }
 }
 
-/// The engine that keeps its state there.
+/// Opens an engine with its state in `dir`.
 async fn engine(dir: &Path) -> Engine {
     let options = container_runtime::Options {
         shim_exe: "/proc/self/exe".into(),
@@ -53,13 +55,13 @@ async fn engine(dir: &Path) -> Engine {
 }
 
 impl Node {
-    /// Outside any swarm.
+    /// Starts a node that isn't in a swarm.
     async fn start() -> Self {
         Self::of(FakeSwarm::default()).await
     }
 
     async fn of(swarm: FakeSwarm) -> Self {
-        // as root: `docker0` is made in a network namespace of this thread's own, not on the machine
+        // When running as root, create `docker0` in a private network namespace instead of on the host.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();
         let api = Api::new(Arc::new(swarm), engine(dir.path()).await, "node1", dir.path());
@@ -208,7 +210,7 @@ async fn a_container_shows_what_was_asked_and_what_the_image_adds() {
     assert_eq!(shown["HostConfig"]["NetworkMode"], "bridge");
     assert_eq!(shown["Mounts"][0]["Name"], "data");
     assert_eq!(shown["Mounts"][0]["RW"], false);
-    // the generated models of other clients read it
+    // The generated models that other clients use must be able to parse the response.
     serde_json::from_value::<bollard_stubs::models::ContainerInspectResponse>(shown).unwrap();
     let list = node.get("/containers/json?all=1").await.json();
     serde_json::from_value::<Vec<bollard_stubs::models::ContainerSummary>>(list.clone()).unwrap();
@@ -268,7 +270,7 @@ async fn unknown_filters_and_values_are_named() {
 async fn events_since_a_time_tell_what_happened_until_another() {
     let node = Node::start().await;
     let id = node.create("told", tools()).await;
-    // the engine tells what the runtime told it: a list after that is in order
+    // The engine relays the runtime's events asynchronously, so the second query waits until the next full second.
     let path = "/events?since=1&until=2&filters={%22container%22:[%22told%22]}";
     assert_eq!(node.get(path).await.body, "");
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
@@ -291,7 +293,7 @@ async fn a_prune_goes_by_labels_and_age() {
         node.post(&format!("/{kind}/prune?filters={filters}"), json!({})).await
     };
     let left = async || node.get("/containers/json?all=1").await.json().as_array().unwrap().len();
-    // as people write it: two days and older
+    // `until` accepts a duration. Nothing here is two days old.
     assert_eq!(prune("containers", json!({"until": ["48h"]})).await.json()["ContainersDeleted"], json!([]));
     assert_eq!(prune("images", json!({"until": ["48h"], "dangling": ["false"]})).await.status, 200);
     assert_eq!(

@@ -1,4 +1,4 @@
-//! A request's body for whoever reads it on a thread that may wait.
+//! Adapts a request body for reading from a blocking thread.
 
 use std::io::Error;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use tokio::sync::mpsc;
 
 use crate::call::Call;
 
-/// How long a sender may pause: containers and images are held meanwhile.
+/// How long an upload may stall. Containers and images stay locked during the upload.
 const STALL: Duration = Duration::from_secs(300);
 
-/// So much of an upload that was refused is still taken.
+/// The maximum number of bytes drained from a rejected upload.
 const REST: u64 = 16 << 20;
 
-/// The body of a request, at most `limit` bytes of it. An upload that is cut off, pauses for too long or is longer reads as an
-/// error, never as a short one.
+/// Returns a reader for a request body of at most `limit` bytes. A truncated, stalled or oversized upload results in a
+/// read error, never in a short read.
 pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
     let (send, pieces) = mpsc::channel(8);
     if let Some(mut body) = call.body.take() {
@@ -31,15 +31,15 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
                         Err(_) => continue,
                     },
                     Ok(Some(Err(error))) => Err(error),
-                    Err(_) => Err(Error::other(format!("nothing came for {} seconds", STALL.as_secs()))),
+                    Err(_) => Err(Error::other(format!("the upload stalled for {} seconds", STALL.as_secs()))),
                 };
                 left -= piece.as_ref().map_or(0, |piece| piece.len() as u64);
                 if piece.is_err() {
                     let _ = send.send(piece).await;
                     return;
                 }
-                // An upload that was refused is read on for a while: many clients that cannot finish sending report a broken
-                // pipe instead of the refusal.
+                // Drain part of a rejected upload, because many clients report a broken pipe instead of the error if
+                // they can't finish sending.
                 if send.send(piece).await.is_err() {
                     left = left.min(REST);
                 }

@@ -1,22 +1,25 @@
-//! The daemon's log as a file of bounded size: whoever is root on a node can have the daemon write as many lines as they like, and
-//! the file lies on the machine's disk. Of the file before the current one nothing is kept: who reads it wants the newest lines.
+//! Limits the size of the daemon's log file. Root on a node can make the daemon log without bound, and the file is on
+//! the host's disk. A full log is truncated rather than rotated, because only the newest lines matter.
 
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
 
-/// Bytes after which the file begins anew: some fifty thousand lines.
+/// The size in bytes at which the file is truncated. This is about 50,000 lines.
 const MOST: u64 = 8 << 20;
 
-/// The process's error output.
+/// A writer for standard error that truncates it if it is a file and grows too large.
 pub struct BoundedLog {
     file: File,
     most: u64,
 }
 
 impl BoundedLog {
+    /// Wraps standard error.
+    ///
     /// # Errors
-    /// When there is no error output.
+    ///
+    /// Fails if standard error is closed.
     pub fn of_stderr() -> io::Result<Self> {
         Ok(Self { file: File::from(io::stderr().as_fd().try_clone_to_owned()?), most: MOST })
     }
@@ -25,10 +28,10 @@ impl BoundedLog {
 impl Write for BoundedLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let about = self.file.metadata()?;
-        // a terminal or a pipe keeps nothing
+        // A terminal or a pipe needs no limit.
         if about.is_file() && about.len() >= self.most {
             self.file.set_len(0)?;
-            self.file.write_all(b"(what was here before was too much)\n")?;
+            self.file.write_all(b"(log truncated: size limit reached)\n")?;
         }
         self.file.write(bytes)
     }

@@ -1,8 +1,8 @@
-//! The daemon of one node: reads its configuration, opens containers, swarm and API in that order, and runs until it is told to end.
-//! Ending it ends no container: the next daemon finds them again.
+//! The daemon of a node. It reads its configuration, starts the container engine, the swarm node and the API in that
+//! order, and runs until it is signaled. Containers keep running when it exits, and the next daemon recovers them.
 //!
-//! It joins three that do not know each other. `tasks` has the swarm's tasks run by the container engine, `this_node` answers what the API
-//! asks of the swarm, and `serve` has the API's sockets.
+//! This crate connects three components that don't depend on each other. `tasks` runs the swarm's tasks on the
+//! container engine, `this_node` serves the API's swarm requests, and `serve` owns the API's sockets.
 
 mod bounded_log;
 mod serve;
@@ -36,72 +36,75 @@ pub use crate::tasks::checkpoint::CHECKPOINT;
 use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
 
-/// Names the descriptor on which one byte says that the socket answers.
+/// The environment variable that names a file descriptor. The daemon writes one byte to it when the API socket is
+/// ready.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
-/// Filters what the daemon logs, as `swarm_node=debug`.
+/// The environment variable that holds the log filter, such as `swarm_node=debug`.
 const LOG_FILTER: &str = "SWARMLAB_LOG";
 
-/// A manager that was started again opens its API when it knows who leads, as Docker's does; without a majority after so long.
+/// How long a restarted manager waits for a leader before it opens its API anyway. Docker's managers also wait.
 const ELECTION: Duration = Duration::from_secs(5);
 
-/// On a busy machine a manager may get its turn so late; the others must not take it for dead.
+/// The minimum Raft tick. On a busy machine, a manager can be scheduled this late and must not be considered dead.
 const SHORTEST_TICK: Duration = Duration::from_millis(20);
 
-/// Threads for blocking work (images, mostly) live so long without any; each costs memory while it waits.
+/// How long an idle blocking thread is kept, since each one uses memory. They mostly work on images.
 const IDLE_THREADS_LIVE: Duration = Duration::from_secs(2);
 
-/// At most so many of them: a node has few disks and fewer processors.
+/// The maximum number of blocking threads. A node has few disks and even fewer CPUs.
 const BLOCKING_THREADS: usize = 8;
 
-/// Unpacking an image needs no more.
+/// The stack size of a blocking thread, which is enough to unpack an image.
 const BLOCKING_STACK_BYTES: usize = 1024 * 1024;
 
-/// When memory is given back that nothing uses: soon after the start, which takes the most, and then now and again.
+/// When to first release unused memory. This is soon after startup, which uses the most, and then repeats periodically.
 const FIRST_REST: Duration = Duration::from_secs(3);
 const REST: Duration = Duration::from_secs(60);
 
-/// What the daemon is started with, as JSON.
+/// The daemon's JSON configuration.
 #[derive(Debug, Clone, Deserialize)]
 pub struct DaemonConfig {
-    /// The host's name, and so the node's in a swarm.
+    /// The hostname, which is also the node's name in a swarm.
     pub node_name: String,
-    /// The address for other nodes, unless the user names one.
+    /// The advertise address to use if the user doesn't specify one.
     #[serde(default)]
     pub advertise_addr: Option<IpAddr>,
-    /// Where to listen for other nodes, unless the user says.
+    /// The listen address to use if the user doesn't specify one.
     #[serde(default)]
     pub listen_addr: Option<IpAddr>,
-    /// Raft log, certificates, images, containers.
+    /// The directory for the Raft log, certificates, images and containers.
     pub state_dir: PathBuf,
-    /// The Docker API's socket.
+    /// The path of the Docker API socket.
     pub socket: PathBuf,
-    /// Another socket to answer at, which whoever started the daemon has opened and listens at already, by its number. Nobody on
-    /// the node can put another in its place, as they can with a path.
+    /// An inherited listening socket on which to serve the API as well. Unlike a path, it can't be replaced from inside
+    /// the node.
     #[serde(default)]
     pub listener: Option<RawFd>,
-    /// Group below which containers get theirs; `None`: limits are accepted and not enforced.
+    /// The parent cgroup for containers. If `None`, resource limits are accepted but not enforced.
     #[serde(default)]
     pub cgroup_parent: Option<String>,
-    /// How long managers wait at least for a sign of their leader before they elect another, in milliseconds; `None`: ten
-    /// seconds, as Docker's. All managers must have the same.
+    /// The Raft election timeout in milliseconds. It defaults to 10 seconds, as in Docker, and must be the same on all
+    /// managers.
     #[serde(default)]
     pub election_timeout_ms: Option<u64>,
-    /// The engine's labels, `KEY=VALUE`; as in Docker's `daemon.json`, like the next.
+    /// The engine's labels as `KEY=VALUE`, as in Docker's `daemon.json`.
     #[serde(default)]
     pub labels: Vec<String>,
-    /// What services can reserve here: `GPU=2`, or `GPU=UUID1` for one with a name.
+    /// The generic resources that services can reserve on this node: a count (`GPU=2`) or a named resource
+    /// (`GPU=UUID1`).
     #[serde(default, rename = "node-generic-resources")]
     pub node_generic_resources: Vec<String>,
-    /// Registries that may be spoken to without encryption: `HOST:PORT`, or a range of addresses.
+    /// The registries that may be accessed without TLS, each as `HOST:PORT` or an address range.
     #[serde(default, rename = "insecure-registries")]
     pub insecure_registries: Vec<String>,
-    /// Where to tell what there is to count, in Prometheus' format.
+    /// The address on which to serve Prometheus metrics.
     #[serde(default, rename = "metrics-addr")]
     pub metrics_addr: Option<SocketAddr>,
 }
 
-/// Runs the daemon; `args` are `--config FILE`. With `--checkpoint STATE_DIR` it only writes a [`CHECKPOINT`] there.
+/// Runs the daemon with the arguments `--config FILE`. With `--checkpoint STATE_DIR`, it only writes a [`CHECKPOINT`]
+/// to that directory.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
     let [flag, path] = &args[..] else { return usage() };
@@ -130,7 +133,7 @@ fn usage() -> ExitCode {
 }
 
 fn read_config(path: &Path) -> Result<DaemonConfig, String> {
-    let text = fs::read_to_string(path).map_err(|error| format!("read {}: {error}", path.display()))?;
+    let text = fs::read_to_string(path).map_err(|error| format!("failed to read {}: {error}", path.display()))?;
     serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
@@ -141,16 +144,17 @@ fn run(config: DaemonConfig) -> Result<(), String> {
         .thread_keep_alive(IDLE_THREADS_LIVE)
         .thread_stack_size(BLOCKING_STACK_BYTES)
         .build()
-        .map_err(|error| format!("start the event loop: {error}"))?;
+        .map_err(|error| format!("failed to start the event loop: {error}"))?;
     let result = runtime.block_on(serve_node(config));
-    // Requests that still run must not hold up the end.
+    // Don't let in-flight requests delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     result
 }
 
 async fn serve_node(config: DaemonConfig) -> Result<(), String> {
-    let mut terminate = signal(SignalKind::terminate()).map_err(|error| format!("catch SIGTERM: {error}"))?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("catch SIGINT: {error}"))?;
+    let mut terminate =
+        signal(SignalKind::terminate()).map_err(|error| format!("failed to handle SIGTERM: {error}"))?;
+    let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("failed to handle SIGINT: {error}"))?;
     let handed = config.listener.map(take_listener).transpose()?;
     let cgroups = match config.cgroup_parent.clone() {
         Some(parent) => CgroupMode::Enforce { parent },
@@ -164,7 +168,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let engine = runner.engine().clone();
 
     let offer = Offer::read(&config.labels, &config.node_generic_resources)
-        .map_err(|error| format!("the daemon's configuration: {error}"))?;
+        .map_err(|error| format!("invalid daemon configuration: {error}"))?;
     engine.set_offer(offer);
     engine.set_registries(Registries::new(config.insecure_registries.clone()));
 
@@ -173,7 +177,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let early_listener = restores.then(|| listen(&config.socket)).transpose()?;
     if restores {
         let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
-        restored.map_err(|error| format!("restore the checkpoint: {error}"))?;
+        restored.map_err(|error| format!("failed to restore the checkpoint: {error}"))?;
     }
 
     let node = NodeOptions {
@@ -184,51 +188,53 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     };
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
-    // Whoever restores a checkpoint knows whether there was a leader to wait for.
+    // Don't wait after restoring a checkpoint. The caller knows whether the cluster had a leader.
     handle.led(if restores { Duration::ZERO } else { ELECTION }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
     if let Some(addr) = config.metrics_addr {
-        serve::metrics(addr, &api).await.map_err(|error| format!("serve metrics at {addr}: {error}"))?;
+        serve::metrics(addr, &api).await.map_err(|error| format!("failed to serve metrics on {addr}: {error}"))?;
     }
     let listener = early_listener.map_or_else(|| listen(&config.socket), Ok)?;
-    info!("node {} answers at {}", config.node_name, config.socket.display());
+    info!("node {} is serving the API on {}", config.node_name, config.socket.display());
     announce();
     tokio::spawn(give_back_memory());
 
     let outcome = tokio::select! {
         served = serve::api(listener, api.clone()) => {
-            served.map_err(|error| format!("the API's socket failed: {error}"))
+            served.map_err(|error| format!("the API socket failed: {error}"))
         }
-        served = serve_if_any(handed, api) => served.map_err(|error| format!("the socket handed over failed: {error}")),
+        served = serve_if_any(handed, api) => served.map_err(|error| format!("the inherited API socket failed: {error}")),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
-    info!("node {} ends; its containers go on", config.node_name);
+    info!("node {} is shutting down; its containers keep running", config.node_name);
     handle.shutdown().await;
     let _ = running.await;
     let _ = fs::remove_file(&config.socket);
     outcome
 }
 
-/// Takes away what a daemon that kept its state there left in this process's network, its containers having ended. A sandbox's
-/// network goes by itself; a machine's own does not.
+/// Removes the network configuration that the daemon for `state_dir` left in this process's network namespace. Its
+/// containers must have exited. A sandbox's network disappears on its own, but the host's doesn't.
 ///
 /// # Errors
-/// With the reason, where something is left.
+///
+/// Returns the reason if something couldn't be removed.
 pub fn clear_network(state_dir: &Path) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("start the event loop: {error}"))?;
+    let runtime = runtime.map_err(|error| format!("failed to start the event loop: {error}"))?;
     runtime.block_on(container_engine::clear_network(state_dir)).map_err(|error| error.to_string())
 }
 
-/// Raft counts in ticks, by Docker's settings ten for an election. Ten shorter ones keep the signs of life as frequent as they
-/// must be for it. On a slow machine they are longer, up to Docker's: else a busy leader is taken for dead again and again.
+/// Returns the Raft tick for an election timeout, which is ten ticks with Docker's settings. Scaling the tick also
+/// scales the heartbeat interval. On a slow machine, the tick is stretched up to Docker's default, so that a busy
+/// leader isn't repeatedly considered dead.
 fn tick(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(SHORTEST_TICK, TICK)
 }
 
-/// Returns to the kernel what starting took, and later what a rush of work left behind.
+/// Periodically returns memory to the kernel that was used during startup or a burst of work.
 async fn give_back_memory() {
     let mut wait = FIRST_REST;
     loop {
@@ -238,7 +244,7 @@ async fn give_back_memory() {
     }
 }
 
-/// Never returns without a socket.
+/// Serves the API on `listener`. Never completes if there is none.
 async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> std::io::Result<()> {
     match listener {
         Some(listener) => serve::api(listener, api).await,
@@ -248,20 +254,20 @@ async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> std::io:
 
 fn take_listener(fd: RawFd) -> Result<UnixListener, String> {
     if fd <= 2 {
-        return Err(format!("the daemon's configuration: {fd} is no number of a socket for it"));
+        return Err(format!("invalid daemon configuration: listener must be a file descriptor above 2, not {fd}"));
     }
-    // SAFETY: the starter opened this descriptor for us, and nothing else here knows of it.
+    // SAFETY: the parent process opened this descriptor for the daemon, and nothing else in this process uses it.
     let listener = std::os::unix::net::UnixListener::from(unsafe { OwnedFd::from_raw_fd(fd) });
     let close_on_exec = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
     nix::fcntl::fcntl(&listener, close_on_exec)
         .map_err(std::io::Error::from)
         .and_then(|_| listener.set_nonblocking(true))
         .and_then(|()| UnixListener::from_std(listener))
-        .map_err(|error| format!("take over the socket {fd}: {error}"))
+        .map_err(|error| format!("failed to use inherited socket {fd}: {error}"))
 }
 
 fn listen(socket: &Path) -> Result<UnixListener, String> {
-    let failed = |error: std::io::Error| format!("listen at {}: {error}", socket.display());
+    let failed = |error: std::io::Error| format!("failed to listen on {}: {error}", socket.display());
     match fs::remove_file(socket) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
         _ => {}
@@ -274,13 +280,14 @@ fn listen(socket: &Path) -> Result<UnixListener, String> {
     Ok(listener)
 }
 
-/// Tells whoever started the daemon that it answers now.
+/// Tells the parent process that the API is ready.
 fn announce() {
     let Some(fd) = std::env::var(READY_FD).ok().and_then(|text| text.parse::<RawFd>().ok()) else { return };
     if fd <= 2 {
         return;
     }
-    // SAFETY: the starter opened this descriptor for us to write to and close, and nothing else here knows of it.
+    // SAFETY: the parent process opened this descriptor for the daemon to write to and close, and nothing else in this
+    // process uses it.
     let fd = unsafe { OwnedFd::from_raw_fd(fd) };
     let _ = fs::File::from(fd).write_all(b"\n");
 }

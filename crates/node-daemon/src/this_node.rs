@@ -1,4 +1,4 @@
-//! The swarm's side of the Engine API on this node: its event loop, which reaches the managers, and its networks.
+//! Implements the Engine API's `Swarm` trait with this node's event loop and networks.
 
 use std::sync::Arc;
 
@@ -14,12 +14,12 @@ use swarm_types::{
 };
 use tokio::sync::{broadcast, mpsc};
 
-/// A node of a swarm, or of none.
+/// The local node, whether or not it is in a swarm.
 #[derive(Clone)]
 pub struct ThisNode {
-    /// Its event loop.
+    /// The node's event loop.
     pub node: NodeHandle,
-    /// What it knows of the swarm's networks.
+    /// The node's swarm networks.
     pub networking: Networking,
 }
 

@@ -1,11 +1,11 @@
-//! How much of a processor one manager needs for a thousand nodes: their heartbeats while nothing happens, and their reports while
-//! each gets a task.
+//! Measures the CPU time that one manager needs for a thousand nodes, first with heartbeats only, then while each node
+//! starts a task.
 //!
-//! `cargo bench -p swarm-node --bench agents`, or with `-- NODES`. Real nodes with certificates, connections and disks, all in this process
-//! and on the loopback; only their containers are entries of a table. The manager's threads have a name of their own, by which their work is told from
-//! the rest.
+//! Run it with `cargo bench -p swarm-node --bench agents`, optionally followed by `-- NODES`. The nodes use real
+//! certificates, connections and files, all in this process over loopback. Only the containers are fake. The manager's
+//! threads have a distinct name, which identifies their CPU time.
 
-// A benchmark reads the clock, and stops where something is wrong.
+// A benchmark needs to read the clock and may panic on errors.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::panic)]
 
 use std::collections::BTreeSet;
@@ -23,17 +23,17 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 
 const NODES: usize = 1_000;
-/// Threads that share the workers.
+/// The number of threads that the workers run on.
 const SHARES: usize = 4;
-/// Workers that join at the same time.
+/// The number of workers that join concurrently.
 const AT_ONCE: usize = 50;
-/// How long the swarm is watched at rest: six heartbeats of each node.
+/// How long the idle swarm is measured. This covers six heartbeats per node.
 const AT_REST: Duration = Duration::from_secs(30);
 const MANAGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 88, 0, 1));
 /// The name of the manager's threads.
 const NAME: &str = "bench-manager";
 
-/// Containers as entries of a table.
+/// A fake runner that tracks running tasks in a set.
 #[derive(Default)]
 struct Table(Mutex<BTreeSet<TaskId>>);
 
@@ -62,7 +62,7 @@ impl TaskRunner for Table {
 
     fn events(&self) -> mpsc::UnboundedReceiver<(TaskId, RunnerEvent)> {
         let (sender, receiver) = mpsc::unbounded_channel();
-        // a runner never stops telling
+        // A runner's event channel must stay open.
         std::mem::forget(sender);
         receiver
     }
@@ -78,7 +78,7 @@ impl TaskRunner for Table {
     }
 }
 
-/// Seconds of processor time that the manager's threads have had.
+/// Returns the CPU time used by the manager's threads, in seconds.
 fn work() -> f64 {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten().map(|thread| thread.path().join("stat"));
     let stats = threads.filter_map(|path| std::fs::read_to_string(path).ok());
@@ -99,7 +99,7 @@ fn node(dir: &Path, ip: IpAddr) -> NodeHandle {
     start(options).unwrap().0
 }
 
-/// A manager in a thread of its own, and the token for workers.
+/// Starts a manager on its own thread. Returns its handle and the worker join token.
 fn manager(dir: &Path) -> (NodeHandle, SecretString) {
     let (send, receive) = blocking::channel();
     let dir = dir.join("manager");
@@ -132,7 +132,7 @@ fn manager(dir: &Path) -> (NodeHandle, SecretString) {
     receive.recv().unwrap()
 }
 
-/// A thread for workers.
+/// Starts a runtime thread for workers.
 fn share() -> Handle {
     let (send, receive) = blocking::channel();
     std::thread::spawn(move || {
@@ -155,11 +155,11 @@ async fn join(dir: &Path, number: usize, token: SecretString) {
         availability: NodeAvailability::Active,
     };
     handle.swarm_join(options).await.unwrap();
-    // the node lives as long as the benchmark
+    // Keep the node alive until the benchmark exits.
     std::mem::forget(handle);
 }
 
-/// Waits until the manager counts so many.
+/// Waits until the manager lists at least `count` objects that satisfy `wanted`.
 async fn until(handle: &NodeHandle, request: impl Fn() -> ControlRequest, wanted: fn(&Object) -> bool, count: usize) {
     loop {
         if let Ok(ControlResponse::Objects(all)) = handle.control(request()).await
@@ -180,7 +180,7 @@ fn runs(object: &Object) -> bool {
 }
 
 fn main() {
-    // `cargo test` runs benches once in debug with `--test`: nothing to measure there.
+    // `cargo test` runs benchmarks once in debug mode with `--test`. There is nothing to measure then.
     if !std::env::args().any(|arg| arg == "--bench") {
         return;
     }
@@ -199,11 +199,15 @@ fn main() {
         joined.into_iter().for_each(|one| here.block_on(one).unwrap());
     }
     here.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
-    println!("{nodes} nodes joined in {:.1} s; {:.1} s of work for the manager", began.elapsed().as_secs_f64(), work());
+    println!(
+        "{nodes} nodes joined in {:.1} s; {:.1} s of CPU time on the manager",
+        began.elapsed().as_secs_f64(),
+        work()
+    );
 
     let before = work();
     std::thread::sleep(AT_REST);
-    println!("at rest: {:.1} % of a processor", (work() - before) / AT_REST.as_secs_f64() * 100.0);
+    println!("idle: {:.1} % of one CPU", (work() - before) / AT_REST.as_secs_f64() * 100.0);
 
     let mut task = TaskSpec::default();
     task.container.image = "web:1".to_owned();
@@ -221,11 +225,11 @@ fn main() {
         until(&handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
     });
     println!(
-        "a task on each node runs after {:.1} s; {:.1} s of work for the manager",
+        "a task on each node runs after {:.1} s; {:.1} s of CPU time on the manager",
         began.elapsed().as_secs_f64(),
         work() - before
     );
-    // a thousand nodes need not leave in good order
+    // Skip the graceful shutdown of a thousand nodes.
     drop(dir);
     std::process::exit(0);
 }

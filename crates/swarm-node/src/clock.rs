@@ -1,5 +1,8 @@
-//! A node's time. Waiting goes by the clock that nobody sets, but what the core writes down, and what certificates are valid for, is told
-//! by the machine's: so the time follows that one, in steps of which everybody is told who waits.
+//! A node's clock.
+//!
+//! Timeouts need a monotonic clock, but stored timestamps and certificate validity need the system clock. This clock
+//! runs monotonically and catches up with the system clock in explicit steps, so that callers can adjust their
+//! deadlines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -8,34 +11,35 @@ use std::time::Duration;
 use swarm_types::Timestamp;
 use tokio::time::Instant;
 
-/// A clock that was set by less is followed without a word: nobody here waits for less.
+/// The largest clock jump that isn't reported. No timeout here is shorter than this.
 const UNNOTICED: Duration = Duration::from_millis(50);
 
-/// The time now by the machine's clock, which may be set at any moment.
+/// Returns the current system time, which can jump at any moment.
 pub fn now() -> Timestamp {
     let nanos = jiff::Timestamp::now().as_nanosecond();
     Timestamp::from_nanos(i64::try_from(nanos).unwrap_or(i64::MAX))
 }
 
-/// How many times longer nodes wait for each other's signs of life, 1 or more. A slow machine, such as an emulated one, asks for it by
-/// `SWARMLAB_CALM`. All nodes need the same.
+/// Returns the factor (at least 1) by which heartbeat and failure detection timeouts are stretched.
+///
+/// Set `SWARMLAB_CALM` to raise it on slow machines, such as emulated ones. All nodes must use the same value.
 pub fn calm() -> u32 {
     std::env::var("SWARMLAB_CALM").ok().and_then(|times| times.parse().ok()).unwrap_or(1).max(1)
 }
 
-/// A node's time, the same for all who hold a copy. It goes on steadily but for [`Clock::follow`].
+/// A node's clock, shared by all clones. It is monotonic except for calls to [`Clock::follow`].
 #[derive(Debug, Clone)]
 pub struct Clock {
     began: Instant,
-    /// The nanoseconds since the epoch at `began`.
+    /// The time at `began`, in nanoseconds since the Unix epoch.
     at: Arc<AtomicI64>,
-    /// By how much a test has set the machine's clock.
+    /// The offset that a test has applied to the system clock.
     #[cfg(test)]
     set: Arc<AtomicI64>,
 }
 
 impl Default for Clock {
-    /// One that shows the machine's time.
+    /// Returns a clock that is set to the system time.
     fn default() -> Self {
         Self {
             began: Instant::now(),
@@ -47,17 +51,18 @@ impl Default for Clock {
 }
 
 impl Clock {
-    /// The time now.
+    /// Returns the current time.
     pub fn now(&self) -> Timestamp {
         Timestamp::from_nanos(self.at.load(Ordering::Relaxed)).plus(self.began.elapsed())
     }
 
-    /// When it is this time, if nobody sets the clock until then.
+    /// Converts a timestamp to an `Instant`, assuming that the clock doesn't jump before then.
     pub fn instant(&self, time: Timestamp) -> Instant {
         self.began + time.since(Timestamp::from_nanos(self.at.load(Ordering::Relaxed)))
     }
 
-    /// Shows the machine's time again. Says by how many nanoseconds that was set since, or went on while the machine slept.
+    /// Resynchronizes with the system clock. Returns the difference in nanoseconds if it exceeds 50 ms, which happens
+    /// when the system clock is set or the machine is suspended.
     pub fn follow(&self) -> Option<i64> {
         let by = self.machine().as_nanos().saturating_sub(self.now().as_nanos());
         self.at.fetch_add(by, Ordering::Relaxed);
@@ -74,7 +79,7 @@ impl Clock {
         now().moved(self.set.load(Ordering::Relaxed))
     }
 
-    /// Sets the machine's clock, as far as this one sees.
+    /// Simulates a jump of the system clock by `by` nanoseconds.
     #[cfg(test)]
     pub fn set(&self, by: i64) {
         self.set.fetch_add(by, Ordering::Relaxed);

@@ -1,11 +1,13 @@
-//! A node's part in a swarm: where the pure control plane and agent meet disk, network and clock.
+//! Runs a swarm node by connecting the sans-I/O control plane and agent to the disk, the network and the clock.
 //!
-//! `core` is the event loop and [`core::NodeHandle`], what others hold of it. `storage` keeps raft log, snapshots
-//! and identity on disk; `ca` makes and checks certificates; `transport` is everything on 2377/tcp; `agent_io` and
-//! [`runner`] carry the agent's decisions to whoever runs tasks; `networking` joins what managers and other nodes say of the swarm's
-//! networks, and has the data plane do it.
+//! - `core` is the event loop, which other crates use through [`core::NodeHandle`].
+//! - `storage` persists the Raft log, snapshots and the node's identity.
+//! - `ca` issues and verifies certificates.
+//! - `transport` implements the protocol on 2377/tcp.
+//! - `agent_io` and [`runner`] pass the agent's commands to the task runner.
+//! - `networking` configures the data plane from the managers' allocations and from gossip.
 //!
-//! Left out: how containers are made, and the Docker Engine API. `node-daemon` joins these with a node.
+//! This crate doesn't create containers or serve the Docker Engine API. `node-daemon` combines those with a node.
 
 pub mod agent_io;
 pub mod ca;

@@ -1,8 +1,7 @@
-//! The seam between a node's agent and its containers: what the event loop asks of whoever runs tasks, and what it
-//! hears back.
+//! The interface between a node's agent and its containers.
 //!
-//! The agent (`swarm-agent`, pure) decides; `agent_io` carries its decisions to a [`TaskRunner`]; `node-daemon`
-//! implements one on the container engine. Nothing here knows about images, namespaces or the swarm's managers.
+//! The agent (`swarm-agent`) makes the decisions, `agent_io` passes them to a [`TaskRunner`], and `node-daemon`
+//! implements that trait on the container engine. This module knows nothing about images, namespaces or managers.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -17,133 +16,137 @@ use tokio::sync::mpsc;
 
 use crate::networking::NetworkFacts;
 
-/// A future of a runner.
+/// The future returned by [`TaskRunner`] methods.
 pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// A stream of log messages: ends with the log, or never while following.
+/// A stream of log messages. It ends at the end of the log, unless the log is being followed.
 pub type LogStream = Pin<Box<dyn Stream<Item = LogMessage> + Send>>;
 
 /// The secrets and configs of a task, already checked against its references.
 #[derive(Debug, Clone, Default)]
 pub struct TaskInputs {
-    /// Its secrets, values included.
+    /// The task's secrets, including their values.
     pub secrets: Vec<Arc<Secret>>,
-    /// Its configs.
+    /// The task's configs.
     pub configs: Vec<Arc<Config>>,
-    /// The networks that it is attached to.
+    /// The networks that the task is attached to.
     pub networks: Vec<Arc<Network>>,
 }
 
-/// A task's container could not be made or driven.
+/// An error creating or controlling a task's container.
 #[derive(Debug, Clone, PartialEq, Eq, Default, thiserror::Error)]
 #[error("{message}")]
 pub struct RunnerError {
-    /// The message as `docker service ps` prints it: `No such image: web:9`.
+    /// The message as `docker service ps` prints it, such as `No such image: web:9`.
     pub message: String,
-    /// From `start`: the exit code that Docker gives such a container (126, 127, 128); 0 if none.
+    /// For a failed `start`, the exit code that Docker assigns (126, 127 or 128). Otherwise 0.
     pub exit_code: i32,
 }
 
-/// A container that runs.
+/// A running container.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RunningTask {
-    /// The container's id.
+    /// The container ID.
     pub container_id: String,
-    /// Its first process as the node sees it.
+    /// The PID of the container's init process, in the node's PID namespace.
     pub pid: i32,
-    /// Ports published on the node itself, assigned ones filled in.
+    /// The ports published in host mode, including dynamically assigned ones.
     pub host_ports: Vec<PortConfig>,
-    /// Whether a health check decides when the task counts as running: `Healthy` or `Unhealthy` follow.
+    /// Whether the container has a health check. If so, a `Healthy` or `Unhealthy` event decides whether the task is
+    /// running.
     pub health_check: bool,
 }
 
-/// A change of a task's container that no command caused.
+/// An asynchronous change in the state of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunnerEvent {
-    /// A health check succeeded: the first since the start (or since the daemon's restart), or after failures.
+    /// A health check passed for the first time since the container started, the daemon restarted, or a check failed.
     Healthy,
-    /// As many health checks in a row failed as the container allows.
+    /// The container reached its limit of consecutive failed health checks.
     Unhealthy,
-    /// It ended, by itself or by `stop`.
+    /// The container exited, on its own or because of `stop`.
     Exited(Exit),
 }
 
-/// How a container ended.
+/// How a container exited.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Exit {
-    /// Its exit code; 128 + n when signal n ended it.
+    /// The exit code, or 128 + n if signal n killed the container.
     pub code: i32,
-    /// Memory ran out.
+    /// Whether the container ran out of memory.
     pub oom: bool,
-    /// The engine's text on what went wrong, if it knows; empty otherwise.
+    /// The engine's description of the failure, or an empty string.
     pub message: String,
 }
 
-/// How a stop went.
+/// The outcome of stopping a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stopped {
-    /// The container ran; [`RunnerEvent::Exited`] was or will be sent.
+    /// The container was running. [`RunnerEvent::Exited`] has been or will be sent.
     Ended,
-    /// Nothing ran.
+    /// No container was running.
     NothingRan,
 }
 
 /// The state in which a restarted daemon finds a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Recovered {
-    /// No container.
+    /// The task has no container.
     Absent,
-    /// Made, never started.
+    /// The container was created but never started.
     Prepared {
-        /// The container's id.
+        /// The container ID.
         container_id: String,
     },
-    /// It runs, and is watched again.
+    /// The container is running and is being monitored again.
     Running(RunningTask),
-    /// It ended meanwhile.
+    /// The container exited while the daemon was down.
     Exited(Exit),
 }
 
-/// Runs tasks as containers. Calls for different tasks overlap; for one task they come one after the other, except
-/// that the future of `prepare` or `start` may be dropped at any point when the task is to stop. Every call is safe to
-/// repeat, and `stop` and `remove` also clean up after a dropped `prepare`.
+/// Runs tasks as containers.
+///
+/// Calls for different tasks may overlap. Calls for one task are sequential, but the future of `prepare` or `start` may
+/// be dropped at any point to stop the task. Every call is idempotent, and `stop` and `remove` also clean up after a
+/// cancelled `prepare`.
 pub trait TaskRunner: Send + Sync + 'static {
-    /// Makes everything that the task needs, short of starting it: image, mounts, network. Returns the container's id.
+    /// Prepares the task's image, mounts and network without starting it. Returns the container ID.
     fn prepare(&self, task: Arc<Task>, inputs: TaskInputs) -> RunnerFuture<'_, Result<String, RunnerError>>;
 
     /// Starts the prepared container.
     fn start(&self, task: TaskId) -> RunnerFuture<'_, Result<RunningTask, RunnerError>>;
 
-    /// Sends the stop signal, after `grace` the kill signal, and waits for the end.
+    /// Sends the stop signal, kills the container after `grace`, and waits for it to exit.
     fn stop(&self, task: TaskId, grace: Duration) -> RunnerFuture<'_, Stopped>;
 
-    /// Removes the container, its anonymous volumes and log; kills it when it runs. Nothing to remove is success.
+    /// Removes the container with its anonymous volumes and its log, killing it if necessary. A missing container isn't
+    /// an error.
     fn remove(&self, task: TaskId) -> RunnerFuture<'_, Result<(), RunnerError>>;
 
-    /// After a restart of the daemon: how the task's container stands. From then on it is watched.
+    /// Returns the state of the task's container after a daemon restart, and resumes monitoring it.
     fn recover(&self, task: Arc<Task>) -> RunnerFuture<'_, Recovered>;
 
-    /// The events of all tasks from now on. Called once, before anything else.
+    /// Subscribes to the events of all tasks. This is called once, before any other method.
     fn events(&self) -> mpsc::UnboundedReceiver<(TaskId, RunnerEvent)>;
 
-    /// A task's output; `node` is copied into the messages.
+    /// Streams a task's log. `node` is copied into each message.
     fn logs(&self, request: &TaskLogRequest, node: NodeId) -> LogStream;
 
-    /// What the managers say of the node's networks: whenever that changes, and before tasks that need it.
-    /// `None`: the node is in no swarm any more.
+    /// Receives the node's network configuration whenever it changes, and before any task that needs it. `None` means
+    /// that the node has left the swarm.
     fn networks(&self, facts: Option<NetworkFacts>);
 
-    /// What the node offers, for its description (`docker node inspect`).
+    /// Returns the node's description, as shown by `docker node inspect`.
     fn description(&self) -> NodeDescription;
 }
 
-/// Which output of one task.
+/// A request for one task's log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskLogRequest {
-    /// The task.
+    /// The task ID.
     pub task: TaskId,
-    /// Its service, copied into the messages.
+    /// The task's service, which is copied into each message.
     pub service: ServiceId,
-    /// Which part of its output.
+    /// Which part of the log to return.
     pub options: LogOptions,
 }

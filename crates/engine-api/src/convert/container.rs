@@ -1,4 +1,4 @@
-//! The body of `POST /containers/create`: from Docker's two objects (Config, HostConfig) to what the runtime takes.
+//! Converts the body of `POST /containers/create` (Docker's `Config` and `HostConfig`) to the runtime's types.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::mount::{mount, read_mount};
 use super::ports::read_ports;
 use super::{Fields, InvalidField, Result};
 
-/// Reads a create request. Fields that this engine cannot honour are refused by name.
+/// Parses a create request. Unsupported fields are rejected by name.
 pub fn read_create(body: &Value) -> Result<CreateContainer> {
     let fields = Fields::new(body, "ContainerCreateConfig")?;
     if body.as_object().is_none_or(Map::is_empty) {
@@ -26,7 +26,7 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if let Some(host) = &host {
         read_host_config(host, &mut request)?;
     }
-    // where both have a mount for a target, HostConfig counts
+    // A mount in `HostConfig` takes precedence over a volume with the same target.
     for target in fields.set("Volumes")? {
         if request.mounts.iter().all(|mount| mount.target != target) {
             request.mounts.push(Mount { kind: MountKind::Volume, target, ..Mount::default() });
@@ -41,7 +41,7 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if let Some(mac) = fields.opt_string("MacAddress")?.filter(|mac| !mac.is_empty())
         && let Some(first) = request.attachments.first_mut()
     {
-        // before API 1.44 this was a setting of the container and not of an endpoint
+        // Before API 1.44, the MAC address was a setting of the container rather than of an endpoint.
         first.wish.mac = Some(read_mac(&mac)?);
     }
     if request.network.starts_with("container:") {
@@ -57,7 +57,7 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
 }
 
 fn read_config(fields: &Fields<'_>) -> Result<ContainerConfig> {
-    fields.refuse("NetworkDisabled", ": use the network mode none")?;
+    fields.refuse("NetworkDisabled", ": use network mode none instead")?;
     let optional = |key| Ok::<_, InvalidField>(fields.opt_string(key)?.filter(|text| !text.is_empty()));
     let grace = fields.opt_int::<i64>("StopTimeout")?.map(grace_of);
     Ok(ContainerConfig {
@@ -85,7 +85,7 @@ fn read_config(fields: &Fields<'_>) -> Result<ContainerConfig> {
     })
 }
 
-/// Seconds of grace; negative ones mean for ever, which ten years come near to.
+/// Converts a stop timeout in seconds. A negative value means no timeout, which is approximated by ten years.
 pub fn grace_of(seconds: i64) -> Duration {
     Duration::from_secs(u64::try_from(seconds).unwrap_or(10 * 365 * 24 * 3600))
 }
@@ -170,7 +170,7 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
             }
             "no-new-privileges:false" | "no-new-privileges=false" => config.no_new_privileges = Some(false),
             "seccomp=unconfined" | "seccomp:unconfined" => config.seccomp_unconfined = true,
-            // there is no AppArmor profile to begin with
+            // The engine applies no AppArmor profile or SELinux label anyway.
             "apparmor=unconfined" | "apparmor:unconfined" | "label=disable" | "label:disable" => {}
             other => {
                 return Err(InvalidField::Value(format!(
@@ -219,7 +219,7 @@ fn read_resources(host: &Fields<'_>) -> Result<Resources> {
     })
 }
 
-/// Reads the body of `POST /containers/{id}/update`. Zeros and empty texts there mean that nothing changes.
+/// Parses the body of `POST /containers/{id}/update`. Zeros and empty strings leave a setting unchanged.
 pub fn read_update(body: &Value) -> Result<Update> {
     const SHOWN: [&str; 11] = [
         "BlkioWeight",
@@ -274,7 +274,7 @@ fn read_restart(host: &Fields<'_>, auto_remove: bool) -> Result<RestartPolicy> {
     Ok(restart)
 }
 
-/// `source:target[:options]`
+/// Parses a mount in the form `source:target[:options]`.
 fn read_bind(text: &str) -> Result<Mount> {
     let invalid = || InvalidField::Value(format!("invalid volume specification: '{text}'"));
     let parts: Vec<&str> = text.split(':').collect();
@@ -286,12 +286,12 @@ fn read_bind(text: &str) -> Result<Mount> {
     };
     let kind = if source.starts_with('/') { MountKind::Bind } else { MountKind::Volume };
     let mut mount = Mount { kind, source: source.into(), target: target.into(), ..Mount::default() };
-    // the short form makes a missing directory, `--mount` does not
+    // The short syntax creates a missing source directory, but `--mount` doesn't.
     mount.bind_create_mountpoint = kind == MountKind::Bind;
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => mount.read_only = true,
-            // labels belong to SELinux, which changes nothing here
+            // `z` and `Z` are SELinux options, which have no effect here.
             "rw" | "z" | "Z" => {}
             "nocopy" => mount.volume_no_copy = true,
             "rprivate" | "private" => mount.bind_propagation = option.into(),
@@ -323,7 +323,7 @@ fn read_tmpfs(target: String, options: &str) -> Result<Mount> {
     Ok(mount)
 }
 
-/// `name:address`
+/// Parses an extra host in the form `name:address`.
 fn read_extra_host(text: &str) -> Result<HostEntry> {
     match text.split_once(':') {
         Some((name, address)) if !name.is_empty() => {
@@ -337,7 +337,7 @@ fn refused(error: container_runtime::Error) -> InvalidField {
     InvalidField::Value(error.message)
 }
 
-const NO_LINKS: &str = ": put both containers on a network of your own, where they find each other by name";
+const NO_LINKS: &str = ": attach both containers to a user-defined network, where they can reach each other by name";
 
 fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<Attachment>> {
     if mode.starts_with("container:") {
@@ -356,16 +356,18 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
             None => all.push(attachment),
         }
         if all.len() > MOST_NETWORKS {
-            return Err(InvalidField::Value(format!("a container may be on at most {MOST_NETWORKS} networks")));
+            return Err(InvalidField::Value(format!(
+                "a container can be attached to at most {MOST_NETWORKS} networks"
+            )));
         }
     }
     Ok(all)
 }
 
-/// Most networks that one container may be created on; each is an interface.
+/// The maximum number of networks that a container can be created with. Each one needs an interface.
 const MOST_NETWORKS: usize = 64;
 
-/// An `EndpointSettings`: what a container wants of a network.
+/// Parses an `EndpointSettings` object, which holds a container's settings for one network.
 pub fn read_endpoint(endpoint: &Fields<'_>, network: &str) -> Result<Attachment> {
     endpoint.refuse("Links", NO_LINKS)?;
     endpoint.refuse("DriverOpts", "")?;
@@ -393,7 +395,7 @@ fn read_mac(text: &str) -> Result<Mac> {
     text.replace('-', ":").parse().map_err(|_| InvalidField::Value(format!("invalid MAC address {text}")))
 }
 
-/// What cannot be had with the network of another container, in Docker's words.
+/// Rejects options that conflict with sharing another container's network, using Docker's messages.
 fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     let dns = &request.config.dns;
     let conflict = |what: &str| Err(InvalidField::Value(format!("conflicting options: {what} network mode")));
@@ -421,12 +423,13 @@ fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     }
 }
 
-/// `Config` as inspect shows it: what was given, and Docker's defaults.
+/// Returns `Config` as `inspect` shows it: the given values over Docker's defaults.
 pub(super) fn whole_config(given: &Value) -> Value {
     shown(config_template(), given)
 }
 
-/// `HostConfig` as inspect shows it: as a client of this API wrote it, the rest from what the container has.
+/// Returns `HostConfig` as `inspect` shows it. Values that an API client sent take precedence, and the rest come from
+/// the container.
 pub(super) fn host_config(config: &ContainerConfig, record: &Record) -> Value {
     let list = |values: &[String]| if values.is_empty() { Value::Null } else { json!(values) };
     let number = |value: Option<i64>| value.unwrap_or_default();
@@ -456,7 +459,7 @@ pub(super) fn host_config(config: &ContainerConfig, record: &Record) -> Value {
     all
 }
 
-/// The client's settings over the defaults; unknown fields are left out.
+/// Overlays the client's settings on the defaults, ignoring unknown fields.
 fn shown(template: Value, given: &Value) -> Value {
     let Value::Object(mut template) = template else { return template };
     let Value::Object(given) = given else { return Value::Object(template) };
@@ -483,16 +486,16 @@ fn config_template() -> Value {
     })
 }
 
-/// `ConsoleSize`, rows and columns; none where a client has no terminal or says nonsense, as in Docker.
+/// Parses `ConsoleSize` as rows and columns. As in Docker, a missing, zero or invalid size is ignored.
 pub fn console_size(fields: &Fields<'_>) -> Option<(u16, u16)> {
     let size = fields.get("ConsoleSize")?.as_array()?;
     let number = |at: usize| size.get(at)?.as_u64().and_then(|number| u16::try_from(number).ok());
     Some((number(0)?, number(1)?)).filter(|(rows, columns)| *rows > 0 && *columns > 0)
 }
 
-/// `HostConfig` of a container that was given nothing.
+/// Returns the default `HostConfig`.
 fn host_template() -> Value {
-    // text, since a macro call of that many fields exceeds the compiler's recursion limit
+    // Parse a string, because `json!` exceeds the recursion limit with this many fields.
     serde_json::from_str(HOST_TEMPLATE).unwrap_or_default()
 }
 
@@ -585,7 +588,9 @@ mod tests {
             "invalid config for network n: invalid endpoint settings:\ninvalid IPv4 address: x"
         );
         assert!(refused(endpoint(json!({"MacAddress": "x"}))).contains("invalid MAC address x"));
-        assert!(refused(endpoint(json!({"Links": ["a:b"]}))).contains("put both containers on a network of your own"));
+        assert!(
+            refused(endpoint(json!({"Links": ["a:b"]}))).contains("attach both containers to a user-defined network")
+        );
         let shared = |more: Value| {
             let mut host = json!({"NetworkMode": "container:other"});
             host.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());

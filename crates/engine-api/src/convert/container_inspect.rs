@@ -1,4 +1,4 @@
-//! Containers as `GET /containers/json` and `GET /containers/{id}/json` show them.
+//! Formats containers for `GET /containers/json` and `GET /containers/{id}/json`.
 
 use std::collections::BTreeMap;
 
@@ -9,27 +9,27 @@ use serde_json::{Value, json};
 
 use super::container::{host_config, whole_config};
 
-/// All that is known of one container.
+/// Everything needed to format one container.
 pub struct Shown<'a> {
-    /// The runtime's part.
+    /// The runtime's state.
     pub inspect: &'a Inspect,
-    /// The engine's part.
+    /// The engine's record.
     pub record: &'a Record,
-    /// It ended and will be started again.
+    /// Whether the container has exited and is waiting to be restarted.
     pub restarting: bool,
-    /// Sizes of its own layer and of all layers, if asked for.
+    /// The sizes of the writable layer and of all layers, if requested.
     pub size: Option<(u64, u64)>,
-    /// The image's name where the client gave an id.
+    /// The image reference to show.
     pub image: &'a str,
 }
 
-/// Nanoseconds since 1970 as Go prints a time.
+/// Formats nanoseconds since the Unix epoch as Go formats a time.
 pub fn stamp(nanos: Option<i64>) -> String {
     nanos.map_or_else(|| ZERO.into(), |nanos| UnixTime::from_nanos(i128::from(nanos)).to_string())
 }
 
 impl Shown<'_> {
-    /// `created`, `running`, `paused`, `restarting`, `exited`.
+    /// Returns `created`, `running`, `paused`, `restarting` or `exited`.
     pub fn state(&self) -> &'static str {
         match self.inspect.state.status {
             _ if self.restarting => "restarting",
@@ -44,7 +44,7 @@ impl Shown<'_> {
         self.inspect.state.health.as_ref().map(|health| health.status)
     }
 
-    /// `Up 5 minutes (healthy)`, `Exited (0) 2 hours ago`.
+    /// Returns the status text, such as `Up 5 minutes (healthy)` or `Exited (0) 2 hours ago`.
     pub fn status(&self, now: i64) -> String {
         let state = &self.inspect.state;
         let since = |at: Option<i64>| ago(now.saturating_sub(at.unwrap_or(now)));
@@ -64,7 +64,7 @@ impl Shown<'_> {
         }
     }
 
-    /// One line of `GET /containers/json`.
+    /// Returns the container's entry for `GET /containers/json`.
     pub fn summary(&self, now: i64) -> Value {
         let command = self.inspect.args.join(" ");
         let mut all = json!({
@@ -90,7 +90,7 @@ impl Shown<'_> {
         all
     }
 
-    /// `GET /containers/{id}/json`
+    /// Returns the response for `GET /containers/{id}/json`.
     pub fn full(&self) -> Value {
         let (path, args) = self.inspect.args.split_first().map_or(("", &[][..]), |(path, args)| (path.as_str(), args));
         let mut all = json!({
@@ -149,7 +149,7 @@ impl Shown<'_> {
         shown
     }
 
-    /// What the client gave, with what the image added.
+    /// Returns the client's configuration merged with the image's.
     fn config(&self) -> Value {
         let mut config = whole_config(&self.record.settings(self.inspect));
         if let Some(map) = config.as_object_mut() {
@@ -166,7 +166,7 @@ impl Shown<'_> {
         self.inspect.state.status == Status::Running
     }
 
-    /// By name, in the order in which Go prints a map.
+    /// Returns the networks sorted by name, as Go serializes a map.
     fn networks(&self) -> Value {
         let mut attachments = self.record.attachments();
         attachments.sort_by(|a, b| a.network.cmp(&b.network));
@@ -220,7 +220,7 @@ impl Shown<'_> {
 
     fn network_settings(&self) -> Value {
         let networks = self.networks();
-        // fields from the time when there was only one network
+        // These legacy fields predate support for multiple networks.
         let of = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
         let text = |key: &str| of(key, json!(""));
         let pid = self.inspect.state.known_as.filter(|_| self.is_running() && self.record.network != "host");
@@ -238,7 +238,8 @@ impl Shown<'_> {
         })
     }
 
-    /// Each exposed port with the node's ports that lead to it, `null` without; while it runs on networks of its own.
+    /// Maps each exposed port to its host bindings, or to `null` if it has none. The map is empty unless the container
+    /// is running with its own network interfaces.
     fn ports(&self) -> Value {
         let mut ports: BTreeMap<String, Value> = BTreeMap::new();
         if self.is_running() && self.record.endpoints.iter().any(|endpoint| endpoint.info.is_some()) {
@@ -257,7 +258,7 @@ impl Shown<'_> {
         json!(ports)
     }
 
-    /// The same as a list.
+    /// Returns the ports as a flat list.
     fn ports_summary(&self) -> Vec<Value> {
         let ports = self.ports();
         let mut lines = Vec::new();
@@ -275,7 +276,7 @@ impl Shown<'_> {
         lines
     }
 
-    /// Whether it is on a network of this name or id.
+    /// Returns whether the container is attached to the network with this name or ID.
     pub fn is_on(&self, network: &str) -> bool {
         let on = |endpoint: &Endpoint| endpoint.network_id == network;
         self.record.endpoints.iter().any(on)
@@ -286,7 +287,8 @@ impl Shown<'_> {
             })
     }
 
-    /// Whether a port (`80`, `80/tcp`, `80-90/udp`) is published on the node, or else exposed by the container.
+    /// Returns whether one of the `wanted` ports is published on the node or, if `published` is false, exposed by the
+    /// container.
     pub fn has_port(&self, wanted: &[Port], published: bool) -> bool {
         match published {
             true => self
@@ -299,7 +301,7 @@ impl Shown<'_> {
     }
 }
 
-/// 64 hexadecimal digits that stand for a container's network namespace.
+/// Derives a 64-digit hex ID for a container's network namespace.
 fn sandbox_id(container: &str) -> String {
     use sha2::{Digest, Sha256};
     format!("{:x}", Sha256::digest(format!("sandbox {container}")))
@@ -321,7 +323,7 @@ fn mount_point(from: &MountPoint) -> Value {
     shown
 }
 
-/// A span for people, in Docker's words.
+/// Formats a duration for humans, as Docker does.
 pub fn ago(nanos: i64) -> String {
     docker_api::time::human_duration(nanos.into())
 }

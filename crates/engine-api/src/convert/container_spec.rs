@@ -1,4 +1,4 @@
-//! The container part of a service's spec, both ways.
+//! Converts the `ContainerSpec` of a service to and from JSON.
 
 use serde_json::{Value, json};
 use swarm_types::{ConfigReference, ContainerSpec, DnsConfig, FileTarget, HealthConfig, SecretReference, Ulimit};
@@ -6,7 +6,7 @@ use swarm_types::{ConfigReference, ContainerSpec, DnsConfig, FileTarget, HealthC
 use super::mount::{mount, read_mount};
 use super::{Fields, InvalidField, Result, Writer};
 
-/// The container part of a task template.
+/// Formats a `ContainerSpec`.
 pub fn container_spec(from: &ContainerSpec) -> Value {
     let strings = |values: &[String]| values.to_vec();
     Writer::default()
@@ -41,17 +41,19 @@ pub fn container_spec(from: &ContainerSpec) -> Value {
         .build()
 }
 
-/// The reverse.
+/// Parses a `ContainerSpec`.
 pub fn read_container_spec(fields: &Fields<'_>) -> Result<ContainerSpec> {
     let isolation = match fields.string("Isolation")?.as_str() {
         "" | "default" => String::new(),
         other => {
-            return Err(InvalidField::Value(format!("invalid isolation {other:?}: only default is known on linux")));
+            return Err(InvalidField::Value(format!(
+                "invalid isolation {other:?}: only default is supported on Linux"
+            )));
         }
     };
     Ok(ContainerSpec {
         image: fields.string("Image")?,
-        // comes in a header of the request
+        // The credentials arrive in a request header.
         registry_login: None,
         labels: fields.map("Labels")?,
         command: fields.strings("Command")?,
@@ -83,9 +85,9 @@ pub fn read_container_spec(fields: &Fields<'_>) -> Result<ContainerSpec> {
     })
 }
 
-/// Only what the runtime can keep is taken: no-new-privileges.
+/// Parses `Privileges`. The runtime only supports `NoNewPrivileges`.
 fn read_privileges(fields: &Fields<'_>) -> Result<String> {
-    fields.refuse("CredentialSpec", ": it belongs to Windows")?;
+    fields.refuse("CredentialSpec", ": it only applies to Windows")?;
     fields.refuse_all(&["SELinuxContext", "Seccomp", "AppArmor"])?;
     let privileges = Writer::default()
         .put("CredentialSpec", Value::Null)
@@ -94,12 +96,12 @@ fn read_privileges(fields: &Fields<'_>) -> Result<String> {
     Ok(privileges.build().to_string())
 }
 
-/// A process limit, as in services and in `docker run --ulimit`.
+/// Parses a ulimit of a service or of `docker run --ulimit`.
 pub fn read_ulimit(fields: &Fields<'_>) -> Result<Ulimit> {
     Ok(Ulimit { name: fields.string("Name")?, soft: fields.int("Soft")?, hard: fields.int("Hard")? })
 }
 
-/// A health check.
+/// Formats a health check.
 pub fn health(from: &HealthConfig) -> Value {
     Writer::default()
         .list("Test", from.test.iter().cloned())
@@ -111,7 +113,7 @@ pub fn health(from: &HealthConfig) -> Value {
         .build()
 }
 
-/// The reverse, as in services and in `docker run --health-cmd`.
+/// Parses a health check of a service or of `docker run --health-cmd`.
 pub fn read_health(fields: &Fields<'_>) -> Result<HealthConfig> {
     Ok(HealthConfig {
         test: fields.strings("Test")?,

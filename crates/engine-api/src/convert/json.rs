@@ -1,37 +1,37 @@
-//! Reading and writing JSON by Go's rules, since every client of the Engine API was written against them.
+//! Reads and writes JSON by the rules of Go's `encoding/json`, which all Engine API clients expect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::{Map, Value};
 
-/// A field that cannot be read; status 400.
+/// An invalid field in a request. It results in status 400.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidField {
-    /// Another type than expected, in the words of Go's decoder.
+    /// The value has the wrong type. The message is that of Go's decoder.
     #[error("json: cannot unmarshal {found} into Go struct field {path} of type {expected}")]
     Type {
-        /// What was found: `string`, `number`, `object`.
+        /// The type found, such as `string`, `number` or `object`.
         found: String,
-        /// Where: `ServiceSpec.TaskTemplate.ContainerSpec.Image`.
+        /// The field's path, such as `ServiceSpec.TaskTemplate.ContainerSpec.Image`.
         path: String,
-        /// What should be there.
+        /// The expected Go type.
         expected: &'static str,
     },
-    /// A value that the field cannot take.
+    /// The value isn't allowed for this field.
     #[error("{0}")]
     Value(String),
-    /// A field that this engine does not support.
+    /// This engine doesn't support the field.
     #[error("{path} is not supported by this engine{remedy}")]
     Unsupported {
-        /// Which field.
+        /// The field's path.
         path: String,
-        /// What to do instead, or empty.
+        /// A suggested alternative, or an empty string.
         remedy: &'static str,
     },
 }
 
-/// The fields of one JSON object, with the path to it.
+/// A JSON object and its path in the document.
 #[derive(Debug, Clone)]
 pub struct Fields<'a> {
     map: &'a Map<String, Value>,
@@ -39,7 +39,7 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// The fields of a document's outermost object; `name` begins every path.
+    /// Wraps a document's root object. `name` is the first component of every path.
     pub fn new(value: &'a Value, name: &str) -> Result<Self, InvalidField> {
         match value {
             Value::Object(map) => Ok(Self { map, path: name.to_owned() }),
@@ -47,12 +47,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The path of a field.
+    /// Returns the full path of a field.
     pub fn path(&self, key: &str) -> String {
         format!("{}.{key}", self.path)
     }
 
-    /// A field's value; `null` counts as absent. The exact name wins over one in other case.
+    /// Looks up a field case-insensitively, preferring an exact match. `null` counts as absent.
     pub fn get(&self, key: &str) -> Option<&'a Value> {
         self.map
             .get(key)
@@ -60,12 +60,12 @@ impl<'a> Fields<'a> {
             .filter(|value| !value.is_null())
     }
 
-    /// Is the field there with something in it (not `null`, false, 0, or empty)?
+    /// Returns whether a field has a value other than `null`, `false`, 0 or empty.
     pub fn is_set(&self, key: &str) -> bool {
         self.get(key).is_some_and(|value| !is_empty(value))
     }
 
-    /// Refuses a field that has something in it.
+    /// Rejects an unsupported field if it is set.
     pub fn refuse(&self, key: &str, remedy: &'static str) -> Result<(), InvalidField> {
         match self.is_set(key) {
             true => Err(InvalidField::Unsupported { path: self.path(key), remedy }),
@@ -73,7 +73,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Refuses each of these fields that has something in it.
+    /// Rejects the first of these unsupported fields that is set.
     pub fn refuse_all(&self, keys: &[&str]) -> Result<(), InvalidField> {
         keys.iter().try_for_each(|key| self.refuse(key, ""))
     }
@@ -82,7 +82,7 @@ impl<'a> Fields<'a> {
         Err(InvalidField::Type { found: kind(value), path: self.path(key), expected })
     }
 
-    /// Text, if any.
+    /// Reads an optional string.
     pub fn opt_string(&self, key: &str) -> Result<Option<String>, InvalidField> {
         match self.get(key) {
             None => Ok(None),
@@ -91,12 +91,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Text, empty when absent.
+    /// Reads a string, which defaults to empty.
     pub fn string(&self, key: &str) -> Result<String, InvalidField> {
         Ok(self.opt_string(key)?.unwrap_or_default())
     }
 
-    /// A truth value, if any.
+    /// Reads an optional boolean.
     pub fn opt_bool(&self, key: &str) -> Result<Option<bool>, InvalidField> {
         match self.get(key) {
             None => Ok(None),
@@ -105,12 +105,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A truth value, false when absent.
+    /// Reads a boolean, which defaults to `false`.
     pub fn boolean(&self, key: &str) -> Result<bool, InvalidField> {
         Ok(self.opt_bool(key)?.unwrap_or_default())
     }
 
-    /// A whole number in the range of `T`, if any.
+    /// Reads an optional integer, which must fit in `T`.
     pub fn opt_int<T: GoInt>(&self, key: &str) -> Result<Option<T>, InvalidField> {
         let Some(value) = self.get(key) else { return Ok(None) };
         let number = value.as_i64().map(i128::from).or_else(|| value.as_u64().map(i128::from));
@@ -128,12 +128,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A whole number, 0 when absent.
+    /// Reads an integer, which defaults to 0.
     pub fn int<T: GoInt + Default>(&self, key: &str) -> Result<T, InvalidField> {
         Ok(self.opt_int(key)?.unwrap_or_default())
     }
 
-    /// A number with a fraction, 0 when absent.
+    /// Reads a floating-point number, which defaults to 0.
     pub fn float(&self, key: &str) -> Result<f64, InvalidField> {
         match self.get(key) {
             None => Ok(0.0),
@@ -141,7 +141,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A duration in nanoseconds, if any; negative ones are refused.
+    /// Reads an optional duration in nanoseconds. Negative values are rejected.
     pub fn opt_duration(&self, key: &str) -> Result<Option<Duration>, InvalidField> {
         let Some(nanos) = self.opt_int::<i64>(key)? else { return Ok(None) };
         match u64::try_from(nanos) {
@@ -150,12 +150,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A duration in nanoseconds, zero when absent.
+    /// Reads a duration in nanoseconds, which defaults to zero.
     pub fn duration(&self, key: &str) -> Result<Duration, InvalidField> {
         Ok(self.opt_duration(key)?.unwrap_or_default())
     }
 
-    /// A list of texts, if any; `null` in it is the empty text, as in Go.
+    /// Reads an optional list of strings. As in Go, a `null` element becomes an empty string.
     pub fn opt_strings(&self, key: &str) -> Result<Option<Vec<String>>, InvalidField> {
         match self.get(key) {
             None => Ok(None),
@@ -172,12 +172,12 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A list of texts, empty when absent.
+    /// Reads a list of strings, which defaults to empty.
     pub fn strings(&self, key: &str) -> Result<Vec<String>, InvalidField> {
         Ok(self.opt_strings(key)?.unwrap_or_default())
     }
 
-    /// A command: a list, or one text that stands for a list of one.
+    /// Reads a command, given as a list of strings or as a single string.
     pub fn command(&self, key: &str) -> Result<Option<Vec<String>>, InvalidField> {
         match self.get(key) {
             Some(Value::String(text)) => Ok(Some(vec![text.clone()])),
@@ -185,7 +185,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Texts by name, empty when absent.
+    /// Reads a map of strings, which defaults to empty.
     pub fn map(&self, key: &str) -> Result<BTreeMap<String, String>, InvalidField> {
         match self.get(key) {
             None => Ok(BTreeMap::new()),
@@ -201,7 +201,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// The names of a set, which Go writes as `{"80/tcp": {}}`.
+    /// Reads the members of a set, which Go encodes as `{"80/tcp": {}}`.
     pub fn set(&self, key: &str) -> Result<Vec<String>, InvalidField> {
         match self.get(key) {
             None => Ok(Vec::new()),
@@ -210,7 +210,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A nested object, if any.
+    /// Reads an optional nested object.
     pub fn object(&self, key: &str) -> Result<Option<Fields<'a>>, InvalidField> {
         match self.get(key) {
             None => Ok(None),
@@ -219,7 +219,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// A list of objects, empty when absent.
+    /// Reads a list of objects, which defaults to empty.
     pub fn objects(&self, key: &str) -> Result<Vec<Fields<'a>>, InvalidField> {
         match self.get(key) {
             None => Ok(Vec::new()),
@@ -234,7 +234,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Objects by name, in the document's order.
+    /// Reads a map of objects, in document order.
     pub fn named_objects(&self, key: &str) -> Result<Vec<(String, Fields<'a>)>, InvalidField> {
         let Some(object) = self.object(key)? else { return Ok(Vec::new()) };
         let mut all = Vec::new();
@@ -249,15 +249,15 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Integers with their name in Go.
+/// An integer type that has an equivalent in Go.
 pub trait GoInt: TryFrom<i128> {
-    /// The name.
+    /// The name of the Go type.
     const GO: &'static str;
 }
 macro_rules! go_ints { ($($rust:ty = $go:literal),*) => { $(impl GoInt for $rust { const GO: &'static str = $go; })* } }
 go_ints!(i64 = "int64", u64 = "uint64", u32 = "uint32", i32 = "int32", u16 = "uint16");
 
-/// What Go's decoder calls a value.
+/// Returns the name that Go's decoder uses for a value's type.
 fn kind(value: &Value) -> String {
     match value {
         Value::Null => "null",
@@ -281,18 +281,18 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
-/// Builds one JSON object in the order of the calls.
+/// Builds a JSON object whose fields are in insertion order.
 #[derive(Debug, Clone, Default)]
 pub struct Writer(Map<String, Value>);
 
 impl Writer {
-    /// A field that always stands there.
+    /// Adds a field unconditionally.
     pub fn put(mut self, key: &str, value: impl Into<Value>) -> Self {
         self.0.insert(key.to_owned(), value.into());
         self
     }
 
-    /// A field that stands there when it has a value.
+    /// Adds a field unless it is `None`.
     pub fn some<T: Into<Value>>(self, key: &str, value: Option<T>) -> Self {
         match value {
             Some(value) => self.put(key, value),
@@ -300,12 +300,12 @@ impl Writer {
         }
     }
 
-    /// Text that is left out when empty.
+    /// Adds a string unless it is empty.
     pub fn text(self, key: &str, value: &str) -> Self {
         if value.is_empty() { self } else { self.put(key, value) }
     }
 
-    /// A number that is left out when zero.
+    /// Adds a number unless it is zero.
     pub fn number(self, key: &str, value: impl Into<i128>) -> Self {
         match i64::try_from(value.into()) {
             Ok(0) => self,
@@ -314,34 +314,34 @@ impl Writer {
         }
     }
 
-    /// A truth value that is left out when false.
+    /// Adds a boolean unless it is `false`.
     pub fn flag(self, key: &str, value: bool) -> Self {
         if value { self.put(key, true) } else { self }
     }
 
-    /// A list that is left out when empty.
+    /// Adds a list unless it is empty.
     pub fn list<T: Into<Value>>(self, key: &str, values: impl IntoIterator<Item = T>) -> Self {
         let values: Vec<Value> = values.into_iter().map(Into::into).collect();
         if values.is_empty() { self } else { self.put(key, values) }
     }
 
-    /// Texts by name, left out when empty.
+    /// Adds a map of strings unless it is empty.
     pub fn map(self, key: &str, values: &BTreeMap<String, String>) -> Self {
         if values.is_empty() { self } else { self.put(key, serde_json::json!(values)) }
     }
 
-    /// A duration in nanoseconds, left out when zero.
+    /// Adds a duration in nanoseconds unless it is zero.
     pub fn duration(self, key: &str, value: Duration) -> Self {
         self.number(key, i128::from(nanos(value)))
     }
 
-    /// The object.
+    /// Returns the finished object.
     pub fn build(self) -> Value {
         Value::Object(self.0)
     }
 }
 
-/// A duration as Go holds it.
+/// Converts a duration to Go's representation, in nanoseconds.
 pub fn nanos(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }

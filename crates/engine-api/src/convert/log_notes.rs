@@ -1,5 +1,8 @@
-//! What a container's log options note at each of its lines: labels and variables that they choose, and a tag. Docker writes
-//! them into its files; here they are worked out when somebody asks (`docker logs --details`), since they never change.
+//! The extra attributes on a container's log lines: the labels and environment variables selected by its log options,
+//! and a tag.
+//!
+//! Docker stores them with each line. They never change, so this engine computes them on demand for `docker logs
+//! --details`.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +11,7 @@ use go_template::{Absent, Template};
 use regex::Regex;
 use serde_json::{Value, json};
 
-/// The notes by their names. `options` are those of the log driver.
+/// Returns the attributes by name. `options` are the log driver's options.
 pub fn notes(options: &Value, container: &Inspect) -> BTreeMap<String, String> {
     let option = |name: &str| options.get(name).and_then(Value::as_str).filter(|text| !text.is_empty());
     let env = container.env.iter().filter_map(|entry| entry.split_once('='));

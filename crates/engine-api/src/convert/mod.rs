@@ -1,14 +1,14 @@
-//! Between the Docker Engine API's JSON and the project's own types: the only place where one becomes the other.
+//! All conversions between the Docker Engine API's JSON and the project's own types.
 //!
-//! Reading goes through [`json::Fields`], which keeps Go's rules (names match without regard to case, `null` is
-//! absence, a wrong type is named with its path). Writing goes through [`json::Writer`], which keeps Go's other
-//! rule: empty values are left out where Docker's types say `omitempty`, and stand there where they do not.
+//! Reading goes through [`json::Fields`], which follows Go's rules: names are case-insensitive, `null` means absent,
+//! and type errors include the field's path. Writing goes through [`json::Writer`], which omits empty values exactly
+//! where Docker's types have `omitempty`.
 //!
-//! The generated models of `bollard-stubs` are used as a check in tests, not for reading: they spell some fields
-//! otherwise than engines and clients do (`HealthCheck`), refuse `null` in lists, and lose the path of an error.
+//! The generated `bollard-stubs` models are only used as a check in tests. They spell some fields differently from real
+//! engines and clients (`HealthCheck`), reject `null` in lists, and don't report the path of an error.
 //!
-//! Left out: any decision about an object. What a field may hold beyond its type is the control API's business;
-//! only fields that this engine does not support are refused here, by name.
+//! Validation beyond a field's type is left to the control API. This module only rejects, by name, the fields that this
+//! engine doesn't support.
 
 pub mod container;
 pub mod container_inspect;
@@ -30,15 +30,15 @@ use swarm_types::{Annotations, Driver, Meta, Timestamp};
 
 pub use json::{Fields, InvalidField, Writer};
 
-/// Result of reading.
+/// The result of parsing a request.
 pub type Result<T> = std::result::Result<T, InvalidField>;
 
-/// A time as Go prints it; "never" is Go's zero time.
+/// Formats a time as Go does. An unset time becomes Go's zero time.
 pub fn time(at: Timestamp) -> String {
     if at.is_zero() { docker_api::time::ZERO.into() } else { at.to_string() }
 }
 
-/// `ID`, `Version`, `CreatedAt`, `UpdatedAt`: how each swarm object begins.
+/// Starts a swarm object with its common fields: `ID`, `Version`, `CreatedAt` and `UpdatedAt`.
 pub(crate) fn object(id: impl ToString, meta: &Meta) -> Writer {
     Writer::default()
         .put("ID", id.to_string())
@@ -47,7 +47,7 @@ pub(crate) fn object(id: impl ToString, meta: &Meta) -> Writer {
         .put("UpdatedAt", time(meta.updated_at))
 }
 
-/// `Name` and `Labels`, which stand flat in a spec.
+/// Adds `Name` and `Labels`, which are inlined in a spec.
 pub(crate) fn annotations(writer: Writer, from: &Annotations) -> Writer {
     writer.text("Name", &from.name).put("Labels", json!(from.labels))
 }

@@ -1,11 +1,11 @@
-//! Mounts of services and of `docker run --mount`.
+//! Converts the mounts of services and of `docker run --mount` to and from JSON.
 
 use serde_json::Value;
 use swarm_types::{Mount, MountKind};
 
 use super::{Fields, InvalidField, Result, Writer, driver, read_driver};
 
-/// `Type`, `Source`, `Target`, ...
+/// Formats a mount.
 pub fn mount(from: &Mount) -> Value {
     let kind = match from.kind {
         MountKind::Bind => "bind",
@@ -40,7 +40,7 @@ pub fn mount(from: &Mount) -> Value {
         .build()
 }
 
-/// The reverse.
+/// Parses a mount.
 pub fn read_mount(fields: &Fields<'_>) -> Result<Mount> {
     let kind = match fields.string("Type")?.as_str() {
         "bind" => MountKind::Bind,

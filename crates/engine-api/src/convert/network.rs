@@ -1,4 +1,4 @@
-//! Networks of the swarm, endpoints and published ports.
+//! Converts swarm networks, endpoints and published ports to and from JSON.
 
 use serde_json::{Value, json};
 use swarm_types::{
@@ -8,7 +8,7 @@ use swarm_types::{
 
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, read_driver, time};
 
-/// A network as `GET /networks` shows it: the engine's form, not the swarm's.
+/// Formats a swarm network for `GET /networks`, which uses the engine's schema rather than the swarm's.
 pub fn network(from: &Network) -> Value {
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
     let chosen = from.driver_state.as_ref().or(from.spec.driver.as_ref());
@@ -32,12 +32,12 @@ pub fn network(from: &Network) -> Value {
         "ConfigOnly": false,
         "Containers": null,
         "Options": chosen.map(|d| d.options.clone()).unwrap_or_default(),
-        // `null` without labels: Docker shows the swarm's networks so
+        // Docker shows `null` for a swarm network without labels.
         "Labels": Some(&from.spec.annotations.labels).filter(|labels| !labels.is_empty()),
     })
 }
 
-/// The user's options for the address driver. Docker adds one of its own where there are any.
+/// Returns the user's IPAM driver options. If there are any, Docker adds one of its own.
 fn ipam_options(from: &Network) -> Option<Labels> {
     let mut options = from.spec.ipam.as_ref().map(|ipam| ipam.driver.options.clone()).filter(|all| !all.is_empty())?;
     options.insert("com.docker.network.ipam.serial".to_owned(), "true".to_owned());
@@ -53,7 +53,7 @@ fn engine_ipam_config(from: &IpamConfig) -> Value {
         .build()
 }
 
-/// The body of `POST /networks/create`, for networks of the swarm.
+/// Parses the body of `POST /networks/create` for a swarm network.
 pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
     let fields = Fields::new(body, "NetworkCreate")?;
     fields.refuse_all(&["ConfigOnly", "ConfigFrom"])?;
@@ -87,7 +87,7 @@ pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
     })
 }
 
-/// A network that a service asks for.
+/// Formats a network attachment in a service spec.
 pub fn attachment_config(from: &NetworkAttachmentConfig) -> Value {
     Writer::default()
         .text("Target", &from.target)
@@ -96,7 +96,7 @@ pub fn attachment_config(from: &NetworkAttachmentConfig) -> Value {
         .build()
 }
 
-/// The reverse.
+/// Parses a network attachment in a service spec.
 pub fn read_attachment_config(fields: &Fields<'_>) -> Result<NetworkAttachmentConfig> {
     Ok(NetworkAttachmentConfig {
         target: fields.string("Target")?,
@@ -106,7 +106,7 @@ pub fn read_attachment_config(fields: &Fields<'_>) -> Result<NetworkAttachmentCo
     })
 }
 
-/// A task's attachment, with its network as far as the node that answers knows it.
+/// Formats a task's network attachment. If this node doesn't know the network, only its ID is included.
 pub fn attachment(from: &NetworkAttachment, network: Option<&Network>) -> Value {
     let network = network.map_or_else(
         || json!({"ID": from.network_id.to_string()}),
@@ -136,7 +136,7 @@ fn swarm_ipam(from: &IpamOptions) -> Value {
     Writer::default().put("Driver", driver(&from.driver)).list("Configs", from.configs.iter().map(config)).build()
 }
 
-/// What a user asked of an endpoint.
+/// Formats an `EndpointSpec`.
 pub fn endpoint_spec(from: &EndpointSpec) -> Value {
     let mode = match from.mode {
         EndpointMode::Vip => "vip",
@@ -145,7 +145,7 @@ pub fn endpoint_spec(from: &EndpointSpec) -> Value {
     Writer::default().put("Mode", mode).list("Ports", from.ports.iter().map(port)).build()
 }
 
-/// The reverse.
+/// Parses an `EndpointSpec`.
 pub fn read_endpoint_spec(fields: &Fields<'_>) -> Result<EndpointSpec> {
     let mode = match fields.string("Mode")?.as_str() {
         "" | "vip" => EndpointMode::Vip,
@@ -156,9 +156,9 @@ pub fn read_endpoint_spec(fields: &Fields<'_>) -> Result<EndpointSpec> {
     Ok(EndpointSpec { mode, ports })
 }
 
-/// What was decided for an endpoint.
+/// Formats a service's allocated endpoint.
 pub fn endpoint(from: Option<&ServiceEndpoint>) -> Value {
-    // without ports and addresses nothing was decided, and Docker shows nothing
+    // Docker shows an empty spec if no ports or addresses are allocated.
     let decided = |endpoint: &&ServiceEndpoint| !endpoint.ports.is_empty() || !endpoint.virtual_ips.is_empty();
     let Some(from) = from.filter(decided) else { return json!({"Spec": {}}) };
     Writer::default()
@@ -176,7 +176,7 @@ pub fn endpoint(from: Option<&ServiceEndpoint>) -> Value {
         .build()
 }
 
-/// A published port.
+/// Formats a published port.
 pub fn port(from: &PortConfig) -> Value {
     let protocol = match from.protocol {
         PortProtocol::Tcp => "tcp",
@@ -203,14 +203,14 @@ fn read_port(fields: &Fields<'_>) -> Result<PortConfig> {
         "sctp" => PortProtocol::Sctp,
         other => {
             return Err(InvalidField::Value(format!(
-                "invalid protocol {other:?} for a published port: tcp, udp or sctp"
+                "invalid protocol {other:?} for a published port: expected tcp, udp or sctp"
             )));
         }
     };
     let publish_mode = match fields.string("PublishMode")?.as_str() {
         "" | "ingress" => PublishMode::Ingress,
         "host" => PublishMode::Host,
-        other => return Err(InvalidField::Value(format!("invalid publish mode {other:?}: ingress or host"))),
+        other => return Err(InvalidField::Value(format!("invalid publish mode {other:?}: expected ingress or host"))),
     };
     Ok(PortConfig {
         name: fields.string("Name")?,
@@ -221,16 +221,16 @@ fn read_port(fields: &Fields<'_>) -> Result<PortConfig> {
     })
 }
 
-/// Docker's daemon reads 32 bits and takes any number: a service that publishes port 65536 is made and never runs. Its
-/// command line refuses such ports, and so does this.
+/// Parses a port number. Docker Engine accepts any 32-bit value, so a service that publishes port 65536 is created but
+/// never runs. This rejects such ports, as Docker's CLI does.
 fn port_number(fields: &Fields<'_>, key: &str) -> Result<u16> {
     let number: u32 = fields.int(key)?;
     let what = if key == "TargetPort" { "target" } else { "published" };
     u16::try_from(number)
-        .map_err(|_| InvalidField::Value(format!("invalid {what} port ({number}): a port is at most 65535")))
+        .map_err(|_| InvalidField::Value(format!("invalid {what} port ({number}): must be at most 65535")))
 }
 
-/// A driver from its own object.
+/// Parses an optional driver object.
 pub fn read_driver_config(fields: &Fields<'_>, key: &str) -> Result<Option<Driver>> {
     fields.object(key)?.map(|driver| read_driver(&driver)).transpose()
 }

@@ -1,7 +1,7 @@
-//! What an inspected network of the swarm shows on a node that takes part in it: the containers there, the nodes, and
-//! with `--verbose` the services. Pure.
+//! The parts of `docker network inspect` that only a node participating in a swarm network knows: its local containers,
+//! the peers and, with `--verbose`, the services. This module does no I/O.
 //!
-//! Source: what engines of Docker 28 answer to `GET /networks/{id}`.
+//! The format follows Docker Engine 28's response to `GET /networks/{id}`.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,13 +14,13 @@ use swarm_types::{Cidr, EndpointKind, EndpointRecord, Network, NetworkPeer, Node
 
 use crate::NetworkStatus;
 
-/// Docker counts the marks of its load balancers from here.
+/// The first index (firewall mark) that Docker assigns to a load balancer.
 const FIRST_BALANCER: usize = 256;
 
-/// Hexadecimal digits of the name that a node has among the network's peers.
+/// The number of hex digits in a peer's name.
 const PEER_NAME: usize = 12;
 
-/// The `Containers` of an inspected network: those of this node, by their ids.
+/// Returns a network's `Containers` field, which maps IDs to this node's containers.
 pub fn containers(members: Vec<NetworkMember>) -> Map<String, Value> {
     let shown = members.into_iter().map(|member| {
         let info = member.info.as_ref();
@@ -42,7 +42,7 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
     })
 }
 
-/// Adds to the swarm's form of a network what a node knows that takes part in it.
+/// Adds a participating node's local view to the JSON of a swarm network.
 pub fn take_part(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
     let mut containers = containers(members);
@@ -63,7 +63,7 @@ pub fn take_part(shown: &mut Value, status: &NetworkStatus, members: Vec<Network
     }
 }
 
-/// What stands for a node's load balancer where containers have their ids.
+/// Returns the key under which the node's load balancer is listed in `Containers`.
 fn balancer_sandbox(network: &Network) -> String {
     match network.spec.ingress {
         true => "ingress-sbox".to_owned(),
@@ -71,7 +71,7 @@ fn balancer_sandbox(network: &Network) -> String {
     }
 }
 
-/// Load balancers have no name in their records: Docker calls them by the network.
+/// Returns an endpoint's name. Load balancer records have none, so Docker names them after the network.
 fn endpoint_name(network: &Network, record: &EndpointRecord) -> String {
     match record.kind {
         EndpointKind::LoadBalancer => format!("{}-endpoint", network.spec.annotations.name),
@@ -91,7 +91,7 @@ fn local_endpoint(network: &Network, record: &EndpointRecord) -> Value {
     )
 }
 
-/// The prefix length of the subnet that holds the address; a single host's where none does.
+/// Returns the prefix length of the subnet that contains `ip`, or the host prefix length if there is no such subnet.
 fn prefix(network: &Network, ip: IpAddr) -> u8 {
     let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
     let mut subnets = configs.filter_map(|config| config.subnet.parse::<Cidr>().ok());
@@ -103,13 +103,15 @@ fn peer(from: &NetworkPeer) -> Value {
     json!({"Name": peer_name(from.id), "IP": from.addr.ip().to_string()})
 }
 
-/// Docker's nodes draw such a name when they start; ours is made of the node's id, so that it stays.
+/// Derives a stable peer name from the node ID. Docker's nodes generate a random one at startup.
 fn peer_name(node: NodeId) -> String {
     format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
 }
 
-/// The endpoints of all nodes by their services. Containers that users attached are of none, and so are the routing mesh's
-/// load balancers (others are not shown): they are under the empty name. A task is shown once it takes connections.
+/// Groups the endpoints of all nodes by service. A task is only listed once it accepts connections.
+///
+/// Standalone containers and the ingress load balancers belong to no service and are listed under the empty name. Other
+/// load balancers aren't listed.
 fn services(status: &NetworkStatus) -> Map<String, Value> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
     for one in &status.endpoints {
@@ -118,7 +120,7 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(one);
         }
     }
-    // The empty name, if it is there, is the first.
+    // The empty name, if present, sorts first.
     let unnamed = usize::from(by_name.contains_key(""));
     let numbered = by_name.into_iter().enumerate();
     numbered
@@ -131,7 +133,7 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             };
             let index = if name.is_empty() { 0 } else { FIRST_BALANCER + at - unnamed };
             let service = json!({
-                // as Go prints an address that is none
+                // This is how Go prints a nil address.
                 "VIP": vip.unwrap_or_else(|| "<nil>".to_owned()),
                 "Ports": ports.iter().map(port).collect::<Vec<_>>(),
                 "LocalLBIndex": index,
@@ -199,7 +201,7 @@ mod tests {
         }
     }
 
-    /// What node 1 knows of these endpoints.
+    /// Returns node 1's view of these endpoints.
     fn status(ingress: bool, endpoints: Vec<(u128, EndpointRecord)>) -> NetworkStatus {
         let peers = vec![node(1), node(2)];
         let by_id = peers.iter().map(|peer| (peer.id, peer.clone())).collect();
@@ -240,7 +242,10 @@ mod tests {
         assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
         assert_ne!(one["Peers"][0]["Name"], one["Peers"][1]["Name"]);
         assert_eq!(one["Peers"][0]["Name"].as_str().unwrap().len(), 12);
-        assert!(balancers(true)["Containers"]["ingress-sbox"].is_object(), "the routing mesh's has a name of its own");
+        assert!(
+            balancers(true)["Containers"]["ingress-sbox"].is_object(),
+            "the ingress load balancer has a special name"
+        );
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Nodes.
+//! Converts nodes to and from JSON.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,7 +9,7 @@ use swarm_types::{
 
 use super::{Fields, InvalidField, Result, Writer, annotations, object, read_annotations, service::generic};
 
-/// `GET /nodes/{id}`
+/// Formats a node for `GET /nodes/{id}`.
 pub fn node(from: &Node) -> Value {
     let spec = annotations(Writer::default(), &from.spec.annotations)
         .put("Role", role(from.spec.desired_role))
@@ -43,7 +43,7 @@ pub fn node(from: &Node) -> Value {
         .build()
 }
 
-/// `worker` or `manager`.
+/// Formats a role as `worker` or `manager`.
 pub fn role(role: NodeRole) -> &'static str {
     match role {
         NodeRole::Worker => "worker",
@@ -51,7 +51,7 @@ pub fn role(role: NodeRole) -> &'static str {
     }
 }
 
-/// `active`, `pause`, `drain`.
+/// Formats an availability as `active`, `pause` or `drain`.
 pub fn availability(availability: NodeAvailability) -> &'static str {
     match availability {
         NodeAvailability::Active => "active",
@@ -78,7 +78,7 @@ fn description(from: &NodeDescription) -> Value {
         .build()
 }
 
-/// The certificates that a node or the swarm uses.
+/// Formats the `TLSInfo` of a node or of the swarm.
 pub fn tls_info(from: &NodeTlsInfo) -> Value {
     let base64 = |bytes: &[u8]| if bytes.is_empty() { String::new() } else { STANDARD.encode(bytes) };
     Writer::default()
@@ -88,7 +88,7 @@ pub fn tls_info(from: &NodeTlsInfo) -> Value {
         .build()
 }
 
-/// The body of `POST /nodes/{id}/update`.
+/// Parses the body of `POST /nodes/{id}/update`.
 pub fn read_node_spec(body: &Value) -> Result<NodeSpec> {
     let fields = Fields::new(body, "NodeSpec")?;
     let desired_role = read_role(&fields.string("Role")?)?;
@@ -100,7 +100,7 @@ pub fn read_node_spec(body: &Value) -> Result<NodeSpec> {
     })
 }
 
-/// `worker` or `manager`.
+/// Parses `worker` or `manager`.
 pub fn read_role(text: &str) -> Result<NodeRole> {
     match text {
         "worker" => Ok(NodeRole::Worker),
@@ -109,7 +109,7 @@ pub fn read_role(text: &str) -> Result<NodeRole> {
     }
 }
 
-/// `active`, `pause`, `drain`.
+/// Parses `active`, `pause` or `drain`.
 pub fn read_availability(text: &str) -> Result<NodeAvailability> {
     match text.to_ascii_lowercase().as_str() {
         "active" => Ok(NodeAvailability::Active),

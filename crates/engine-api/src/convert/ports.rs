@@ -1,11 +1,11 @@
-//! A container's exposed and published ports: `ExposedPorts`, `PortBindings`, `PublishAllPorts`.
+//! Parses a container's exposed and published ports: `ExposedPorts`, `PortBindings` and `PublishAllPorts`.
 
 use container_engine::{MOST_PORTS, Port, PortWish, PortWishes, port_range};
 use serde_json::{Map, Value};
 
 use super::{Fields, InvalidField, Result};
 
-/// Reads the three fields from `Config` and `HostConfig`.
+/// Parses the port settings from `Config` and `HostConfig`.
 pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<PortWishes> {
     let mut wishes = PortWishes::default();
     for text in config.set("ExposedPorts")? {
@@ -50,7 +50,7 @@ fn read_bindings(bindings: &Map<String, Value>, wishes: &mut PortWishes) -> Resu
     Ok(())
 }
 
-/// `80`, `80/tcp`, `80-82/udp`
+/// Parses a port or a range of ports, such as `80`, `80/tcp` or `80-82/udp`.
 pub fn read_port(text: &str) -> Result<Vec<Port>> {
     Port::parse_all(text).ok_or_else(|| InvalidField::Value(format!("invalid port specification: \"{text}\"")))
 }

@@ -1,4 +1,4 @@
-//! Secrets and configs.
+//! Converts secrets and configs to and from JSON.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
@@ -7,7 +7,7 @@ use swarm_types::{Config, ConfigSpec, Driver, Secret, SecretBytes, SecretSpec};
 
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, read_driver};
 
-/// A secret, without its value.
+/// Formats a secret, omitting its value.
 pub fn secret(from: &Secret) -> Value {
     let spec = annotations(Writer::default(), &from.spec.annotations)
         .some("Driver", from.spec.driver.as_ref().map(driver))
@@ -15,7 +15,7 @@ pub fn secret(from: &Secret) -> Value {
     object(from.id, &from.meta).put("Spec", spec.build()).build()
 }
 
-/// A config with its value.
+/// Formats a config, including its value.
 pub fn config(from: &Config) -> Value {
     let spec = annotations(Writer::default(), &from.spec.annotations)
         .put("Data", STANDARD.encode(&from.spec.data))
@@ -23,7 +23,7 @@ pub fn config(from: &Config) -> Value {
     object(from.id, &from.meta).put("Spec", spec.build()).build()
 }
 
-/// The body of `POST /secrets/create`.
+/// Parses the body of `POST /secrets/create`.
 pub fn read_secret(body: &Value) -> Result<SecretSpec> {
     let fields = Fields::new(body, "SecretSpec")?;
     Ok(SecretSpec {
@@ -34,7 +34,7 @@ pub fn read_secret(body: &Value) -> Result<SecretSpec> {
     })
 }
 
-/// The body of `POST /configs/create`.
+/// Parses the body of `POST /configs/create`.
 pub fn read_config(body: &Value) -> Result<ConfigSpec> {
     let fields = Fields::new(body, "ConfigSpec")?;
     Ok(ConfigSpec {
@@ -49,7 +49,8 @@ fn opt_driver(fields: &Fields<'_>, key: &str) -> Result<Option<Driver>> {
     Ok(driver.filter(|driver| !driver.name.is_empty()))
 }
 
-/// Base64 in either alphabet: Go's own decoder takes the standard one, some SDKs send the other.
+/// Decodes `Data` from standard or URL-safe base64. Go's decoder takes the standard alphabet, but some SDKs send the
+/// other.
 fn data(fields: &Fields<'_>) -> Result<Vec<u8>> {
     let text = fields.string("Data")?;
     STANDARD

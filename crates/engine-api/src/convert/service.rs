@@ -1,4 +1,4 @@
-//! Services: their spec both ways, and the object as `GET /services` shows it.
+//! Converts services and their specs to and from JSON.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,19 +17,21 @@ use super::network::{
 };
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, time};
 
-/// How many of a service's tasks run, should run, and completed: the `ServiceStatus` of `GET /services?status=true`.
+/// A service's task counts, shown as `ServiceStatus` in `GET /services?status=true`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ServiceStatus {
-    /// Running now.
+    /// The number of running tasks.
     pub running: u64,
-    /// Wanted.
+    /// The desired number of tasks.
     pub desired: u64,
-    /// Completed (jobs).
+    /// The number of completed tasks, for jobs.
     pub completed: u64,
 }
 
-/// `GET /services/{id}`; with `defaults`, unset settings show the values that the engine would use, but for the previous
-/// spec, which is shown as it was sent.
+/// Formats a service for `GET /services/{id}`.
+///
+/// With `defaults`, unset settings in the current spec show their default values. The previous spec is always shown as
+/// it was sent.
 pub fn service(from: &Service, status: Option<ServiceStatus>, defaults: bool) -> Value {
     let update = from.update_status.as_ref().map(|update| {
         let state = match update.state {
@@ -66,7 +68,7 @@ pub fn service(from: &Service, status: Option<ServiceStatus>, defaults: bool) ->
         .build()
 }
 
-/// What a user asked of a service.
+/// Formats a `ServiceSpec`.
 pub fn service_spec(from: &ServiceSpec) -> Value {
     let mode = match &from.mode {
         ServiceMode::Replicated { replicas } => json!({"Replicated": {"Replicas": replicas}}),
@@ -85,7 +87,7 @@ pub fn service_spec(from: &ServiceSpec) -> Value {
         .build()
 }
 
-/// The reverse: the body of `POST /services/create` and `POST /services/{id}/update`.
+/// Parses the body of `POST /services/create` or `POST /services/{id}/update`.
 pub fn read_service_spec(body: &Value) -> Result<ServiceSpec> {
     let fields = Fields::new(body, "ServiceSpec")?;
     let template = fields.object("TaskTemplate")?;
@@ -104,7 +106,7 @@ pub fn read_service_spec(body: &Value) -> Result<ServiceSpec> {
     })
 }
 
-/// Docker's words for a service without a container.
+/// Returns Docker's error for a service without a container spec.
 fn mismatched() -> InvalidField {
     InvalidField::Value("mismatched Runtime and *Spec fields".into())
 }
@@ -145,7 +147,7 @@ fn update_config(from: &UpdateConfig) -> Value {
         .duration("Delay", from.delay)
         .put("FailureAction", action)
         .duration("Monitor", from.monitor.unwrap_or_default())
-        // shortest decimal that reads back as the same f32: 0.1, not 0.10000000149
+        // Use the shortest decimal that round-trips as an `f32`: 0.1, not 0.10000000149.
         .put(
             "MaxFailureRatio",
             from.max_failure_ratio
@@ -181,7 +183,7 @@ fn read_update_config(fields: &Fields<'_>, key: &str) -> Result<UpdateConfig> {
     })
 }
 
-/// What a task runs and where.
+/// Formats a `TaskSpec`.
 pub fn task_spec(from: &TaskSpec) -> Value {
     Writer::default()
         .put("ContainerSpec", container_spec(&from.container))
@@ -196,12 +198,14 @@ pub fn task_spec(from: &TaskSpec) -> Value {
 }
 
 fn read_task_spec(fields: &Fields<'_>) -> Result<TaskSpec> {
-    fields.refuse("PluginSpec", ": services run containers here")?;
-    fields.refuse("NetworkAttachmentSpec", ": services run containers here")?;
+    fields.refuse("PluginSpec", ": services can only run containers")?;
+    fields.refuse("NetworkAttachmentSpec", ": services can only run containers")?;
     let runtime = match fields.string("Runtime")?.as_str() {
         "" | "container" => "container".to_owned(),
         other => {
-            return Err(InvalidField::Value(format!("unsupported runtime {other:?}: services run containers here")));
+            return Err(InvalidField::Value(format!(
+                "unsupported runtime {other:?}: services can only run containers"
+            )));
         }
     };
     Ok(TaskSpec {
@@ -243,7 +247,7 @@ fn resources(from: &ResourceRequirements) -> Value {
         .build()
 }
 
-/// A generic resource.
+/// Formats a generic resource.
 pub fn generic(from: &GenericResource) -> Value {
     match from {
         GenericResource::Named { kind, value } => json!({"NamedResourceSpec": {"Kind": kind, "Value": value}}),
@@ -324,7 +328,7 @@ fn read_placement(fields: &Fields<'_>) -> Result<Placement> {
     let mut preferences = Vec::new();
     for preference in fields.objects("Preferences")? {
         let Some(spread) = preference.object("Spread")? else {
-            return Err(InvalidField::Value("empty placement preference: only spread=LABEL is known".into()));
+            return Err(InvalidField::Value("empty placement preference: only spread=LABEL is supported".into()));
         };
         preferences.push(PlacementPreference::Spread { descriptor: spread.string("SpreadDescriptor")? });
     }
@@ -337,7 +341,7 @@ fn read_placement(fields: &Fields<'_>) -> Result<Placement> {
     })
 }
 
-/// The spec with swarmkit's defaults where the user left something open.
+/// Returns the spec with SwarmKit's defaults filled in for unset fields.
 pub fn with_defaults(spec: &ServiceSpec) -> ServiceSpec {
     let mut spec = spec.clone();
     let task = Arc::make_mut(&mut spec.task);
@@ -361,7 +365,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// What `docker service create` of the genuine client 28.2.2 sends for a service with many settings.
+    /// Returns the body that `docker service create` (Docker CLI 28.2.2) sends for a service with many settings.
     fn full() -> Value {
         json!({
             "Name": "web", "Labels": {"tier": "front"},
@@ -438,8 +442,8 @@ mod tests {
             ),
             ("/Mode", json!({"Global": {}, "Replicated": {}}), "must specify only one service mode"),
             ("/UpdateConfig/FailureAction", json!("explode"), "unrecognized update failure action explode"),
-            ("/EndpointSpec/Ports/0/PublishedPort", json!(65_536), "invalid published port (65536): a port is at most"),
-            ("/EndpointSpec/Ports/0/TargetPort", json!(65_536), "invalid target port (65536): a port is at most"),
+            ("/EndpointSpec/Ports/0/PublishedPort", json!(65_536), "invalid published port (65536): must be at most"),
+            ("/EndpointSpec/Ports/0/TargetPort", json!(65_536), "invalid target port (65536): must be at most"),
             ("/EndpointSpec/Ports/0/PublishedPort", json!(-1), "cannot unmarshal number -1"),
             ("/EndpointSpec/Ports/0/PublishedPort", json!(4_294_967_296i64), "of type uint32"),
             ("/RollbackConfig/FailureAction", json!("rollback"), "unrecognized update failure action rollback"),
@@ -473,7 +477,7 @@ mod tests {
     proptest! {
         #[test]
         fn any_value_anywhere_reads_or_is_refused(value in any_json(), at in 0usize..200) {
-            // puts the value in place of the at-th field of the full spec
+            // Replace one field of the full spec with the generated value.
             let mut body = full();
             let mut paths = Vec::new();
             collect(&body, String::new(), &mut paths);
@@ -482,7 +486,7 @@ mod tests {
                 *slot = value;
             }
             if let Ok(spec) = read_service_spec(&body) {
-                // what was read is written so that it reads the same again
+                // Any spec that parses must round-trip.
                 let again = read_service_spec(&service_spec(&spec)).unwrap();
                 prop_assert_eq!(service_spec(&again), service_spec(&spec));
             }

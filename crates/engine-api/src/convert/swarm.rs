@@ -1,4 +1,4 @@
-//! The swarm itself: its settings, and what `init`, `join`, `unlock` hand in.
+//! Converts the swarm's settings and the `init`, `join` and `unlock` requests to and from JSON.
 
 use serde_json::{Value, json};
 use swarm_types::{
@@ -11,7 +11,7 @@ use super::json::nanos;
 use super::node::{read_availability, tls_info};
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_driver};
 
-/// `GET /swarm`
+/// Formats the swarm for `GET /swarm`.
 pub fn swarm(from: &Cluster) -> Value {
     cluster_info(from)
         .put(
@@ -21,7 +21,7 @@ pub fn swarm(from: &Cluster) -> Value {
         .build()
 }
 
-/// The swarm without its join tokens, as `GET /info` shows it.
+/// Formats the swarm without its join tokens, for `GET /info`.
 pub fn cluster_info(from: &Cluster) -> Writer {
     object(from.id, &from.meta)
         .put("Spec", cluster_spec(&from.spec))
@@ -32,8 +32,8 @@ pub fn cluster_info(from: &Cluster) -> Writer {
         .put("DataPathPort", from.data_path_port)
 }
 
-/// The root certificate that nodes trust, with subject and public key (in DER) of the one that signs: another one while it is being
-/// replaced.
+/// Returns the trusted root certificate, with the DER subject and public key of the root that signs. The two roots
+/// differ during a rotation.
 fn root_info(root: &RootCa) -> NodeTlsInfo {
     let mut info = NodeTlsInfo { trust_root: root.certificate.clone(), ..NodeTlsInfo::default() };
     let signs = root.rotation.as_ref().map_or(&root.certificate, |new| &new.certificate);
@@ -62,7 +62,7 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
             .put("CACert", authority.certificate.as_str())
             .build()
     });
-    // leaves out a root that was given: clients send the whole spec back, and would send it without its key
+    // Omit a user-supplied root, because clients send the whole spec back and would send it without its key.
     let ca = Writer::default()
         .list("ExternalCAs", external)
         .duration("NodeCertExpiry", from.node_cert_expiry)
@@ -77,7 +77,7 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
         .build()
 }
 
-/// Lays what a client sent over the present settings: what it left out, or set to zero, stays.
+/// Merges a client's spec into the current one. Fields that are missing or zero keep their current value.
 pub fn merge_cluster_spec(fields: &Fields<'_>, present: &ClusterSpec) -> Result<ClusterSpec> {
     let mut spec = present.clone();
     let name = fields.string("Name")?;
@@ -127,7 +127,7 @@ fn read_external_ca(fields: &Fields<'_>) -> Result<ExternalCa> {
     Ok(ExternalCa { url, options: fields.map("Options")?, certificate })
 }
 
-/// The root certificate that comes with the body of `POST /swarm/update`, if one does.
+/// Returns the root CA supplied in the body of `POST /swarm/update`, if any.
 pub fn read_given_root(body: &Value) -> Result<Option<GivenRoot>> {
     let Some(ca) = Fields::new(body, "Spec")?.object("CAConfig")? else { return Ok(None) };
     let (certificate, key) = (ca.string("SigningCACert")?, SecretString(ca.string("SigningCAKey")?));
@@ -140,18 +140,18 @@ fn set<T: Default + PartialEq>(to: &mut T, value: T) {
     }
 }
 
-/// The body of `POST /swarm/update`.
+/// Parses the body of `POST /swarm/update`.
 pub fn read_update(body: &Value, present: &ClusterSpec) -> Result<ClusterSpec> {
     merge_cluster_spec(&Fields::new(body, "Spec")?, present)
 }
 
-/// The body of `POST /swarm/init`. Where it makes a new swarm of a manager's state, the `present` settings stay unless it
-/// says otherwise.
+/// Parses the body of `POST /swarm/init`. With `--force-new-cluster`, the `present` settings are kept unless the body
+/// overrides them.
 pub fn read_init(body: &Value, present: &ClusterSpec) -> Result<InitOptions> {
     let fields = Fields::new(body, "InitRequest")?;
     let spec = fields.object("Spec")?;
     if let Some(ca) = spec.as_ref().map(|spec| spec.object("CAConfig")).transpose()?.flatten() {
-        let remedy = ": give the new swarm its own root with `docker swarm ca --rotate`";
+        let remedy = ": after init, install your root CA with `docker swarm ca --rotate`";
         ca.refuse("SigningCACert", remedy)?;
         ca.refuse("SigningCAKey", remedy)?;
     }
@@ -173,7 +173,7 @@ pub fn read_init(body: &Value, present: &ClusterSpec) -> Result<InitOptions> {
     })
 }
 
-/// The body of `POST /swarm/join`.
+/// Parses the body of `POST /swarm/join`.
 pub fn read_join(body: &Value) -> Result<JoinOptions> {
     let fields = Fields::new(body, "JoinRequest")?;
     let remote_addrs = fields.strings("RemoteAddrs")?;
@@ -190,7 +190,7 @@ pub fn read_join(body: &Value) -> Result<JoinOptions> {
     })
 }
 
-/// The body of `POST /swarm/unlock`.
+/// Parses the body of `POST /swarm/unlock`.
 pub fn read_unlock(body: &Value) -> Result<SecretString> {
     Ok(SecretString(Fields::new(body, "UnlockRequest")?.string("UnlockKey")?))
 }

@@ -1,4 +1,4 @@
-//! Tasks as `GET /tasks` shows them.
+//! Formats tasks for `GET /tasks`.
 
 use serde_json::{Value, json};
 use swarm_types::{Network, NetworkId, Task, TaskSpec, TaskStatus};
@@ -7,7 +7,7 @@ use super::network::{attachment, port};
 use super::service::{generic, task_spec};
 use super::{Writer, object, time};
 
-/// `GET /tasks/{id}`; `network` finds a network that the answering node knows.
+/// Formats a task for `GET /tasks/{id}`. `network` looks up a network by ID.
 pub fn task<'a>(from: &Task, network: impl Fn(NetworkId) -> Option<&'a Network>) -> Value {
     object(from.id, &from.meta)
         .put("Labels", json!({}))
@@ -24,7 +24,7 @@ pub fn task<'a>(from: &Task, network: impl Fn(NetworkId) -> Option<&'a Network>)
         .build()
 }
 
-/// A task's spec names no runtime, unlike its service's.
+/// Formats a task's spec. Unlike a service's task template, it has no `Runtime` field.
 fn spec(from: &TaskSpec) -> Value {
     let mut shown = task_spec(from);
     if let Some(shown) = shown.as_object_mut() {

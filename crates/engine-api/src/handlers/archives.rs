@@ -1,4 +1,4 @@
-//! `docker save` and `docker load`: images as archives, streamed both ways. What stands in them is the runtime's matter.
+//! Handlers for `docker save` and `docker load`. They stream image archives, whose format is up to the runtime.
 
 use docker_api::limits::MAX_IMAGE_ARCHIVE;
 use docker_api::query::{LoadImages, SaveImages};
@@ -9,7 +9,7 @@ use crate::reply::{self, ApiError, Result};
 use crate::upload::upload;
 use image_reference::familiar;
 
-/// `POST /images/load`: the archive goes to the runtime as it arrives.
+/// `POST /images/load`. The archive is streamed to the runtime.
 pub(crate) async fn load(call: Call) -> Result {
     let LoadImages { quiet: _, platform } = call.query()?;
     if platform.iter().any(|one| !one.is_empty()) {

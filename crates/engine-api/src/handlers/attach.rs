@@ -1,4 +1,5 @@
-//! Streams of containers and execs: the connection is taken over (`Upgrade: tcp`), or the output is the answer's body.
+//! Attaches clients to containers and execs, either by hijacking the connection (`Upgrade: tcp`) or by streaming the
+//! output as the response body.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -26,7 +27,7 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
     let id = engine.resolve(id)?;
     let inspect = engine.runtime().inspect(&id)?;
     if !(query.stdin || query.stdout || query.stderr) {
-        return Err(ApiError::bad_request("at least one of stdin, stdout, stderr is to be attached"));
+        return Err(ApiError::bad_request("at least one of stdin, stdout, stderr must be attached"));
     }
     let tty = inspect.config.tty;
     let stdin = query.stdin && inspect.config.open_stdin;
@@ -44,9 +45,9 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
 
 /// The streams of a container or an exec.
 pub(crate) enum Source {
-    /// Open.
+    /// The streams are already open.
     Here(Attached),
-    /// Open once the container starts.
+    /// The streams open when the container starts.
     Coming(oneshot::Receiver<Attached>),
 }
 
@@ -59,7 +60,8 @@ impl Source {
     }
 }
 
-/// Clients before 1.42 know one type only and ask the container whether it has a terminal.
+/// Returns the content type of an output stream. Clients before API 1.42 only know the raw type, and inspect the
+/// container to see whether it has a TTY.
 pub(crate) fn content_type(call: &Call, tty: bool) -> &'static str {
     const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
     if tty || call.version < MULTIPLEXED_SINCE {
@@ -69,7 +71,8 @@ pub(crate) fn content_type(call: &Call, tty: bool) -> &'static str {
     }
 }
 
-/// Answers 101 and carries bytes both ways, or, for a client that asked for no upgrade, 200 with the output alone.
+/// Responds with 101 and proxies both directions. If the client didn't request an upgrade, responds with 200 and
+/// streams only the output.
 pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
     if !call.parts.headers.contains_key(UPGRADE) {
         let output = futures_util::stream::once(async move { source.get().await })
@@ -79,7 +82,7 @@ pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: boo
         return reply::stream(content_type(call, tty), past.chain(output));
     }
     let unread = call.parts.extensions.get().cloned();
-    // hyper looks for the upgrade among the request's extensions
+    // hyper finds the pending upgrade in the request's extensions.
     let mut request = Request::new(call.body.take());
     *request.extensions_mut() = std::mem::take(&mut call.parts.extensions);
     tokio::spawn(async move {
@@ -88,7 +91,7 @@ pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: boo
                 head_is_read(unread).await;
                 carry(TokioIo::new(upgraded), source, past, tty, stdin).await;
             }
-            Err(error) => tracing::debug!("a connection that was to be taken over ended: {error}"),
+            Err(error) => tracing::debug!("connection upgrade failed: {error}"),
         }
     });
     let mut answer = reply::empty(StatusCode::SWITCHING_PROTOCOLS);
@@ -99,16 +102,18 @@ pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: boo
     answer
 }
 
-/// Whether the client has yet to read something that was sent to it. Whoever serves a connection puts this among the extensions of
-/// its requests.
+/// A callback that returns whether the client has unread data on its socket. The server adds it to each request's
+/// extensions.
 #[derive(Clone)]
 pub struct Unread(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
-/// Longest wait for a client to read the head of its answer.
+/// The longest wait for a client to read the response headers.
 const HEAD: Duration = Duration::from_secs(1);
 
-/// Waits until the client has read the answer's head. Some clients (Docker's Python SDK) lose output that arrives together with the
-/// head; Docker's engine is slow enough for them. The kernel has no event for this, so it is asked again and again.
+/// Waits until the client has read the response headers.
+///
+/// Some clients, such as Docker's Python SDK, lose output that arrives together with the headers. Docker Engine is slow
+/// enough not to trigger this. The kernel has no notification for it, so this polls.
 async fn head_is_read(unread: Option<Unread>) {
     let Some(Unread(unread)) = unread else { return };
     let end = Instant::now() + HEAD;
@@ -117,7 +122,7 @@ async fn head_is_read(unread: Option<Unread>) {
     }
 }
 
-/// The streams' output as chunks; holds the input open until the end.
+/// Returns the output as a stream of chunks, keeping the input open until the output ends.
 fn output(attached: Attached, tty: bool) -> impl futures_util::Stream<Item = Bytes> {
     futures_util::stream::unfold(attached, move |mut attached| async move {
         let bytes = framed(attached.output.recv().await?, tty)?;
@@ -125,7 +130,7 @@ fn output(attached: Attached, tty: bool) -> impl futures_util::Stream<Item = Byt
     })
 }
 
-/// One piece of output as it travels; `None` at the end.
+/// Encodes one chunk of output for the wire. Returns `None` when the process exits.
 fn framed(output: Output, tty: bool) -> Option<Bytes> {
     let (stream, bytes) = match output {
         Output::Stdout(bytes) => (Stream::Stdout, bytes),
@@ -157,7 +162,7 @@ async fn carry(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<
                 break;
             }
         }
-        // the output goes on after the input's end
+        // Keep the input alive, because the output continues after the client's input ends.
         input
     };
     let to_client = async move {

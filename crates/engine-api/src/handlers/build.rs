@@ -1,4 +1,4 @@
-//! Making images: `docker build` as the classic builder answers it, `docker commit` and `docker import`.
+//! Handlers that create images: `docker build` (classic builder protocol), `docker commit` and `docker import`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,10 +19,11 @@ use crate::call::{Call, blocking};
 use crate::reply::{self, ApiError, Result};
 use crate::upload::upload;
 
-/// A build that says nothing for so long sends an empty line: only a failed write shows that the client has gone, and then it ends.
+/// A silent build sends an empty line at this interval. A failed write is the only sign that the client has
+/// disconnected, which cancels the build.
 const SILENCE: Duration = Duration::from_secs(1);
 
-/// A name with a tag, `latest` if none is given; none where there is no name.
+/// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
 fn name_of(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
     let text = if tag.is_empty() { repository.to_owned() } else { format!("{repository}:{tag}") };
     if repository.is_empty() {
@@ -38,11 +39,12 @@ fn name_of(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
 fn texts(text: &str, what: &str) -> Result<BTreeMap<String, Option<String>>> {
     match text {
         "" => Ok(BTreeMap::new()),
-        text => serde_json::from_str(text).map_err(|error| ApiError::bad_request(format!("reading {what}: {error}"))),
+        text => serde_json::from_str(text)
+            .map_err(|error| ApiError::bad_request(format!("failed to parse {what}: {error}"))),
     }
 }
 
-/// The logins that a client has sent along, by their registries.
+/// Returns the credentials in the `X-Registry-Config` header, by registry.
 fn logins(call: &Call) -> BTreeMap<String, Login> {
     let header = call.parts.headers.get("X-Registry-Config").and_then(|value| value.to_str().ok()).unwrap_or_default();
     let text = [URL_SAFE, STANDARD].iter().find_map(|alphabet| alphabet.decode(header).ok()).unwrap_or_default();
@@ -54,7 +56,7 @@ fn logins(call: &Call) -> BTreeMap<String, Login> {
 /// `POST /commit`
 pub(crate) async fn commit(mut call: Call) -> Result {
     let Commit { container, repo, tag, comment, author, pause, changes } = call.query()?;
-    // clients may send settings of the container, but those that it has count
+    // Clients may send a container config, but the container's actual config is used.
     call.opt_json().await?;
     let changes = changes.iter().flat_map(|lines| lines.lines()).filter(|line| !line.trim().is_empty());
     let naming = Naming { name: name_of(&repo, &tag)?, comment, author, changes: changes.map(str::to_owned).collect() };
@@ -63,7 +65,7 @@ pub(crate) async fn commit(mut call: Call) -> Result {
     Ok(reply::json_with(StatusCode::CREATED, json!({ "Id": image })))
 }
 
-/// Whether images are to come from an archive rather than a registry.
+/// Returns whether `POST /images/create` is an import rather than a pull.
 pub(crate) fn is_import(call: &Call) -> bool {
     call.query::<CreateImage>().is_ok_and(|query| !query.from_src.is_empty())
 }
@@ -73,7 +75,7 @@ pub(crate) async fn import(call: &Call) -> Result {
     let CreateImage { from_src, repo, tag, message, changes, .. } = call.query()?;
     if from_src != "-" {
         return Err(ApiError::unsupported(
-            "this engine imports nothing from a URL: download the archive and import the file",
+            "importing from a URL is not supported by this engine: download the archive and import the file",
         ));
     }
     let naming = Naming { name: name_of(&repo, &tag)?, comment: message, author: String::new(), changes };
@@ -90,7 +92,9 @@ pub(crate) async fn build(call: &Call) -> Result {
         return Err(ApiError::bad_request("BuildKit is not supported by this engine: set DOCKER_BUILDKIT=0"));
     }
     if !query.remote.is_empty() && query.remote != "client-session" {
-        return Err(ApiError::unsupported("this engine fetches no build context: send it"));
+        return Err(ApiError::unsupported(
+            "remote build contexts are not supported by this engine: build from a local directory",
+        ));
     }
     let names = query.names.iter().map(|name| name_of(name, "")).collect::<Result<Vec<_>>>()?;
     let labels = texts(&query.labels, "labels")?.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
@@ -123,7 +127,7 @@ pub(crate) async fn build(call: &Call) -> Result {
                 json!({ "errorDetail": detail, "error": error.message })
             }
         };
-        // the client may have gone
+        // The client may have disconnected.
         let _ = errors.send(line).await;
     });
     let lines = unfold(lines, |mut lines: mpsc::Receiver<Value>| async move {

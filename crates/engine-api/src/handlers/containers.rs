@@ -1,4 +1,4 @@
-//! `docker run`, `ps`, `stop` and the rest that has to do with containers; streams are in `attach` and `exec`.
+//! Handlers for containers: `docker run`, `ps`, `stop` and so on. Streams are handled in `attach` and `exec`.
 
 use container_engine::{Engine, Port, WaitCondition};
 use container_runtime::{ContainerId, now_nanos};
@@ -110,8 +110,8 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     Ok(reply::json(json!({"Warnings": if warnings.is_empty() { Value::Null } else { json!(warnings) }})))
 }
 
-/// `POST /containers/{id}/wait`: the head of the answer at once, so that the client knows that the wait has begun;
-/// the body at the end.
+/// `POST /containers/{id}/wait`. The headers are sent immediately, so that the client knows the wait has begun. The
+/// body follows when the condition is met.
 pub(crate) async fn wait(call: &Call, id: &str) -> Result {
     let WaitContainer { condition } = call.query()?;
     let condition = WaitCondition::parse(&condition)?;
@@ -172,7 +172,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
     Ok(reply::json(json!({"ContainersDeleted": deleted, "SpaceReclaimed": freed})))
 }
 
-/// Bytes of a container's own layer, and of it with its image's.
+/// Returns the size in bytes of a container's writable layer, and its total size including the image.
 async fn sizes(engine: &Engine, id: &ContainerId) -> Result<(u64, u64)> {
     let (engine, id) = (engine.clone(), id.clone());
     blocking(move || Ok::<_, ApiError>(engine.sizes(&id))).await
@@ -294,7 +294,7 @@ fn some(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
-/// The ids of the images that `ancestor` names.
+/// Resolves the `ancestor` filter to image IDs.
 fn ancestors(engine: &Engine, filters: &Filters) -> Option<Vec<String>> {
     filters.contains("ancestor").then(|| {
         let find = |name: &str| engine.runtime().images().resolve(name).map(|image| image.id.clone()).ok();
@@ -302,7 +302,7 @@ fn ancestors(engine: &Engine, filters: &Filters) -> Option<Vec<String>> {
     })
 }
 
-/// All containers as lines, for `system df`.
+/// Returns the summaries of all containers, for `docker system df`.
 pub(crate) fn summaries(call: &Call, size: bool) -> Vec<Value> {
     let engine = &call.api.engine;
     let now = now_nanos();
@@ -321,7 +321,7 @@ pub(crate) fn top(call: &Call, id: &str) -> Result {
     let TopContainer { ps_args } = call.query()?;
     if !["", "-ef", "aux", "-eo pid,cmd"].contains(&ps_args.as_str()) {
         return Err(ApiError::bad_request(format!(
-            "ps options {ps_args:?} are not supported by this engine: leave them out or use -ef"
+            "ps options {ps_args:?} are not supported by this engine: omit them or use -ef"
         )));
     }
     let id = call.api.engine.resolve(id)?;
@@ -349,7 +349,7 @@ fn boot_seconds() -> i64 {
     text.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse().ok()).unwrap_or(0)
 }
 
-/// The bytes read and written, in the form of a control group's file. Which disk is not known.
+/// Formats the bytes read and written as cgroup blkio entries. The device is unknown, so it is reported as 0:0.
 fn disk(usage: &container_runtime::Stats) -> Value {
     let line = |op: &str, value: u64| json!({"major": 0, "minor": 0, "op": op, "value": value});
     json!([line("read", usage.disk.0), line("write", usage.disk.1)])
@@ -384,7 +384,7 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
             .and_then(|u| u.memory_limit)
             .unwrap_or_else(|| u64::try_from(container_engine::memory_bytes()).unwrap_or(0));
         let cpus = container_engine::processors();
-        // all processors' time since boot: clients divide the differences of the two
+        // This is the total time of all CPUs since boot. Clients divide the container's delta by this one.
         let system = |at: i64| at.saturating_sub(boot_seconds().saturating_mul(1_000_000_000)).saturating_mul(cpus);
         let of = |cpu: u64, system_usage: i64| {
             json!({
@@ -407,7 +407,7 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
     };
     if stream == Some(false) {
         if !one_shot {
-            // clients show the difference between two samples
+            // Take a first sample, because clients show the difference between two.
             sample();
             let later = async move {
                 tokio::time::sleep(std::time::Duration::from_secs(1)).await;

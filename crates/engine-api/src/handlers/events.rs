@@ -1,4 +1,4 @@
-//! `docker events`: the node's own and, on managers, the swarm's.
+//! The handler for `docker events`, which reports local events and, on managers, swarm events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -60,7 +60,7 @@ pub(crate) async fn events(call: &Call) -> Result {
             };
             match event {
                 Ok(event) => return Some((event, receiver)),
-                // a slow reader loses the oldest, as with Docker
+                // As in Docker, a slow reader loses the oldest events.
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return None,
             }
@@ -83,7 +83,7 @@ fn nanos(time: UnixTime) -> i64 {
 fn line(event: &DockerEvent) -> String {
     let mut shown = json!({});
     if matches!(event.kind, "container" | "image") {
-        // fields of API versions before 1.22, which clients still read
+        // Clients still read these fields from API versions before 1.22.
         shown["status"] = json!(event.action);
         shown["id"] = json!(event.id);
         if let (true, Some(image)) = (event.kind == "container", event.attributes.get("image")) {
@@ -101,7 +101,7 @@ fn line(event: &DockerEvent) -> String {
 
 fn matches(filters: &Filters, event: &DockerEvent) -> bool {
     let label = |key: &str| event.attributes.get(key).map(String::as_str);
-    // `exec_create: ls` is found by `exec_create`
+    // The filter `exec_create` matches the action `exec_create: ls`.
     let verb = event.action.split(':').next().unwrap_or("");
     let action = filters.matches_exactly("event", &event.action) || filters.matches_exactly("event", verb);
     let of_kind =
@@ -127,7 +127,7 @@ fn named(event: &DockerEvent, wanted: &str) -> bool {
     event.attributes.get("name").is_some_and(|name| name == wanted || name.split(':').next() == Some(wanted))
 }
 
-/// Tells the swarm's changes among the node's own events, for as long as the node lives.
+/// Publishes the swarm's changes as engine events for as long as the node runs.
 pub(crate) fn follow(swarm: &dyn Swarm, engine: Engine) {
     let mut events = swarm.events();
     tokio::spawn(async move {
@@ -145,7 +145,7 @@ pub(crate) fn follow(swarm: &dyn Swarm, engine: Engine) {
     });
 }
 
-/// A change of the store in Docker's words; `None` for changes that Docker does not tell (tasks, the cluster).
+/// Converts a store event to a Docker event. Returns `None` for tasks and the cluster, which Docker doesn't report.
 fn translate(event: &SwarmEvent) -> Option<DockerEvent> {
     let (action, old, object) = match &*event.event {
         Event::Created(object) => ("create", None, object),

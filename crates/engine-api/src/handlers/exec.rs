@@ -1,4 +1,4 @@
-//! `docker exec`.
+//! Handlers for `docker exec`.
 
 use container_runtime::{Attached, Error, ExecConfig, Kind, Output};
 use docker_api::query::Resize;
@@ -49,15 +49,15 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     let runtime = call.api.engine.runtime().clone();
     let state = runtime.exec_inspect(id)?;
     if state.config.tty != tty && !detach {
-        // what the exec was created with decides how its output is framed
-        tracing::debug!(exec = id, "started with another Tty than created with");
+        // The setting from the create request determines how the output is framed.
+        tracing::debug!(exec = id, "exec was started with a different Tty setting than it was created with");
     }
     if let Some((height, width)) = console_size(&fields) {
         runtime.exec_resize(id, height, width)?;
     }
     let attached = match runtime.exec_start(id).await {
         Ok(attached) => attached,
-        // clients expect the message as output of the upgraded connection, and then ask for the exit code
+        // Clients expect the message as output on the upgraded connection, and then inspect the exit code.
         Err(error) if !detach && matches!(error.kind, Kind::CommandNotFound | Kind::CommandNotExecutable) => {
             refused(&error)
         }
@@ -71,12 +71,12 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     Ok(hand_over(&mut call, Source::Here(attached), Vec::new(), tty, stdin))
 }
 
-/// The output of a program that could not be started: Docker's words about it.
+/// Returns streams that print Docker's error for a command that couldn't be started.
 fn refused(error: &Error) -> Attached {
     let (input, _) = mpsc::channel(1);
     let (sender, output) = mpsc::channel(1);
     let text = format!("OCI runtime exec failed: exec failed: unable to start container process: {error}: unknown\r\n");
-    // the channel is new and has room for it
+    // This can't fail, because the channel is new and empty.
     let _ = sender.try_send(Output::Stdout(text.into()));
     Attached { input, output }
 }

@@ -1,4 +1,4 @@
-//! The files of a container: `docker cp`, `diff` and `export`.
+//! Handlers for a container's files: `docker cp`, `diff` and `export`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -89,7 +89,7 @@ fn with_stat(mut answer: Answer, stat: &PathStat) -> Result {
     Ok(answer)
 }
 
-/// Type and permissions as Go's `fs.FileMode` numbers them.
+/// Converts a Unix mode to Go's `fs.FileMode`.
 fn go_mode(mode: u32) -> u32 {
     let kind = match mode & 0o170_000 {
         0o040_000 => 1 << 31,
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn modes_are_gos() {
-        // as genuine Docker told them
+        // These values were recorded from Docker Engine.
         assert_eq!(go_mode(0o040_755), 2_147_484_141);
         assert_eq!(go_mode(0o120_777), 134_218_239);
         assert_eq!(go_mode(0o100_644), 420);

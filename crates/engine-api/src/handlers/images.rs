@@ -1,4 +1,4 @@
-//! Images that are here: list, inspect, tag, remove.
+//! Handlers that list, inspect, tag and remove local images.
 
 use container_runtime::image::{ImageInfo, Removed};
 use docker_api::query::{ListImages, RemoveImage, TagImage};
@@ -35,7 +35,7 @@ pub(crate) fn list(call: &Call) -> Result {
             && since.is_none_or(|at| self::created(one) > at)
     });
     for one in &mut images {
-        // an image with several names shows only those that the filter asks for
+        // Only show the tags that match the filter.
         one.tags.retain(|tag| {
             !filters.contains("reference") || filters.get("reference").any(|pattern| reference_matches(pattern, tag))
         });
@@ -48,7 +48,7 @@ fn reference_matches(pattern: &str, tag: &str) -> bool {
     glob(pattern.as_bytes(), tag.as_bytes()) || glob(pattern.as_bytes(), name.as_bytes())
 }
 
-/// `*` and `?` do not cross a slash, as in Go's `path.Match`.
+/// Matches a glob pattern. As in Go's `path.Match`, `*` and `?` don't match a slash.
 fn glob(pattern: &[u8], text: &[u8]) -> bool {
     match (pattern.split_first(), text.split_first()) {
         (None, None) => true,
@@ -61,12 +61,12 @@ fn glob(pattern: &[u8], text: &[u8]) -> bool {
     }
 }
 
-/// Seconds since 1970; 0 for an image that does not say.
+/// Returns an image's creation time in seconds since the Unix epoch, or 0 if it has none.
 pub(crate) fn created(one: &ImageInfo) -> i64 {
     UnixTime::parse_rfc3339(&one.image.config.created).map_or(0, |at| at.seconds)
 }
 
-/// The lines of `GET /images/json`.
+/// Returns the entries for `GET /images/json`, newest first.
 pub(crate) fn summaries(call: &Call, images: &[ImageInfo]) -> Vec<Value> {
     let containers = call.api.engine.list();
     let mut lines: Vec<(i64, Value)> = images
@@ -95,7 +95,7 @@ pub(crate) fn summaries(call: &Call, images: &[ImageInfo]) -> Vec<Value> {
 pub(crate) fn inspect(call: &Call, name: &str) -> Result {
     let one = find(call, name)?;
     let (image, config) = (&one.image, &one.image.config);
-    // the original configuration: it has fields that the runtime does not read
+    // Use the original JSON, which has fields that the runtime doesn't parse.
     let original: Value = serde_json::from_str(&image.config_json).unwrap_or_default();
     let own = original.get("config").cloned().unwrap_or_else(|| json!({}));
     Ok(reply::json(json!({

@@ -1,4 +1,5 @@
-//! Logs of containers, tasks and services: each line a frame, with time and details in front if asked for.
+//! Handlers for container, task and service logs. Each line is one frame, optionally prefixed with a timestamp and
+//! details.
 
 use bytes::Bytes;
 use container_engine::Engine;
@@ -15,7 +16,7 @@ use crate::call::{Call, unexpected};
 use crate::convert::log_notes::notes;
 use crate::reply::{self, ApiError, Result};
 
-/// The query with its times and numbers read.
+/// A logs query with its times and line count parsed.
 struct Wanted {
     query: Logs,
     since: Option<i64>,
@@ -30,11 +31,11 @@ fn wanted(call: &Call) -> Result<Wanted> {
     }
     let time = |text: &str| -> Result<Option<i64>> {
         let at = parse_param(text)?.map(|at| i64::try_from(at.as_nanos()).unwrap_or(i64::MAX));
-        // clients send 0 for "not given"
+        // Clients send 0 to mean unset.
         Ok(at.filter(|at| *at != 0))
     };
     let (since, until) = (time(&query.since)?, time(&query.until)?);
-    // anything that is no number means all, as with Docker
+    // As in Docker, any value that isn't a number means all lines.
     let tail = query.tail.parse().ok();
     Ok(Wanted { query, since, until, tail })
 }
@@ -59,7 +60,7 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
     let details = match wanted.query.details {
         true => {
             let notes = notes(&record.log_options(), &inspect);
-            // Docker writes blanks as in a form
+            // Docker encodes spaces as `+`, as in HTML forms.
             let escape = |text: &str| escape(text).replace("%20", "+");
             let notes: Vec<String> =
                 notes.iter().map(|(key, value)| format!("{}={}", escape(key), escape(value))).collect();
@@ -108,7 +109,7 @@ fn put(stream: Stream, text: &[u8], tty: bool, out: &mut Vec<u8>) {
     if tty { out.extend_from_slice(text) } else { encode(stream, text, out) }
 }
 
-/// All that was written so far, for `attach` with `logs=1`.
+/// Returns the container's existing output, for `attach` with `logs=1`.
 pub(crate) async fn stored(
     engine: &Engine,
     id: &ContainerId,
@@ -167,7 +168,8 @@ async fn swarm(call: &Call, wanted: Wanted, tty: bool, request: LogRequest) -> R
     Ok(reply::stream(content_type(call, tty), body))
 }
 
-/// A task's line; the details name node, service and task, which the client turns into `web.1.<id>@worker1`.
+/// Encodes one line of a task's log. The details hold the node, service and task IDs, which the client shows as
+/// `web.1.<id>@worker1`.
 fn swarm_line(message: &LogMessage, timestamps: bool, details: bool, tty: bool) -> Bytes {
     let details = match details {
         true => format!(

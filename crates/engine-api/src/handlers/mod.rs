@@ -1,4 +1,4 @@
-//! What answers the requests, one file for each noun.
+//! The request handlers, with one module per resource.
 
 pub(crate) mod archives;
 pub(crate) mod attach;

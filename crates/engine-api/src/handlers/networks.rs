@@ -1,4 +1,4 @@
-//! Networks: the node's own and the swarm's.
+//! Handlers for local and swarm networks.
 
 use std::sync::Arc;
 
@@ -60,13 +60,16 @@ fn matches(call: &Call, filters: &Filters, one: &Value, kinds: &[&str], dangling
             .is_none_or(|wanted| wanted == (!builtin && call.api.engine.network_endpoints(text("Id")).is_empty()))
 }
 
-/// The swarm's networks: all of them on managers, and those that the node was told of on workers and while there is no leader.
-/// Leaves out `bridge` and `host`, which managers keep for services to name: each node shows its own.
+/// Returns the swarm's networks. A manager lists all of them. A worker, or a manager without a leader, lists those that
+/// it has been sent.
+///
+/// The swarm's `bridge` and `host` networks only exist for services to refer to. They are omitted because each node
+/// shows its own.
 async fn swarm(call: &Call) -> Vec<Value> {
     known(call).await.iter().filter(|one| !one.is_predefined()).map(|one| network(one)).collect()
 }
 
-/// Whether the swarm has a network of this name. Managers also have a `bridge` and a `host`, for services to name.
+/// Returns whether the swarm has a network with this name, including its predefined `bridge` and `host`.
 async fn has_name(call: &Call, name: &str) -> bool {
     known(call).await.iter().any(|one| one.spec.annotations.name == name)
 }
@@ -78,7 +81,7 @@ async fn known(call: &Call) -> Vec<Arc<Network>> {
     }
 }
 
-/// The networks that managers keep; `None` where they cannot be asked.
+/// Returns the networks in the managers' store, or `None` if this node can't query it.
 async fn stored(call: &Call) -> Option<Vec<Arc<Network>>> {
     if !call.api.swarm.info().await.control_available {
         return None;
@@ -169,7 +172,7 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
     }
 }
 
-/// `POST /networks/create`: overlays are the managers' business, bridges the node's.
+/// `POST /networks/create`. The managers create overlay networks, and the local engine creates bridges.
 pub(crate) async fn create(mut call: Call) -> Result {
     let body = call.json().await?;
     let spec = read_network_create(&body)?;
@@ -201,8 +204,8 @@ pub(crate) async fn create(mut call: Call) -> Result {
     }
     if spec.scope == "swarm" {
         return Err(ApiError::unsupported(format!(
-            "a network of the driver {driver:?} for the whole swarm is not supported by this engine: use the driver \
-             overlay, or leave the scope out"
+            "swarm-scoped networks with driver {driver:?} are not supported by this engine: use the overlay \
+             driver, or omit the scope"
         )));
     }
     let id = call.api.engine.create_network(spec).await?;
@@ -242,7 +245,8 @@ pub(crate) async fn disconnect(mut call: Call, id: &str) -> Result {
     Ok(reply::empty(StatusCode::OK))
 }
 
-/// `POST /networks/prune`: the node's own that no container is on and, on managers, the swarm's that no service uses.
+/// `POST /networks/prune`. Removes local networks without containers and, on managers, swarm networks that no service
+/// uses.
 pub(crate) async fn prune(call: &Call) -> Result {
     let wanted = Wanted::read(call, &["label", "label!", "until"])?;
     let chosen = |created: i64, labels: &Labels| {
@@ -253,7 +257,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
     for one in stored(call).await.unwrap_or_default() {
         let annotations = &one.spec.annotations;
         let skipped = one.spec.ingress || !chosen(one.meta.created_at.as_nanos(), &annotations.labels);
-        // managers refuse to remove a network in use
+        // The managers refuse to remove a network that is in use.
         if !skipped && call.control(ControlRequest::RemoveNetwork(one.id.to_string())).await.is_ok() {
             deleted.push(annotations.name.clone());
         }

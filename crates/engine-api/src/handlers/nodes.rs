@@ -1,4 +1,4 @@
-//! `docker node`.
+//! Handlers for `docker node`.
 
 use docker_api::Filters;
 use docker_api::query::{Forced, ListFiltered, UpdateVersioned};
@@ -52,7 +52,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     Ok(reply::json(node(&object)?))
 }
 
-/// `self` names the node that is asked.
+/// Resolves `self` to this node's ID.
 async fn own(call: &Call, id: &str) -> String {
     if id != "self" {
         return id.to_owned();
@@ -70,7 +70,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     Ok(reply::empty(StatusCode::OK))
 }
 
-/// `POST /nodes/{id}/lost`: our own, see [`ControlRequest::LoseNode`].
+/// `POST /nodes/{id}/lost`, a swarmlab extension. See [`ControlRequest::LoseNode`].
 pub(crate) async fn lost(call: &Call, id: &str) -> Result {
     call.control(ControlRequest::LoseNode(id.to_owned())).await?;
     Ok(reply::empty(StatusCode::OK))

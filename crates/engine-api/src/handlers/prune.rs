@@ -1,4 +1,4 @@
-//! What takes room, `docker image prune`, and what the filters of any `prune` choose.
+//! Image disk usage, `docker image prune`, and the filters shared by all `prune` endpoints.
 
 use std::collections::BTreeMap;
 
@@ -12,22 +12,22 @@ use serde_json::{Value, json};
 use crate::call::Call;
 use crate::reply::{self, ApiError, Result};
 
-/// Which of the unused objects a prune removes.
+/// The filters that select which unused objects a prune removes.
 pub(crate) struct Wanted {
-    /// All filters, for those that only one kind of object has.
+    /// All filters, including those specific to one kind of object.
     pub filters: Filters,
     until: Option<UnixTime>,
 }
 
 impl Wanted {
-    /// Reads the filters of a request; `known` are those that the kind of object has.
+    /// Parses a request's filters. `known` lists the filters that are valid for this kind of object.
     pub fn read(call: &Call, known: &[&str]) -> Result<Self> {
         let ListFiltered { filters } = call.query()?;
         filters.validate(known)?;
         Ok(Self { until: until(&filters)?, filters })
     }
 
-    /// Whether it removes an object with this time of creation and these labels.
+    /// Returns whether an object with this creation time and these labels should be removed.
     pub fn has<'a>(&self, created: UnixTime, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         let young = self.until.is_some_and(|until| created > until);
         let spared = self.filters.contains("label!") && self.filters.matches_labels("label!", &label);
@@ -35,7 +35,7 @@ impl Wanted {
     }
 }
 
-/// The time that the filter `until` names, as people write it: `240h`, `2026-01-31`.
+/// Parses the `until` filter, which is a duration or a time, such as `240h` or `2026-01-31`.
 pub(crate) fn until(filters: &Filters) -> Result<Option<UnixTime>> {
     match filters.get("until").collect::<Vec<_>>()[..] {
         [] => Ok(None),
@@ -44,7 +44,7 @@ pub(crate) fn until(filters: &Filters) -> Result<Option<UnixTime>> {
     }
 }
 
-/// How many of these images have each layer.
+/// Returns the size of each layer and the number of images that use it.
 fn shares(images: &[ImageInfo]) -> BTreeMap<&str, (u64, usize)> {
     let mut shares = BTreeMap::new();
     for layer in images.iter().flat_map(|one| &one.image.layers) {
@@ -53,12 +53,12 @@ fn shares(images: &[ImageInfo]) -> BTreeMap<&str, (u64, usize)> {
     shares
 }
 
-/// Bytes of all layers, each counted once.
+/// Returns the total size of all layers in bytes, counting shared layers once.
 pub(crate) fn layers_size(images: &[ImageInfo]) -> u64 {
     shares(images).values().map(|(size, _)| size).sum()
 }
 
-/// Adds to images' lines the bytes that other images have, too.
+/// Sets `SharedSize` in each image summary to the size of the layers that other images also use.
 pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
     let shares = shares(images);
     let is_shared = |layer: &&Layer| shares.get(layer.diff_id.as_str()).is_some_and(|(_, count)| *count > 1);
@@ -69,7 +69,8 @@ pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
     }
 }
 
-/// Built-in images take no room, and a node without them could not get them back: no prune removes them.
+/// Returns whether an image is built in. These are never pruned, because they use no space and the node couldn't get
+/// them back.
 fn is_built_in(image: &Image) -> bool {
     image.machine_userland && image.layers.len() == 1
 }
@@ -93,7 +94,7 @@ pub(crate) fn images(call: &Call) -> Result {
     let mut gone = Vec::new();
     for one in chosen {
         let names = if one.tags.is_empty() { std::slice::from_ref(&one.image.id) } else { &one.tags };
-        // an image that a new container uses by now is refused, and stays
+        // If a container has started using the image in the meantime, the removal fails and the image is kept.
         gone.extend(names.iter().filter_map(|name| runtime.remove_image(name, false).ok()).flatten());
     }
     let freed = layers_size(&before).saturating_sub(layers_size(&runtime.images().list()));

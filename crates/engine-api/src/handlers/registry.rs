@@ -1,5 +1,6 @@
-//! Registries: pull, push, login, and what is known of an image there. Names without a registry would be Docker Hub's, which nodes
-//! do not reach: those are here or nowhere, and that is said at once.
+//! Handlers that use registries: pull, push, login and distribution inspect.
+//!
+//! Nodes can't reach Docker Hub, so a name without a registry either refers to a local image or fails immediately.
 
 use std::future::Future;
 
@@ -17,10 +18,10 @@ use tokio::sync::mpsc;
 use crate::call::Call;
 use crate::reply::{self, ApiError, Result};
 
-/// Lines of progress that wait for a slow reader.
+/// The number of progress lines buffered for a slow reader.
 const LINES: usize = 64;
 
-/// The login that a client has sent along.
+/// Returns the credentials in the `X-Registry-Auth` header.
 pub(crate) fn login(call: &Call) -> Option<Login> {
     call.parts.headers.get("X-Registry-Auth").and_then(|value| Login::from_header(value.to_str().ok()?))
 }
@@ -46,13 +47,13 @@ pub(crate) async fn pull(call: &Call) -> Result {
     .await
 }
 
-/// An image of Docker Hub counts as pulled when this node has it.
+/// Handles a pull from Docker Hub, which only succeeds if the node already has the image.
 fn here_or_nowhere(call: &Call, reference: ImageReference) -> Result {
     let from_image = reference.familiar_name();
     let familiar = reference.with_default_tag().familiar();
     if call.api.engine.runtime().images().resolve(&familiar).is_err() {
         return Err(ApiError::not_found(format!(
-            "pull access denied for {from_image}: this engine has no registry access, and {familiar} is not on this node. Load an archive with docker load, or use an image of docker images"
+            "pull access denied for {from_image}: this engine has no registry access, and {familiar} is not on this node. Load an archive with docker load, or use an image listed by docker images"
         )));
     }
     let line = format!("{}\n", json!({"status": format!("Status: Image is up to date for {familiar}")}));
@@ -84,7 +85,7 @@ pub(crate) async fn log_in(mut call: Call) -> Result {
     if matches!(server, "" | DOCKER_HUB | "index.docker.io") {
         return Err(ApiError::unsupported("this engine has no registry access: login is not supported"));
     }
-    // the same rules for names as in images
+    // Normalize the server name by the same rules as in image references.
     let server = ImageReference::tagged(&format!("{server}/x"))?.domain;
     let login = Login { user: text("username"), password: text("password") };
     match call.api.engine.try_login(&server, login).await {
@@ -107,7 +108,7 @@ pub(crate) async fn look_up(call: &Call, name: &str) -> Result {
     Ok(reply::json(json!({"Descriptor": descriptor, "Platforms": platforms})))
 }
 
-/// A transfer in the background, which ends when this is dropped: its client has gone.
+/// A background transfer. It is aborted on drop, which happens when the client disconnects.
 struct Running(tokio::task::JoinHandle<container_runtime::Result<()>>);
 
 impl Drop for Running {
@@ -120,11 +121,12 @@ impl Running {
     async fn outcome(&mut self) -> container_runtime::Result<()> {
         (&mut self.0)
             .await
-            .unwrap_or_else(|error| Err(Error::new(Kind::Internal, format!("the transfer ended: {error}"))))
+            .unwrap_or_else(|error| Err(Error::new(Kind::Internal, format!("the transfer was aborted: {error}"))))
     }
 }
 
-/// Streams the progress of `work`. A failure before the first line sets the answer's status, a later one is the last line.
+/// Streams the progress of `work`. An error before the first line sets the HTTP status, and a later error becomes the
+/// last line.
 async fn told<W, F>(work: W) -> Result
 where
     W: FnOnce(Progress) -> F,

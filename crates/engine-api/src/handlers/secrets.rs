@@ -1,4 +1,4 @@
-//! `docker secret` and `docker config`, which differ in little more than their names.
+//! Handlers for `docker secret` and `docker config`, which are nearly identical.
 
 use docker_api::query::{ListFiltered, UpdateVersioned};
 use http::{Method, StatusCode};
@@ -10,7 +10,7 @@ use crate::call::{Call, required_version, unexpected};
 use crate::convert::secret::{config, read_config, read_secret, secret};
 use crate::reply::{self, ApiError, Result};
 
-/// `/secrets...` and `/configs...`
+/// Routes requests under `/secrets` and `/configs`.
 pub(crate) async fn dispatch(call: Call, method: &Method, kind: &str, path: &[&str]) -> Result {
     let secrets = kind == "secrets";
     let (get, post, delete) = (method == Method::GET, method == Method::POST, method == Method::DELETE);
@@ -37,7 +37,7 @@ async fn list(call: &Call, secrets: bool) -> Result {
     filters.validate(&["name", "names", "id", "label"])?;
     let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let mut request = ObjectFilters { ids: all("id"), names: all("name"), labels: all("label") };
-    // `names` matches whole names, which the managers do not know: narrow further here
+    // The managers don't support the exact match that `names` needs, so filter their results again here.
     let exact = all("names");
     if request.names.is_empty() {
         request.names.clone_from(&exact);

@@ -1,4 +1,4 @@
-//! `docker service`.
+//! Handlers for `docker service`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -52,8 +52,8 @@ fn services(objects: Vec<Object>) -> Result<Vec<Arc<Service>>> {
     objects.into_iter().map(service).collect()
 }
 
-/// Counts tasks as `docker service ls` shows them. Those of nodes that are down count by what was last heard of them: when a
-/// node is lost and its tasks were replaced, more run than are wanted.
+/// Counts tasks as `docker service ls` does. Tasks on down nodes count with their last reported state, so the running
+/// count can exceed the desired count once they are replaced.
 async fn statuses(call: &Call, services: &[Arc<Service>]) -> Result<BTreeMap<ServiceId, ServiceStatus>> {
     let tasks = call.objects(ControlRequest::ListTasks(TaskFilters::default())).await?;
     let mut statuses: BTreeMap<ServiceId, ServiceStatus> = BTreeMap::new();
@@ -69,7 +69,7 @@ async fn statuses(call: &Call, services: &[Arc<Service>]) -> Result<BTreeMap<Ser
         }
         match service.spec.mode {
             ServiceMode::Replicated { replicas } => status.desired = replicas,
-            // also when there is nothing left to do, as swarmkit has it
+            // As in SwarmKit, this applies even after the job has finished.
             ServiceMode::ReplicatedJob { max_concurrent, .. } => status.desired = max_concurrent,
             ServiceMode::Global | ServiceMode::GlobalJob => {}
         }
@@ -86,7 +86,7 @@ fn count(status: &mut ServiceStatus, service: &Service, task: &Task) {
     }
     let wanted = match service.spec.mode {
         ServiceMode::Global => task.desired_state == DesiredState::Running,
-        // finished tasks of a job are no longer wanted
+        // A job's finished tasks don't count as desired.
         ServiceMode::GlobalJob => task.desired_state == DesiredState::Complete && !task.status.state.is_terminal(),
         _ => false,
     };
@@ -117,8 +117,8 @@ pub(crate) async fn create(mut call: Call) -> Result {
     Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": shown(warnings)})))
 }
 
-/// Warnings about limits that this node cannot enforce. Clients print a service's warnings as they are, and put `WARNING:` before
-/// a container's.
+/// Returns warnings for limits that this node can't enforce. They include the `WARNING:` prefix, because clients only
+/// add it for containers.
 fn discarded_limits(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.clone()).unwrap_or_default();
     let discarded = call.api.engine.discarded_limits(limits.memory_bytes > 0, limits.nano_cpus > 0, limits.pids > 0);
@@ -129,7 +129,7 @@ fn shown(warnings: Vec<String>) -> Value {
     if warnings.is_empty() { Value::Null } else { json!(warnings) }
 }
 
-/// A service that was given no name gets one, as Docker invents one; in an update, too, where it then counts as renaming.
+/// Generates a name for an unnamed service, as Docker does. In an update, this counts as renaming the service.
 async fn named(call: &Call, mut spec: ServiceSpec) -> Result<ServiceSpec> {
     if spec.annotations.name.is_empty() {
         let others = services(call.objects(ControlRequest::ListServices(ServiceFilters::default())).await?)?;
@@ -157,21 +157,23 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     if login.is_some() {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
-    // a rollback does not use the spec that was sent
+    // A rollback ignores the spec in the request.
     let discarded = if rollback { Vec::new() } else { discarded_limits(&call, &spec) };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
     Ok(reply::json(json!({"Warnings": shown(discarded)})))
 }
 
-/// The registry login that the request brings, for nodes to pull the image with; `None` if it brings none.
+/// Returns the request's registry credentials, which nodes use to pull the image. The outer `None` means that there is
+/// no header.
 fn sent_login(call: &Call) -> Option<Option<SecretString>> {
     let value = call.parts.headers.get("X-Registry-Auth")?.to_str().ok().filter(|value| !value.is_empty())?;
     Some(registry::login(call).map(|_| SecretString(value.to_owned())))
 }
 
-/// The service's present registry login. Clients are never shown it, so an update without a login keeps it.
+/// Returns the service's stored registry credentials. Clients never see them, so an update without credentials keeps
+/// them.
 async fn known_login(call: &Call, id: &str, from: &str) -> Result<Option<SecretString>> {
-    // the update itself refuses an unknown service
+    // Let the update itself report an unknown service.
     let Ok(Object::Service(service)) = call.object(ControlRequest::GetService(id.to_owned())).await else {
         return Ok(None);
     };

@@ -1,4 +1,4 @@
-//! `docker swarm`: init, join, leave, update, unlock.
+//! Handlers for `docker swarm`: init, join, leave, update and unlock.
 
 use std::sync::Arc;
 
@@ -78,7 +78,7 @@ pub(crate) async fn unlock_key(call: &Call) -> Result {
 pub(crate) async fn unlock(mut call: Call) -> Result {
     let key = convert::swarm::read_unlock(&call.json().await?)?;
     call.api.swarm.unlock(key).await.map_err(|error| match error.kind {
-        // Docker answers 409 when the swarm is not locked, and 400 to other failed preconditions
+        // Docker returns 409 if the swarm isn't locked, although other failed preconditions are 400.
         ControlErrorKind::FailedPrecondition => ApiError::conflict(error.message),
         _ => error.into(),
     })?;

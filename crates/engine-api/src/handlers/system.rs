@@ -1,4 +1,4 @@
-//! The engine itself: ping, version, info, disk use.
+//! Handlers for the engine itself: ping, version, info and disk usage.
 
 use container_engine::LocalState;
 use docker_api::ApiVersion;
@@ -11,10 +11,10 @@ use crate::call::Call;
 use crate::convert::swarm::cluster_info;
 use crate::reply::{self, Result};
 
-/// The engine's version: our own, since that is what runs here.
+/// The reported engine version, which is swarmlab's own rather than a Docker version.
 pub const ENGINE_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "-swarmlab");
 
-/// `GET`, `HEAD /_ping`
+/// `GET /_ping` and `HEAD /_ping`
 pub(crate) async fn ping(call: &Call) -> Result {
     let swarm = call.api.swarm.info().await;
     let state = match swarm.state {
@@ -77,7 +77,7 @@ pub(crate) async fn info(call: &Call) -> Result {
             "WARNING: No cpu shares support",
             "WARNING: No cpuset support",
             "WARNING: No pids limit support",
-            "WARNING: limits are accepted and not enforced: this node has no cgroup delegation",
+            "WARNING: limits are accepted but not enforced: this node has no cgroup delegation",
         ]);
     }
     let rootless = engine.rootless();
@@ -110,7 +110,7 @@ pub(crate) async fn info(call: &Call) -> Result {
         "CgroupDriver": if limits { "cgroupfs" } else { "none" },
         "CgroupVersion": if std::path::Path::new("/sys/fs/cgroup/cgroup.controllers").exists() { "2" } else { "1" },
     });
-    // two halves: one macro call of so many fields exceeds the compiler's recursion limit
+    // The object is built in two parts, because one `json!` call would exceed the recursion limit.
     let more = json!({
         "NEventsListener": 0,
         "KernelVersion": kernel,
@@ -176,7 +176,7 @@ fn operating_system() -> String {
     name.map(|name| name.trim_matches('"').to_owned()).unwrap_or_else(|| "Linux".into())
 }
 
-/// An id of the engine that stays the same over restarts.
+/// Derives an engine ID that is stable across restarts.
 fn node_identity(hostname: &str, root: &str) -> String {
     use sha2::{Digest, Sha256};
     let hex = format!("{:.32x}", Sha256::digest(format!("{hostname}\n{root}")));

@@ -1,4 +1,4 @@
-//! Tasks, which `docker service ps` and `docker node ps` show.
+//! Handlers for tasks, as listed by `docker service ps` and `docker node ps`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub(crate) async fn list(call: &Call) -> Result {
         "service",
         "node",
         "desired-state",
-        // sent by clients that follow an update; any value means yes
+        // Clients send this while they watch an update. Any value means true.
         "_up-to-date",
         "runtime",
     ])?;

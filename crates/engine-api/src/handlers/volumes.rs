@@ -1,4 +1,4 @@
-//! Local volumes.
+//! Handlers for local volumes.
 
 use container_engine::Volume;
 use docker_api::query::{Forced, ListFiltered};
@@ -23,7 +23,7 @@ fn volume(call: &Call, from: &Volume) -> Value {
     })
 }
 
-/// All volumes, for lists; with their use, for `system df`.
+/// Lists the volumes. `with_use` adds usage data, for `docker system df`.
 pub(crate) fn shown(call: &Call, with_use: bool) -> Vec<Value> {
     let one = |from: &Volume| {
         let mut shown = volume(call, from);
@@ -32,7 +32,7 @@ pub(crate) fn shown(call: &Call, with_use: bool) -> Vec<Value> {
         }
         shown
     };
-    // what is mounted elsewhere takes no space here
+    // Volumes with driver options are mounted from elsewhere and use no local space.
     let all = call.api.engine.volumes().list().into_iter();
     all.filter(|from| !with_use || from.options.is_empty()).map(|from| one(&from)).collect()
 }
@@ -97,7 +97,7 @@ pub(crate) fn remove(call: &Call, name: &str) -> Result {
     Ok(reply::no_content())
 }
 
-/// `POST /volumes/prune`: anonymous ones that no container uses; all such with `all=true`.
+/// `POST /volumes/prune`. Removes unused anonymous volumes, and also named ones with `all=true`.
 pub(crate) async fn prune(call: &Call) -> Result {
     let wanted = Wanted::read(call, &["label", "label!", "all"])?;
     let all = wanted.filters.boolean("all", false)?;
@@ -114,7 +114,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
         }
         let (counting, name) = (engine.clone(), one.name.clone());
         let bytes = blocking(move || Ok::<_, ApiError>(counting.volumes().size(&name))).await?;
-        // a new container may use it by now
+        // Check again, because a container may have started using it in the meantime.
         if engine.volume_users(&one.name).is_empty() && engine.volumes().remove(&one.name).is_ok() {
             deleted.push(one.name);
             freed += bytes;

@@ -1,5 +1,5 @@
-//! The swarm's side without a node: no swarm at all, or one whose only manager is a store in memory, which no component watches: services
-//! get no tasks there.
+//! A fake swarm backend. It is either not in a swarm, or the only manager of an in-memory store. No orchestrator runs,
+//! so services get no tasks.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,14 +16,14 @@ use tokio::sync::{broadcast, mpsc};
 
 use crate::{Asked, NetworkStatus, Swarm};
 
-/// A node's swarm.
+/// A fake `Swarm`. The default isn't part of a swarm.
 #[derive(Default)]
 pub struct FakeSwarm {
     manager: Option<Mutex<(Store, IdSource)>>,
 }
 
 impl FakeSwarm {
-    /// A new swarm, with this node as its manager.
+    /// Creates a swarm with this node as its manager.
     pub fn new() -> Self {
         let cluster = Cluster::new(ClusterId::from_bits(1));
         let mut store = Store::default();
@@ -55,7 +55,7 @@ fn apply(store: &mut Store, actions: Vec<StoreAction>) -> std::result::Result<()
 }
 
 fn none() -> ControlError {
-    ControlError::new(ControlErrorKind::Unavailable, "in no swarm")
+    ControlError::new(ControlErrorKind::Unavailable, "not in a swarm")
 }
 
 fn refused<T: Send + 'static>() -> Asked<'static, T> {

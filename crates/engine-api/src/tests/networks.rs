@@ -1,9 +1,9 @@
-//! The node's own networks by the API: what is made, shown, refused, and there again after a restart. Messages and
-//! statuses are those of genuine engines (20.10 asked, 28.5 read).
+//! Tests of creating, inspecting, rejecting and restoring local networks through the API. The messages and statuses
+//! match Docker Engine (observed on 20.10, and checked against the source of 28.5).
 
 use super::*;
 
-/// A node, unless this machine lets nobody make bridges here (an ordinary user).
+/// Starts a node, or returns `None` if this user can't create bridges.
 async fn node() -> Option<Node> {
     let node = Node::start().await;
     let probe = node.post("/networks/create", json!({"Name": "probe"})).await;
@@ -106,15 +106,15 @@ async fn networks_are_refused_in_dockers_words() {
         assert_eq!(node.refused(body.clone()).await, (status, message.to_owned()), "{body}");
     }
     let (status, message) = node.refused(json!({"Name": "x", "Scope": "swarm"})).await;
-    assert_eq!((status, message.contains("use the driver overlay")), (501, true), "{message}");
+    assert_eq!((status, message.contains("use the overlay driver")), (501, true), "{message}");
     let foreign = json!({"Name": "x", "Options": {"com.docker.network.bridge.name": "lo"}});
-    assert_eq!(node.refused(foreign).await.0, 403, "an interface that is no network's is left alone");
+    assert_eq!(node.refused(foreign).await.0, 403, "an unrelated interface is not taken over");
     for name in ["bridge", "host", "none"] {
         let answer = node.delete(&format!("/networks/{name}")).await;
         let message = format!("{name} is a pre-defined network and cannot be removed");
         assert_eq!((answer.status.as_u16(), answer.message()), (403, message));
     }
-    assert_eq!(node.names("{}").await, ["bridge", "host", "none", "own"], "what was refused left nothing");
+    assert_eq!(node.names("{}").await, ["bridge", "host", "none", "own"], "rejected requests created nothing");
 }
 
 #[tokio::test]
@@ -201,7 +201,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     );
     assert_eq!(node.post("/networks/own/disconnect", json!({"Container": "c1"})).await.status, 200);
     assert_eq!(networks().await, json!({}));
-    assert_eq!(node.delete("/networks/own").await.status, 204, "a container that does not run keeps no network");
+    assert_eq!(node.delete("/networks/own").await.status, 204, "a stopped container does not block removal");
 }
 
 #[tokio::test]

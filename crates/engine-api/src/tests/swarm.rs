@@ -1,4 +1,5 @@
-//! The swarm's objects by the API: what is made, shown, changed and refused. The managers' own rules are tested with them.
+//! Tests of creating, inspecting, updating and removing swarm objects through the API. The managers' validation is
+//! tested in `swarm-manager`.
 
 use super::*;
 

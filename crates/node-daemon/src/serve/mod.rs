@@ -1,4 +1,4 @@
-//! The sockets that a node's Engine API and its metrics are asked by. What is answered there is the API's matter.
+//! Accepts connections for the Engine API and the metrics endpoint. `engine-api` handles the requests.
 
 #[cfg(test)]
 mod tests;
@@ -20,10 +20,10 @@ use hyper_util::rt::TokioIo;
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 use tokio::sync::Semaphore;
 
-/// Connections for metrics that are served at the same time; others wait.
+/// The maximum number of metrics connections served concurrently. Further clients wait.
 const METRICS_CLIENTS: usize = 16;
 
-/// Serves the API until the listener fails. Each connection runs as a task of its own.
+/// Serves the API until the listener fails. Each connection runs in its own task.
 pub async fn api(listener: UnixListener, api: Arc<Api>) -> std::io::Result<()> {
     loop {
         match listener.accept().await {
@@ -33,7 +33,7 @@ pub async fn api(listener: UnixListener, api: Arc<Api>) -> std::io::Result<()> {
     }
 }
 
-/// Too many open files passes by itself as connections end; anything else of the listener does not.
+/// Pauses after a transient `accept` error, such as running out of file descriptors, and returns any other error.
 async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
     let passing = matches!(
         error.raw_os_error(),
@@ -42,7 +42,7 @@ async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
     if !passing {
         return Err(error);
     }
-    tracing::warn!("accepting a connection: {error}");
+    tracing::warn!("failed to accept a connection: {error}");
     tokio::time::sleep(Duration::from_millis(50)).await;
     Ok(())
 }
@@ -51,7 +51,7 @@ async fn connection(stream: UnixStream, api: Arc<Api>) {
     let file = stream.as_raw_fd();
     let unread = Unread(Arc::new(move || {
         let mut bytes: nix::libc::c_int = 0;
-        // SAFETY: whoever asks holds the connection open, and the kernel writes one int.
+        // SAFETY: the caller keeps the connection open, and the kernel writes a single `int`.
         let known = unsafe { nix::libc::ioctl(file, nix::libc::TIOCOUTQ, &raw mut bytes) } == 0;
         known && bytes > 0
     }));
@@ -60,7 +60,7 @@ async fn connection(stream: UnixStream, api: Arc<Api>) {
         engine_api::answer(api.clone(), request).map(Ok::<_, Infallible>)
     });
     let served = http1::Builder::new()
-        // clients close their half after a request and still read the answer (`docker attach` with stdin at its end)
+        // Clients may half-close and keep reading, as `docker attach` does when its stdin ends.
         .half_close(true)
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades()
@@ -70,7 +70,7 @@ async fn connection(stream: UnixStream, api: Arc<Api>) {
     }
 }
 
-/// Listens for who collects metrics, and answers from now on.
+/// Starts serving metrics on `addr` in the background.
 pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
     let listener = TcpListener::bind(addr).await?;
     let metrics = Arc::new(Metrics::of(api).map_err(std::io::Error::other)?);
@@ -82,7 +82,7 @@ pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
                 Ok((stream, _)) => stream,
                 Err(error) => match wait_or_fail(error).await {
                     Ok(()) => continue,
-                    Err(error) => return tracing::error!("no metrics any more: {error}"),
+                    Err(error) => return tracing::error!("stopped serving metrics: {error}"),
                 },
             };
             let metrics = metrics.clone();
@@ -91,7 +91,7 @@ pub async fn metrics(addr: SocketAddr, api: &Arc<Api>) -> std::io::Result<()> {
                     let metrics = metrics.clone();
                     async move { Ok::<_, Infallible>(metrics.answer(request.uri().path()).await) }
                 });
-                // one answer for each connection, so that others get their turn
+                // Close the connection after one response, so that other clients get a turn.
                 let _ = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
                 drop(permit);
             });

@@ -1,5 +1,5 @@
-//! The API over a real socket, with a real engine and event loop behind it. What it answers is tested with `engine-api`, and what
-//! runs containers end to end with the whole binary.
+//! Tests of the API over a real socket, with a real engine and event loop. The responses are tested in `engine-api`,
+//! and running containers is tested end to end with the whole binary.
 
 #![allow(clippy::unwrap_used)]
 
@@ -16,12 +16,12 @@ use tokio::net::{UnixListener, UnixStream};
 use crate::tasks::EngineTasks;
 use crate::this_node::ThisNode;
 
-/// A node outside any swarm, with its API on a socket of its own.
+/// A node that isn't in a swarm, serving its API on a temporary socket.
 struct Node {
     dir: tempfile::TempDir,
 }
 
-/// An answer, read to its end.
+/// A complete response.
 struct Answer {
     status: StatusCode,
     headers: http::HeaderMap,
@@ -40,7 +40,7 @@ impl Answer {
 
 impl Node {
     async fn start() -> Self {
-        // as root: `docker0` is made in a network namespace of this thread's own, not on the machine
+        // When running as root, create `docker0` in a private network namespace instead of on the host.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();
         let options = container_runtime::Options {

@@ -1,7 +1,8 @@
-//! The swarm's networks as the container engine wants them: addresses from the managers, interfaces from [`Networking`].
+//! Provides swarm networks to the container engine, with addresses from the managers and interfaces from
+//! [`Networking`].
 //!
-//! Addresses for a container that a user attaches (`docker run --network`) are asked for: the managers answer with a task of
-//! its own, which only holds them and reaches this node like any other.
+//! For a standalone container (`docker run --network`), the node requests addresses from the managers. They create an
+//! attachment task, which only holds the addresses and reaches this node like any other task.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -17,15 +18,15 @@ use swarm_node::runner::TaskInputs;
 use swarm_types::{JoiningContainer, NetworkId, SwarmAttachment, Task, TaskId};
 use tokio::sync::watch;
 
-/// So long an attachment may take to come from the managers; Docker's figure.
+/// How long to wait for an attachment task from the managers, as in Docker.
 const ATTACH_PATIENCE: Duration = Duration::from_secs(20);
 
-/// See the module.
+/// Tracks the swarm network attachments of standalone containers.
 pub(super) struct Attachments {
     pub networking: Networking,
-    /// The way to the managers, once there is one.
+    /// The handle for reaching the managers, set once the node has started.
     node: OnceLock<NodeHandle>,
-    /// What the managers gave to containers that users attached: container and addresses, by the task that holds them.
+    /// The container ID and addresses of each attachment task.
     tasks: watch::Sender<BTreeMap<TaskId, (String, SwarmAttachment)>>,
 }
 
@@ -38,23 +39,23 @@ impl Attachments {
         let _ = self.node.set(node);
     }
 
-    /// Takes in an attachment's task; the container's id. `None` for a task that runs a container of its own.
+    /// Records an attachment task and returns its container ID. Returns `None` for a regular task.
     pub fn arrived(&self, task: &Task, inputs: &TaskInputs) -> std::result::Result<Option<String>, String> {
         let Some(attachment) = &task.spec.attachment else { return Ok(None) };
         let container = attachment.container_id.clone();
         let networks = task_networks(task, &inputs.networks)?;
-        let [network] =
-            <[SwarmAttachment; 1]>::try_from(networks.swarm).map_err(|_| "an attachment has one network".to_owned())?;
+        let [network] = <[SwarmAttachment; 1]>::try_from(networks.swarm)
+            .map_err(|_| "an attachment must have exactly one network".to_owned())?;
         self.tasks.send_modify(|tasks| drop(tasks.insert(task.id, (container.clone(), network))));
         Ok(Some(container))
     }
 
-    /// The container of an attachment that is known.
+    /// Returns the container ID of a known attachment task.
     pub fn container(&self, task: TaskId) -> Option<String> {
         self.tasks.borrow().get(&task).map(|(container, _)| container.clone())
     }
 
-    /// The managers took it back.
+    /// Forgets an attachment that the managers have removed, and returns it.
     pub fn removed(&self, task: TaskId) -> Option<(String, SwarmAttachment)> {
         let mut removed = None;
         self.tasks.send_if_modified(|tasks| {
@@ -102,7 +103,7 @@ fn timed_out(task: TaskId) -> Error {
     let seconds = ATTACH_PATIENCE.as_secs();
     Error::new(
         Kind::Internal,
-        format!("attaching to network failed: attachment {task} did not come within {seconds} s"),
+        format!("attaching to network failed: attachment {task} did not arrive within {seconds} s"),
     )
 }
 
@@ -122,7 +123,7 @@ impl SwarmNetworks for Attachments {
         tokio::spawn(async move {
             for task in reservations.iter().filter_map(|text| text.parse().ok()) {
                 if let Err(error) = node.detach_network(task).await {
-                    tracing::warn!(container, "giving its address back to the managers: {error}");
+                    tracing::warn!(container, "failed to release the container's address: {error}");
                 }
             }
         });
@@ -142,7 +143,7 @@ impl SwarmNetworks for Attachments {
     }
 }
 
-/// What the swarm's networks need of the node's own.
+/// Gives the swarm networks access to the node's local networks.
 pub struct LocalNetworks(pub Arc<Networks>);
 
 impl Gateway for LocalNetworks {

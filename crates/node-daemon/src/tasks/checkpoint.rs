@@ -1,8 +1,9 @@
-//! Lets a copy of a running node's disk boot with the same tasks in the same containers, instead of as after a power cut.
+//! Lets a copy of a running node's disk boot with the same tasks in the same containers, instead of recovering as it
+//! would from a power failure.
 //!
-//! A checkpoint is a directory in the state directory. It holds the tasks' secret and config files, which otherwise exist only in
-//! memory, so it's meant for clusters without real secrets. A daemon that finds one restarts the containers that were running before
-//! its agent can report them as failed. Their processes start over.
+//! A checkpoint is a directory in the state directory. It holds the tasks' secret and config files, which otherwise
+//! exist only in memory, so it's meant for clusters without real secrets. A daemon that finds one restarts the
+//! previously running containers before its agent can report them as failed. Their processes start over.
 
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
@@ -37,11 +38,11 @@ pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) 
 
 async fn restart(tasks: &EngineTasks, id: ContainerId, has_health_check: bool) {
     let started = tasks.engine.start(&id).await.and_then(|_| tasks.engine.runtime().watch(&id));
-    let Ok(mut state) = started.inspect_err(|error| tracing::warn!(container = %id, "restarting it: {error}")) else {
+    let Ok(mut state) = started.inspect_err(|error| tracing::warn!(container = %id, "restart failed: {error}")) else {
         return;
     };
     let networking = tasks.networking().clone();
-    // The agent takes the task for running already, so it won't put the container into service.
+    // The agent already considers the task running, so it won't add the container to the load balancer.
     tokio::spawn(async move {
         let is_healthy = |state: &State| state.health.as_ref().is_some_and(|now| now.status == HealthStatus::Healthy);
         if state.wait_for(|state| !has_health_check || is_healthy(state)).await.is_ok() {

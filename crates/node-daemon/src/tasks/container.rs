@@ -1,5 +1,5 @@
-//! From a task to the container that runs it: templates filled in, Docker's labels, what the service's networks and ports are on
-//! the node. Pure.
+//! Converts a task to a container request by expanding templates and adding Docker's labels, the networks and the host
+//! ports. This module does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,8 @@ use swarm_types::{GenericResource, Mount, MountKind, PortConfig, PublishMode, Ta
 
 use super::{failed, refused};
 
-/// `lab_node`: the node's name, for an image of the lab's own, which tells by whom it is run.
+/// Builds the container request for a task. `lab_node` is the node's name, which is only passed to the lab's own images
+/// so that they can report where they run.
 pub(super) fn container(
     task: &Task,
     context: &TaskContext,
@@ -39,7 +40,7 @@ pub(super) fn container(
     });
     let dns = spec.dns.clone().unwrap_or_default();
     let log = task.spec.log_driver.clone().unwrap_or_default();
-    // empty means "as the image has it"
+    // An empty value means that the image's default applies.
     let text = |text: &String| Some(text.clone()).filter(|text| !text.is_empty());
     let list = |list: &Vec<String>| Some(list.clone()).filter(|list| !list.is_empty());
     let config = ContainerConfig {
@@ -68,7 +69,7 @@ pub(super) fn container(
         resources: resources(task),
         healthcheck: spec.healthcheck.as_ref().map(healthcheck),
         log: log_limits(&log.name, &log.options).map_err(failed)?,
-        // one that is out of range is refused with the container
+        // The engine rejects an out-of-range value when it creates the container.
         oom_score_adj: Some(i32::try_from(spec.oom_score_adj).unwrap_or(i32::MAX)).filter(|score| *score != 0),
         ..ContainerConfig::default()
     };
@@ -86,7 +87,8 @@ pub(super) fn container(
     })
 }
 
-/// Why Docker rejects a task with this mount before it makes any container. `docker run` has other words for the same mistakes.
+/// Returns Docker's error for an invalid task mount, which is checked before the container is created. `docker run`
+/// words these errors differently.
 fn fault_of(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
     let is_path = source.starts_with('/');
     Some(match kind {
@@ -112,7 +114,7 @@ fn variables(task: &Task, context: &TaskContext, lab_node: Option<&str>) -> Resu
     Ok(all)
 }
 
-/// What a task is told of the generic resources that are set aside for it: `DOCKER_RESOURCE_GPU=UUID1,UUID2`.
+/// Returns the environment variables for a task's generic resources, such as `DOCKER_RESOURCE_GPU=UUID1,UUID2`.
 fn environment(assigned: &[GenericResource]) -> Vec<String> {
     let mut by_kind: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for resource in assigned {
@@ -155,7 +157,7 @@ fn resources(task: &Task) -> Resources {
     }
 }
 
-/// Lines of a service's spec are `IP name name...`.
+/// Parses the extra hosts of a service spec. Each line has the form `IP name name...`.
 fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
     let mut all = Vec::new();
     for line in lines {
@@ -168,7 +170,7 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
     Ok(all)
 }
 
-/// What the service publishes on the task's node itself.
+/// Returns the ports that the service publishes in host mode.
 fn host_ports(task: &Task) -> Vec<PortWish> {
     let ports = task.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
     let on_node = ports.filter(|port| port.publish_mode == PublishMode::Host);

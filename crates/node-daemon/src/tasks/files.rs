@@ -1,4 +1,5 @@
-//! A task's secrets and configs as files, which are bound into its container. They lie in memory, and never reach a disk.
+//! Writes a task's secrets and configs to files that are bind-mounted into its container. The files are on a tmpfs and
+//! never reach the disk.
 
 use std::borrow::Cow;
 use std::fmt::Display;
@@ -15,8 +16,8 @@ use swarm_types::{Driver, FileTarget, Task, TaskId};
 
 use super::refused;
 
-/// Where the files of a node's tasks lie. `None` without a folder in memory. Several nodes may share a
-/// machine in tests: their state directories tell them apart.
+/// Returns the directory for a node's task files, or `None` if there is no writable tmpfs. The name is derived from the
+/// state directory, because several nodes may share a machine in tests.
 pub(super) fn folder(state_dir: &Path) -> Option<PathBuf> {
     let node = Sha256::digest(state_dir.as_os_str().as_encoded_bytes());
     let dir = ["/run", "/dev/shm"].iter().map(Path::new).find(|dir| in_memory(dir))?;
@@ -28,14 +29,14 @@ fn in_memory(dir: &Path) -> bool {
     writable && nix::sys::statfs::statfs(dir).is_ok_and(|fs| fs.filesystem_type() == nix::sys::statfs::TMPFS_MAGIC)
 }
 
-/// Removes a task's files; nothing when it has none.
+/// Removes a task's files, if it has any.
 pub(super) fn remove(folder: Option<&Path>, task: TaskId) {
     if let Some(folder) = folder {
         let _ = std::fs::remove_dir_all(folder.join(task.to_string()));
     }
 }
 
-/// Writes what the task reads, and says where it is to appear.
+/// Writes a task's secrets and configs, and returns their mounts.
 pub(super) fn write(
     task: &Task,
     inputs: &TaskInputs,
@@ -44,7 +45,7 @@ pub(super) fn write(
 ) -> Result<Vec<config::Mount>, RunnerError> {
     let spec = &task.spec.container;
     let mut wanted: Vec<(String, &FileTarget, Cow<'_, [u8]>)> = Vec::new();
-    // Files without templates are passed on uncopied.
+    // Files without templating are borrowed instead of copied.
     let filled = |what: &str, id: &dyn Display, data, templating: Option<&Driver>| match templating {
         None => Ok(Cow::Borrowed(data)),
         Some(driver) => {
@@ -73,10 +74,10 @@ pub(super) fn write(
         return Ok(Vec::new());
     }
     let folder = folder.ok_or_else(|| {
-        refused("no file system in memory for secrets and configs: neither /run nor /dev/shm is a writable tmpfs")
+        refused("cannot store secrets and configs in memory: neither /run nor /dev/shm is a writable tmpfs")
     })?;
     let dir = &folder.join(task.id.to_string());
-    let failed = |error: std::io::Error| refused(format!("writing secrets and configs: {error}"));
+    let failed = |error: std::io::Error| refused(format!("failed to write secrets and configs: {error}"));
     std::fs::create_dir_all(dir).map_err(failed)?;
     std::fs::set_permissions(dir, std::fs::Permissions::from_mode(0o700)).map_err(failed)?;
     let mut mounts = Vec::new();
@@ -96,7 +97,7 @@ fn own(file: &Path, target: &FileTarget) -> Result<(), RunnerError> {
         "" => Ok(0),
         text => text
             .parse::<u32>()
-            .map_err(|_| refused(format!("invalid owner {text:?} of {}: a number is expected", target.name))),
+            .map_err(|_| refused(format!("invalid owner {text:?} for {}: expected a numeric ID", target.name))),
     };
     let (uid, gid) = (number(&target.uid)?, number(&target.gid)?);
     if (uid, gid) == (0, 0) {
@@ -104,7 +105,7 @@ fn own(file: &Path, target: &FileTarget) -> Result<(), RunnerError> {
     }
     std::os::unix::fs::chown(file, Some(uid), Some(gid)).map_err(|error| {
         refused(format!(
-            "giving {} to {uid}:{gid}: {error} (without root only one user exists in containers)",
+            "failed to chown {} to {uid}:{gid}: {error} (rootless containers have only one user)",
             target.name
         ))
     })

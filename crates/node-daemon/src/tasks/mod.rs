@@ -1,7 +1,7 @@
-//! Runs the swarm's tasks as containers of the engine.
+//! Runs the swarm's tasks as containers on the engine.
 //!
-//! A task's container carries the task's name and Docker's `com.docker.swarm.*` labels, and its record the task's id:
-//! so it is found again after a restart of the daemon. Leaves out when a task is to run, which the agent decides.
+//! A task's container has the task's name and Docker's `com.docker.swarm.*` labels. Its record stores the task ID, so
+//! that it can be found after a daemon restart. The agent decides when a task runs.
 
 mod attachments;
 pub mod checkpoint;
@@ -31,27 +31,27 @@ use tokio::sync::mpsc;
 
 use attachments::{Attachments, LocalNetworks};
 
-/// The machine's architecture, as nodes tell it.
+/// The CPU architecture that the node reports.
 const ARCHITECTURE: &str = std::env::consts::ARCH;
 
 const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
-/// Where the namespaces of networks are pinned, as by Docker.
+/// The directory in which network namespaces are pinned, as in Docker.
 const NETNS_DIR: &str = "/var/run/docker/netns";
 
-/// The engine as the agent's runner.
+/// A task runner backed by the container engine.
 #[derive(Clone)]
 pub struct EngineTasks {
     engine: Engine,
     networks: Arc<Attachments>,
     hostname: String,
-    /// Where tasks' secrets and configs lie.
+    /// The directory for the tasks' secrets and configs.
     files: Option<PathBuf>,
 }
 
 impl EngineTasks {
-    /// Opens a node's container engine, and joins the swarm's networks to it. `hostname` is the node's, for templates.
-    /// Must be called within a tokio runtime.
+    /// Opens a node's container engine and connects it to the swarm networks. `hostname` is the node's name, for use in
+    /// templates. This must be called within a Tokio runtime.
     pub async fn open(
         state_dir: &Path,
         options: Options,
@@ -61,7 +61,7 @@ impl EngineTasks {
         let folders = Folders {
             state_dir: state_dir.to_owned(),
             netns_dir: PathBuf::from(NETNS_DIR),
-            // so that people on the node can look into the networks' namespaces
+            // This lets users on the node enter the network namespaces.
             users: runtime.host().map(Host::users),
         };
         let networks =
@@ -71,17 +71,17 @@ impl EngineTasks {
         Ok(Self { engine, networks, hostname: hostname.into(), files })
     }
 
-    /// The container engine.
+    /// Returns the container engine.
     pub fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// The swarm's networks on this node.
+    /// Returns the swarm networks on this node.
     pub fn networking(&self) -> &Networking {
         &self.networks.networking
     }
 
-    /// Says how to reach the managers, once there is a way.
+    /// Sets the handle for reaching the managers, once the node has started.
     pub fn set_node(&self, node: NodeHandle) {
         self.networks.set_node(node);
     }
@@ -124,7 +124,7 @@ impl EngineTasks {
         }
     }
 
-    /// Ports of the node that lead to the task, each once (not once for each address family).
+    /// Returns the task's host ports, listing each once rather than once per address family.
     fn host_ports(&self, inspect: &Inspect) -> Vec<PortConfig> {
         let mut ports: Vec<PortConfig> = Vec::new();
         for one in self.engine.published(&inspect.id) {
@@ -146,7 +146,8 @@ impl EngineTasks {
         if let Some(container_id) = self.networks.container(task) {
             return Ok(RunningTask { container_id, ..RunningTask::default() });
         }
-        let id = self.container(task).ok_or_else(|| refused(format!("the container of task {task} is gone")))?;
+        let id =
+            self.container(task).ok_or_else(|| refused(format!("the container of task {task} no longer exists")))?;
         self.engine
             .start(&id)
             .await
@@ -159,7 +160,7 @@ impl EngineTasks {
     }
 }
 
-/// How a container's program ended.
+/// Converts a container's final state to its exit status.
 fn exit(state: State) -> Exit {
     Exit { code: state.exit_code, oom: state.oom_killed, message: state.error.unwrap_or_default() }
 }
@@ -187,17 +188,17 @@ impl TaskRunner for EngineTasks {
                 self.networking().leave_network(&container, attachment.network).await;
             }
             let Some(id) = self.container(task) else { return Stopped::NothingRan };
-            // No new connections from here on; those that there are have the grace period to end.
+            // Stop routing new connections to the task. Existing ones have the grace period to finish.
             self.networking().serve(id.as_str(), false).await;
             match self.engine.stop(&id, None, Some(grace)).await {
                 Ok(true) => Stopped::Ended,
                 Ok(false) => {
-                    // one that is set up goes back to one that is only recorded
+                    // Release the resources of a container that was set up but never started.
                     let _ = self.engine.runtime().stop(&id, None, Some(Duration::ZERO)).await;
                     Stopped::NothingRan
                 }
                 Err(error) => {
-                    tracing::warn!(%task, "stopping its container: {error}");
+                    tracing::warn!(%task, "failed to stop the task's container: {error}");
                     Stopped::NothingRan
                 }
             }
@@ -240,7 +241,8 @@ impl TaskRunner for EngineTasks {
         let tell = send.clone();
         let healthy = move |task: TaskId, container: &str| {
             let (serving, tell) = (networking.serve(container, true), tell.clone());
-            // the networks may be busy for seconds, and the end of another task is told at once
+            // Wait in the background. The reconciler can be busy for seconds, and other tasks' exits must be reported
+            // immediately.
             tokio::spawn(async move {
                 serving.await;
                 let _ = tell.send((task, RunnerEvent::Healthy));
@@ -251,8 +253,8 @@ impl TaskRunner for EngineTasks {
                 let event = match events.recv().await {
                     Ok(event) => event,
                     Err(RecvError::Lagged(lost)) => {
-                        tracing::warn!(lost, "events came faster than they were read; looking at all tasks");
-                        // to be told of an end or of a health twice does no harm
+                        tracing::warn!(lost, "missed some container events; rechecking all tasks");
+                        // Reporting an exit or a health status twice is harmless.
                         for one in runtime.list() {
                             let Some(task) = task_of(&one.labels) else { continue };
                             match (one.state.status, one.state.health.as_ref().map(|health| health.status)) {
@@ -306,7 +308,7 @@ impl TaskRunner for EngineTasks {
             if options.follow
                 && let Ok(mut state) = runtime.watch(&id)
             {
-                // nothing to follow before its start
+                // There is no log to follow until the container has started.
                 let _ = state.wait_for(|s| matches!(s.status, Status::Running | Status::Exited)).await;
             }
             let lines = runtime.logs(&id, options).await.ok();

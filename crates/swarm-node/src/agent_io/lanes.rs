@@ -1,5 +1,7 @@
-//! Carries the agent's commands to the task runner: one lane for each task, in which commands follow each other, except
-//! that a stop cuts a preparation or start short. What happens to the container is told in the order of its life.
+//! Passes the agent's commands to the task runner.
+//!
+//! Each task has a lane, which runs its commands in order, except that a stop cancels a pending prepare or start.
+//! Container events are reported in lifecycle order.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -11,11 +13,11 @@ use tokio::sync::mpsc;
 
 use crate::runner::{Recovered, RunnerEvent, RunningTask, Stopped, TaskInputs, TaskRunner};
 
-/// Where results go: the event loop's mailbox, behind a function that wraps them.
+/// A callback that delivers a task's event to the event loop.
 type Tell = Arc<dyn Fn(TaskId, RuntimeEvent) -> Told + Send + Sync>;
 type Told = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The lanes of all tasks.
+/// The command queues of all tasks, one per task.
 pub struct Lanes {
     runner: Arc<dyn TaskRunner>,
     tell: Tell,
@@ -28,7 +30,7 @@ struct Lane {
 }
 
 impl Lanes {
-    /// Lanes whose results go to `mailbox`, wrapped by `wrap`.
+    /// Creates an empty set of lanes. Results are converted with `wrap` and sent to `mailbox`.
     pub fn new<M: Send + 'static>(
         runner: Arc<dyn TaskRunner>,
         mailbox: mpsc::Sender<M>,
@@ -41,7 +43,7 @@ impl Lanes {
         Self { runner, tell, lanes: BTreeMap::new() }
     }
 
-    /// Queues a command of the agent.
+    /// Queues a command from the agent.
     pub fn command(&mut self, command: RuntimeCommand) {
         let task = match &command {
             RuntimeCommand::Prepare { task, .. } | RuntimeCommand::Recover { task } => task.id,
@@ -55,18 +57,18 @@ impl Lanes {
             tokio::spawn(run(task, self.runner.clone(), next, happened, self.tell.clone()));
             Lane { commands, events }
         });
-        // The lane lives as long as its sender does.
+        // This can't fail, because the lane runs as long as its sender exists.
         let _ = lane.commands.send(command);
     }
 
-    /// Something happened to a task's container. Containers of tasks that the agent does not have are nobody's.
+    /// Queues an event from a task's container. Events for unknown tasks are dropped.
     pub fn happened(&mut self, task: TaskId, event: RunnerEvent) {
         if let Some(lane) = self.lanes.get(&task) {
             let _ = lane.events.send(event);
         }
     }
 
-    /// The agent has heard that a task's container is gone.
+    /// Closes a task's lane once its container has been removed.
     pub fn removed(&mut self, task: TaskId) {
         self.lanes.remove(&task);
     }
@@ -114,14 +116,14 @@ async fn run(
                 }
             }
             RuntimeCommand::Stop { task, grace } => match runner.stop(task, grace).await {
-                // The end itself comes as an event.
+                // The exit is reported separately, as an event.
                 Stopped::Ended => None,
                 Stopped::NothingRan => Some(RuntimeEvent::Stopped),
             },
             RuntimeCommand::Remove { task } => {
                 if let Err(error) = runner.remove(task).await {
-                    // A container that cannot be removed now is found and removed at the next start.
-                    tracing::warn!("remove the container of task {task}: {}", error.message);
+                    // The daemon finds and removes the leftover container on its next start.
+                    tracing::warn!("failed to remove the container of task {task}: {}", error.message);
                 }
                 Some(RuntimeEvent::Removed)
             }
@@ -138,7 +140,8 @@ async fn run(
     }
 }
 
-/// Awaits `work`, unless a stop comes first: then `None`, and the stop is the next command.
+/// Awaits `work`. If a stop or remove command arrives first, cancels `work`, stores the command in `next` and returns
+/// `None`.
 async fn unless_stopped<T>(
     work: impl Future<Output = T>,
     commands: &mut mpsc::UnboundedReceiver<RuntimeCommand>,
@@ -153,7 +156,7 @@ async fn unless_stopped<T>(
                 *next = Some(command);
                 None
             }
-            // Anything else waits its turn; the agent sends nothing more before an answer.
+            // Other commands wait. The agent sends no further ones until it has a response.
             Some(command) => {
                 let result = work.await;
                 *next = Some(command);

@@ -1,4 +1,4 @@
-//! An agent's connection to a manager that is another node: carries its session, and the logs that managers ask for.
+//! An agent's connection to a remote manager. It carries the session and serves the manager's log requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,30 +15,31 @@ use crate::runner::{LogMessage, TaskLogRequest, TaskRunner};
 use crate::transport::wire::{Answer, ManagerFrame, Request};
 use crate::transport::{Connection, Sending, TransportError, dial};
 
-/// Messages that wait for the manager. An agent sends little: when so many wait the manager is as good as gone.
+/// The maximum number of messages queued for the manager. Agents send little, so a full queue means the manager is
+/// gone.
 const QUEUE: usize = 256;
 
-/// The last messages to a manager may take so long.
+/// How long a closing link may take to flush its queue.
 const FAREWELL: Duration = Duration::from_secs(5);
 
-/// Log lines in one frame.
+/// The maximum number of log lines per frame.
 const LINES: usize = 64;
 
-/// Logs read at the same time; a manager that asks for more gets nothing.
+/// The maximum number of concurrent log streams. Further requests are ignored.
 const LOG_STREAMS: usize = 1000;
 
-/// What happens on a link.
+/// An event on a link.
 #[derive(Debug)]
 pub enum LinkEvent {
-    /// It is up.
+    /// The connection is established.
     Up,
-    /// The dispatcher said something.
+    /// A message arrived from the dispatcher.
     Message(DispatcherMessage),
-    /// Connecting failed, or the connection broke, with the reason.
+    /// The connection failed or was lost, for the given reason.
     Down(String),
 }
 
-/// A connection to a manager; closed when dropped.
+/// A connection to a manager. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct Link {
     queue: Option<mpsc::Sender<AgentMessage>>,
@@ -53,7 +54,7 @@ impl Drop for Link {
     }
 }
 
-/// Where logs come from and go.
+/// The source and destination of log streams.
 #[derive(Clone)]
 struct Logs {
     runner: Arc<dyn TaskRunner>,
@@ -63,7 +64,7 @@ struct Logs {
 }
 
 impl Link {
-    /// Connects. Events go to `mailbox` as `wrap` makes them.
+    /// Connects in the background. Events are converted with `wrap` and sent to `mailbox`.
     pub fn open<M: Send + 'static>(
         addr: String,
         config: Arc<ClientConfig>,
@@ -80,18 +81,19 @@ impl Link {
                 Err(error) => Err(error),
             };
             let reason = down.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
-            debug!("session with the manager at {addr}: {reason}");
+            debug!("session with the manager at {addr} ended: {reason}");
             let _ = mailbox.send(wrap(LinkEvent::Down(reason))).await;
         });
         Self { queue: Some(queue), task: Some(task) }
     }
 
-    /// Sends a message of the agent; false: the manager does not take any, the link is as good as down.
+    /// Queues a message for the manager. Returns `false` if the queue is full or closed, in which case the link should
+    /// be treated as down.
     pub fn send(&self, message: AgentMessage) -> bool {
         self.queue.as_ref().is_some_and(|queue| queue.try_send(message).is_ok())
     }
 
-    /// Sends what is queued, then closes, without waiting for it here.
+    /// Flushes the queue and closes the connection in the background.
     pub fn finish(mut self) {
         self.queue = None;
         if let Some(task) = self.task.take() {
@@ -118,7 +120,7 @@ async fn run<M>(
         return Err(TransportError::Malformed(refused.message));
     }
     let (sending, mut receiving) = connection.split();
-    // Aborted when the set is dropped, with the link.
+    // Dropping the link drops this set, which aborts its tasks.
     let mut tasks = JoinSet::new();
     tasks.spawn(send(sending, messages));
     let _ = mailbox.send(wrap(LinkEvent::Up)).await;
@@ -137,7 +139,7 @@ async fn run<M>(
 
 async fn send(mut sending: Sending, mut messages: mpsc::Receiver<AgentMessage>) {
     while let Some(message) = messages.recv().await {
-        // The receiving side notices the loss.
+        // The receiving half reports the lost connection.
         if sending.send(&message).await.is_err() {
             return;
         }
@@ -157,7 +159,7 @@ async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
                     Some(messages) => messages,
                     None => break,
                 },
-                // Nothing comes this way but the end, when nobody reads any more.
+                // The manager never sends data, so this only completes when it disconnects.
                 _ = receiving.receive_bytes() => break,
             };
             sending.send(&messages).await?;
@@ -166,6 +168,6 @@ async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
         Ok::<(), TransportError>(())
     };
     if let Err(error) = sent.await {
-        debug!("log of task {}: {error}", request.task);
+        debug!("failed to send the log of task {}: {error}", request.task);
     }
 }

@@ -1,5 +1,5 @@
-//! What the pure agent needs of the world: a connection to a manager ([`Link`]), containers ([`Lanes`]) and the tasks
-//! that it remembers over restarts ([`TaskFiles`]).
+//! The I/O for the sans-I/O agent: its connection to a manager ([`Link`]), its containers ([`Lanes`]), and the tasks
+//! that it persists across restarts ([`TaskFiles`]).
 
 mod lanes;
 mod link;

@@ -1,5 +1,7 @@
-//! The tasks that the agent remembers over a restart of the daemon, one small file each. They hold no secrets. They are
-//! not synced: a daemon that was killed finds them, and after a loss of power the managers send the tasks anew.
+//! Persists the agent's tasks across daemon restarts, in one small file each.
+//!
+//! The files contain no secrets. They aren't synced to disk: they survive a killed daemon, and after a power loss the
+//! managers send the tasks again.
 
 use std::borrow::Cow;
 use std::fs;
@@ -13,14 +15,15 @@ use swarm_types::TaskId;
 use crate::storage::file::{check, write_new};
 use crate::storage::{StorageError, create_private_dir};
 
-/// The folder of the tasks.
+/// The directory of task files.
 #[derive(Debug)]
 pub struct TaskFiles {
     dir: PathBuf,
 }
 
 impl TaskFiles {
-    /// Opens (or makes) the folder and reads the tasks. Files that cannot be read are set aside and named.
+    /// Opens or creates the directory. Returns the stored tasks and a warning for each corrupt file, which is moved
+    /// aside.
     pub fn open(dir: &Path) -> Result<(Self, Vec<StoredTask>, Vec<String>), StorageError> {
         create_private_dir(dir)?;
         let io = |source| StorageError::Io { action: "list", path: dir.to_owned(), source };
@@ -42,7 +45,10 @@ impl TaskFiles {
                         path: path.clone(),
                         source,
                     })?;
-                    damaged.push(format!("{}: damaged, set aside; the managers know the task", aside.display()));
+                    damaged.push(format!(
+                        "{}: moved this corrupt task file aside; the managers will send the task again",
+                        aside.display()
+                    ));
                 }
             }
         }
@@ -50,7 +56,7 @@ impl TaskFiles {
         Ok((Self { dir: dir.to_owned() }, tasks, damaged))
     }
 
-    /// Remembers a task as it is now.
+    /// Stores a task's current state.
     pub fn put(&self, stored: &StoredTask) -> Result<(), StorageError> {
         let path = self.path(stored.task.id);
         let temporary = self.dir.join("task.new");
@@ -60,7 +66,7 @@ impl TaskFiles {
         fs::rename(&temporary, &path).map_err(io)
     }
 
-    /// Forgets a task.
+    /// Deletes a stored task.
     pub fn remove(&self, task: TaskId) -> Result<(), StorageError> {
         let path = self.path(task);
         match fs::remove_file(&path) {
@@ -76,7 +82,8 @@ impl TaskFiles {
     }
 }
 
-/// A login for a registry matters until the image is here; if the daemon ends before, the managers send it again.
+/// Strips the registry credentials. They are only needed to pull the image, and the managers send them again after a
+/// restart.
 fn without_login(stored: &StoredTask) -> Cow<'_, StoredTask> {
     let mut stored = Cow::Borrowed(stored);
     if stored.task.spec.container.registry_login.is_some() {
@@ -90,7 +97,7 @@ fn decode(bytes: &[u8]) -> Option<StoredTask> {
 }
 
 fn content(bytes: &[u8]) -> Option<&[u8]> {
-    // files of before have a CRC-32 alone in front
+    // Files from older releases start with a bare CRC-32.
     let earlier = || bytes.split_first_chunk().filter(|(sum, rest)| crc32fast::hash(rest).to_le_bytes() == **sum);
     check(bytes).ok().or_else(|| earlier().map(|(_, rest)| rest))
 }

@@ -1,16 +1,17 @@
-//! Elements of DER, taken apart and put together. What they mean is their users' business.
+//! Splits and builds DER elements without interpreting them.
 
-/// The longest content of an element that is read: four bytes of length are more than any certificate has.
+/// The maximum size of a length field, in bytes. No certificate needs four.
 const LENGTH_BYTES: usize = 3;
 
-/// SEQUENCE
+/// The tag of a `SEQUENCE`.
 pub(super) const SEQUENCE: u8 = 0x30;
-/// OCTET STRING
+/// The tag of an `OCTET STRING`.
 pub(super) const OCTET_STRING: u8 = 0x04;
-/// BIT STRING
+/// The tag of a `BIT STRING`.
 pub(super) const BIT_STRING: u8 = 0x03;
 
-/// The elements that a constructed element consists of, each with its tag and length; `None`: this is none.
+/// Splits a constructed element into its children, each including its tag and length. Returns `None` for malformed
+/// input.
 pub(super) fn elements(der: &[u8]) -> Option<Vec<&[u8]>> {
     let (header, end) = measure(der)?;
     let mut content = der.get(header..end).filter(|_| end == der.len())?;
@@ -23,7 +24,7 @@ pub(super) fn elements(der: &[u8]) -> Option<Vec<&[u8]>> {
     Some(found)
 }
 
-/// Where the first element's content begins, and where it ends: within what is there.
+/// Returns the start and end offsets of the first element's content, or `None` if it is malformed or truncated.
 fn measure(der: &[u8]) -> Option<(usize, usize)> {
     let first = usize::from(*der.get(1)?);
     let (header, length) = match first.checked_sub(0x80) {
@@ -37,7 +38,7 @@ fn measure(der: &[u8]) -> Option<(usize, usize)> {
     Some((header, header + length)).filter(|(_, end)| *end <= der.len())
 }
 
-/// An element of these parts.
+/// Builds an element whose content is the concatenation of `parts`.
 pub(super) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     let mut der = vec![tag];

@@ -1,8 +1,8 @@
-//! A certificate is good from the moment it is made, also by a clock for which that moment has yet to come.
+//! Certificate verifiers that ignore the start of the validity period.
 //!
-//! Clocks are set back: by the hours of a time zone, when a laptop learns the true time some minutes after its start. Every node on it
-//! would refuse all others until the clock has caught up, as Docker's nodes do. No certificate is made for later use, so nothing is lost
-//! by not asking when it begins. When it ends counts as ever.
+//! Clocks can jump back by hours, for example when a laptop corrects its time zone offset a few minutes after booting.
+//! All nodes on it would then reject each other until the clock caught up, as Docker's nodes do. No certificate is
+//! issued for future use, so skipping this check costs nothing. Expiry is still enforced.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-/// Checks who connects to a node, as the one within does.
+/// Wraps a client certificate verifier so that it accepts certificates that aren't valid yet.
 #[derive(Debug)]
 pub(super) struct Early(pub Arc<dyn ClientCertVerifier>);
 
-/// The time now, or when the last of these begins.
+/// Returns the later of `now` and the latest `notBefore` time in the chain.
 fn not_before(own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
     let begins = others.iter().chain([own]).filter_map(|der| {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
@@ -28,7 +28,7 @@ fn not_before(own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: Unix
     begins.map(|seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds))).fold(now, UnixTime::max)
 }
 
-/// Checks whom a node connects to, as `within` does.
+/// Wraps a server certificate verifier so that it accepts certificates that aren't valid yet.
 pub(super) fn servers(provider: Arc<CryptoProvider>, within: Arc<WebPkiServerVerifier>) -> Arc<dyn ServerCertVerifier> {
     known_server::judged_by(provider, move |own, others, name, ocsp, now| {
         within.verify_server_cert(own, others, name, ocsp, not_before(own, others, now)).map(drop)

@@ -1,6 +1,6 @@
-//! Asks a certificate authority outside the swarm to sign, as cfssl's servers are asked (`POST /api/v1/cfssl/sign`).
+//! A client for external CAs that use the CFSSL protocol (`POST /api/v1/cfssl/sign`).
 //!
-//! Whether to believe the answer is for the caller to say: see [`super::check_issued`]. The messages are swarmkit's
+//! The caller must verify the returned certificate with [`super::check_issued`]. The error messages are SwarmKit's
 //! (`ca/external.go`).
 
 use std::sync::Arc;
@@ -25,16 +25,16 @@ use super::issue::hex;
 use super::tls::pem_certificate;
 use super::{CaError, NewKey, Peer, Root, pem, role_name};
 
-/// How long an authority may take for a certificate; swarmkit's figure.
+/// The timeout for a signing request, as in SwarmKit.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The longest answer, in bytes; swarmkit's figure.
+/// The maximum size of a response in bytes, as in SwarmKit.
 const MAX_ANSWER: usize = 256 << 10;
 
-/// So much of what somebody else said is repeated, in characters.
+/// The maximum number of characters of a response that an error message quotes.
 const MAX_QUOTE: usize = 300;
 
-/// Asks for a node's certificate; `csr` is its request in DER.
+/// Builds the signing request for a node certificate. `csr` is in DER format.
 pub fn node_request(csr: &[u8], peer: Peer) -> Value {
     let (node, role) = (peer.node.to_string(), role_name(peer.role));
     let mut hosts = vec![role, &node];
@@ -49,9 +49,9 @@ pub fn node_request(csr: &[u8], peer: Peer) -> Value {
     })
 }
 
-/// Asks for a certificate of this root by an older one. The authority needs a profile `CA` for that.
+/// Builds the request to cross-sign `root` with the previous root. The CA must have a profile named `CA`.
 pub fn cross_request(root: &Root) -> Result<Value, CaError> {
-    let failed = CaError::new("ask for a cross-signed root certificate");
+    let failed = CaError::new("request a cross-signed root certificate");
     let der = pem_certificate(&root.certificate)?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|error| failed(&error))?;
     let subject = certificate.subject();
@@ -79,12 +79,12 @@ pub fn cross_request(root: &Root) -> Result<Value, CaError> {
     }))
 }
 
-/// Has the first of these authorities sign that does, and returns its certificate in PEM; or why the last did not.
+/// Tries each CA in turn. Returns the first certificate, in PEM format, or the last error.
 pub async fn sign(urls: &[String], tls: &Arc<ClientConfig>, request: &Value) -> Result<String, String> {
     let mut last = "no external CA URLs".to_owned();
     for url in urls {
         let signed = timeout(PATIENCE, ask(url, tls, request)).await;
-        match signed.unwrap_or_else(|_| Err(format!("it took more than {} s", PATIENCE.as_secs()))) {
+        match signed.unwrap_or_else(|_| Err(format!("timed out after {} s", PATIENCE.as_secs()))) {
             Ok(certificate) => return Ok(certificate),
             Err(error) => last = format!("external CA {url}: {error}"),
         }
@@ -92,11 +92,11 @@ pub async fn sign(urls: &[String], tls: &Arc<ClientConfig>, request: &Value) -> 
     Err(last)
 }
 
-/// Whether somebody answers there who has a certificate that is trusted.
+/// Checks that the CA accepts a connection and presents a trusted certificate.
 pub async fn reach(url: &str, tls: &Arc<ClientConfig>) -> Result<(), String> {
     let uri = url.parse::<Uri>().map_err(|error| error.to_string())?;
     let connected = timeout(PATIENCE, connect(&uri, tls)).await;
-    connected.map_err(|_| format!("no answer within {} s", PATIENCE.as_secs()))?.map(drop)
+    connected.map_err(|_| format!("timed out after {} s", PATIENCE.as_secs()))?.map(drop)
 }
 
 async fn connect(uri: &Uri, tls: &Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, String> {
@@ -124,7 +124,7 @@ async fn ask(url: &str, tls: &Arc<ClientConfig>, request: &Value) -> Result<Stri
         .header(CONTENT_TYPE, "application/json")
         .body(Full::new(Bytes::from(request.to_string())))
         .map_err(|error| failed(&error))?;
-    // the connection's work ends with the exchange, whatever becomes of that
+    // Drive the connection here instead of spawning it, so that it never outlives the exchange.
     let exchange = async {
         let answer = sender.send_request(request).await.map_err(|error| failed(&error))?;
         let status = answer.status();

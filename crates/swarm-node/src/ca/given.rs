@@ -1,6 +1,6 @@
-//! Roots that are not of our making: reading what the operator gives, and signing another root with one's own.
+//! User-supplied root CAs: parsing, validation and cross-signing.
 //!
-//! The messages are swarmkit's (`ca/certificates.go`), with those of the libraries below it.
+//! The error messages are those of SwarmKit (`ca/certificates.go`) and the libraries it uses.
 
 use rcgen::{CertificateParams, KeyPair, PublicKeyData, SigningKey};
 use rustls::pki_types::pem::PemObject;
@@ -13,19 +13,19 @@ use super::issue::ROOT_EXPIRY;
 use super::tls::pem_certificate;
 use super::{CaError, NewKey, Root, check_issued, issue_node_certificate, pem, read_request};
 
-/// A root must last at least so long, in seconds.
+/// The minimum remaining lifetime of a root certificate, in seconds.
 const MIN_EXPIRY: i64 = 365 * 24 * 3600;
 
-/// More than any certificate has, in bytes; swarmkit's figure.
+/// The maximum size of a certificate or key in bytes, as in SwarmKit.
 const MAX_SIZE: usize = 256 << 10;
 
 const NO_CERTIFICATE: &str = r#"invalid root certificates: {"code":1003,"message":"Failed to parse certificate"}"#;
 
-/// Reads a root certificate and its key, which may be missing where `external` authorities have it. The error says what is
-/// wrong with them, and repeats nothing of the key.
+/// Parses and validates a root certificate and its key. The key may be empty if an external CA holds it. Errors never
+/// include key material.
 pub fn read_root(given: &GivenRoot, now: Timestamp) -> Result<Root, String> {
     if given.certificate.len().max(given.key.0.len()) > MAX_SIZE {
-        return Err("a root certificate and its key have at most 256 KiB each".into());
+        return Err("the root certificate and its key must each be at most 256 KiB".into());
     }
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(given.certificate.as_bytes()).collect();
     let found = found.map_err(|_| NO_CERTIFICATE)?;
@@ -46,18 +46,19 @@ pub fn read_root(given: &GivenRoot, now: Timestamp) -> Result<Root, String> {
     }
     let root = Root { certificate: pem("CERTIFICATE", &found[0]), key };
     if !root.key.0.is_empty() {
-        // what it signs must be accepted by the nodes: a name that comes out otherwise than it was, for one, is not
+        // Issue a trial certificate to check that nodes would accept it. They wouldn't if, for example, the issuer name
+        // were encoded differently.
         let (new, node) = (NewKey::create().map_err(text)?, NodeId::from_bits(1));
         let (request, _) = read_request(&new.request).map_err(text)?;
         let cluster = ClusterId::from_bits(1);
         let trial = issue_node_certificate(&root, request, cluster, node, NodeRole::Worker, now, ROOT_EXPIRY);
         let accepted = trial.and_then(|trial| check_issued(&trial, &root.certificate, now));
-        accepted.map_err(|error| format!("nodes would not accept certificates of this root: {error}"))?;
+        accepted.map_err(|error| format!("nodes would not accept certificates signed by this root: {error}"))?;
     }
     Ok(root)
 }
 
-/// Since the epoch.
+/// Converts a timestamp to seconds since the Unix epoch.
 fn seconds(now: Timestamp) -> i64 {
     now.as_nanos() / 1_000_000_000
 }
@@ -66,7 +67,7 @@ fn text(error: CaError) -> String {
     error.to_string()
 }
 
-/// Checks a certificate by itself.
+/// Checks that a certificate is a currently valid, self-signed CA certificate.
 fn check(der: &[u8], now: Timestamp) -> Result<X509Certificate<'_>, String> {
     let invalid = |why: String| format!("error while validating Root CA Certificate: x509: {why}");
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| NO_CERTIFICATE)?;
@@ -95,12 +96,13 @@ fn check(der: &[u8], now: Timestamp) -> Result<X509Certificate<'_>, String> {
     Ok(certificate)
 }
 
-/// Reads a private key in any of the usual forms, and returns it as PKCS #8 in PEM. `public` is that of its certificate, in DER.
+/// Converts a PKCS #1, SEC 1 or PKCS #8 private key to PKCS #8 PEM, and checks that it matches the DER public key
+/// `public`.
 fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
     const UNREADABLE: &str = r#"malformed private key: {"code":2003,"message":"Failed to parse private key"}"#;
     const UNSUPPORTED: &str = "unknown or unsupported certificate public key algorithm";
     let key = PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| UNREADABLE)?;
-    // PKCS #8 begins with a version, then says what kind of key it holds: as the certificate does
+    // PKCS #8 starts with a version and an algorithm identifier, which can be copied from the certificate.
     let algorithm = elements(public).and_then(|parts| parts.first().copied()).ok_or(UNSUPPORTED)?;
     let wrapped = |key: &[u8]| element(SEQUENCE, &[&[2, 1, 0], algorithm, &element(OCTET_STRING, &[key])]);
     let pkcs8 = match &key {
@@ -109,7 +111,7 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
         PrivateKeyDer::Pkcs1(key) => wrapped(key.secret_pkcs1_der()),
         _ => return Err(UNREADABLE.into()),
     };
-    // A key of another kind than the certificate's is refused here already when it had to be wrapped.
+    // A key that was wrapped with the certificate's algorithm fails to parse if it is of a different type.
     let mismatch = "certificate key mismatch";
     let is_wrapped = !matches!(key, PrivateKeyDer::Pkcs8(_));
     let key = KeyPair::try_from(pkcs8.as_slice()).map_err(|_| if is_wrapped { mismatch } else { UNREADABLE })?;
@@ -120,7 +122,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
 }
 
 impl Root {
-    /// Whether a certificate is this root's own with an older root's signature: then it leads from the one to the other.
+    /// Checks that `cross_signed` is this root's certificate signed by the `older` root, so that it chains from one to
+    /// the other.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
         let (own, found, older) =
@@ -130,30 +133,34 @@ impl Root {
         let validity = found.validity();
         let valid = (validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&seconds(now));
         match () {
-            () if found.subject().as_raw() != own.subject().as_raw() => Err(failed(&"it has another name")),
-            () if found.public_key().raw != own.public_key().raw => Err(failed(&"it has another key")),
-            () if !found.is_ca() => Err(failed(&"it may not sign certificates")),
-            () if !valid => Err(failed(&"it is not valid now")),
+            () if found.subject().as_raw() != own.subject().as_raw() => {
+                Err(failed(&"its subject differs from the new root's"))
+            }
+            () if found.public_key().raw != own.public_key().raw => {
+                Err(failed(&"its public key differs from the new root's"))
+            }
+            () if !found.is_ca() => Err(failed(&"it is not a CA certificate")),
+            () if !valid => Err(failed(&"it has expired or is not yet valid")),
             () if found.issuer().as_raw() != older.subject().as_raw() => {
-                Err(failed(&"it is not from the present root"))
+                Err(failed(&"it was not issued by the current root"))
             }
             () => found.verify_signature(Some(older.public_key())).map_err(|error| failed(&error)),
         }
     }
 
-    /// A certificate with this root's name and signature in place of its issuer's: all else stays as it is.
+    /// Re-signs the certificate `other` with this root as its issuer, leaving all other fields unchanged.
     pub fn sign_anew(&self, other: &str) -> Result<String, CaError> {
-        let failed = CaError::new("sign a certificate anew");
-        let broken = || failed(&"a certificate cannot be taken apart");
+        let failed = CaError::new("re-sign a certificate");
+        let broken = || failed(&"malformed DER");
         let key = KeyPair::from_pem(&self.key.0).map_err(|error| failed(&error))?;
         let (own, other) = (pem_certificate(&self.certificate)?, pem_certificate(other)?);
         let (_, own) = X509Certificate::from_der(&own).map_err(|error| failed(&error))?;
-        // how this key's signatures are called is found in anything that it signs
+        // Sign a throwaway certificate to get the encoded signature algorithm for this key.
         let sample = CertificateParams::default().self_signed(&key).map_err(|error| failed(&error))?;
         let sample = elements(sample.der()).ok_or_else(broken)?;
         let algorithm = *sample.get(1).ok_or_else(broken)?;
         let parts = elements(&other).ok_or_else(broken)?;
-        // version, serial number, algorithm, issuer, and the rest
+        // The fields start with the version, serial number, algorithm and issuer.
         let mut body =
             parts.first().and_then(|body| elements(body)).filter(|body| body.len() > 6).ok_or_else(broken)?;
         (body[2], body[3]) = (algorithm, own.subject().as_raw());
@@ -208,13 +215,13 @@ mod tests {
         assert_eq!(read(&root.certificate, &root.key).unwrap(), root);
     }
 
-    /// As `openssl ecparam -genkey` and cfssl write them.
+    /// `openssl ecparam -genkey` and CFSSL write keys in SEC 1 format.
     #[test]
     fn a_key_in_the_old_form_is_the_same_key() {
         let root = made(0);
         let key = PrivateKeyDer::from_pem_slice(root.key.0.as_bytes()).unwrap();
         let inner = elements(key.secret_der()).unwrap()[2];
-        // behind the tag and the length of the octet string
+        // Skip the tag and length of the octet string.
         let old = pem("EC PRIVATE KEY", &inner[inner.len() - usize::from(inner[1])..]);
         let old = "-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n".to_owned() + &old;
         let read = read(&root.certificate, &SecretString(old)).unwrap();

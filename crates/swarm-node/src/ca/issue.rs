@@ -1,4 +1,4 @@
-//! Making keys, the root, and node certificates.
+//! Generates keys, root certificates and node certificates.
 
 use std::time::Duration;
 
@@ -17,41 +17,41 @@ use super::peer::subject_and_key;
 use super::tls::{pem_certificate, root_digest, root_public_key};
 use super::{CaError, CertificateFacts, role_name};
 
-/// How long a root lasts: 20 years, as swarmkit's.
+/// The lifetime of a root certificate: 20 years, as in SwarmKit.
 pub(super) const ROOT_EXPIRY: Duration = Duration::from_secs(20 * 365 * 24 * 3600);
 
-/// Certificates begin this much before their making, for nodes whose clocks are late.
+/// How far certificates are backdated, to allow for nodes whose clocks are behind.
 const BACKDATE: Duration = Duration::from_secs(3600);
 
 /// A root certificate and its key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Root {
-    /// The certificate in PEM.
+    /// The certificate, in PEM format.
     pub certificate: String,
-    /// Its key in PEM.
+    /// The private key, in PEM format.
     pub key: SecretString,
 }
 
 impl Root {
-    /// A new root.
+    /// Generates a self-signed root.
     pub fn create(now: Timestamp) -> Result<Self, CaError> {
-        let failed = CaError::new("make the swarm's root certificate");
+        let failed = CaError::new("create the swarm's root certificate");
         let key = KeyPair::generate().map_err(|error| failed(&error))?;
         let certificate = root_params(now)?.self_signed(&key).map_err(|error| failed(&error))?;
         Ok(Self { certificate: certificate.pem(), key: SecretString(key.serialize_pem()) })
     }
 
-    /// The certificate's digest as the swarm's objects have it: `sha256:` and 64 digits.
+    /// Returns the certificate's digest as stored in the cluster object: `sha256:` followed by 64 hex digits.
     pub fn digest(&self) -> Result<String, CaError> {
         Ok(format!("sha256:{}", hex(&root_digest(&self.certificate)?)))
     }
 
-    /// Its public key in DER.
+    /// Returns the public key, in DER format.
     pub fn public_key(&self) -> Result<Vec<u8>, CaError> {
         root_public_key(&self.certificate)
     }
 
-    /// This root as the one that is to take another's place. That one is named by its digest, and has signed `cross_signed`.
+    /// Builds the rotation to this root. `replaces` is the digest of the current root, which has signed `cross_signed`.
     pub fn replacing(self, replaces: String, cross_signed: String) -> Result<RootRotation, CaError> {
         Ok(RootRotation {
             cross_signed,
@@ -60,32 +60,32 @@ impl Root {
             replaces,
             certificate: self.certificate,
             key: self.key,
-            // the leader makes them
+            // The leader generates the tokens.
             join_tokens: JoinTokens::default(),
         })
     }
 }
 
-/// A node's new key and the request for its certificate.
+/// A node's new private key and its certificate signing request (CSR).
 pub struct NewKey {
-    /// The key in PEM.
+    /// The private key, in PEM format.
     pub key: SecretString,
-    /// The request in DER.
+    /// The CSR, in DER format.
     pub request: Vec<u8>,
 }
 
 impl NewKey {
-    /// Draws a key. What the certificate will say is the issuer's business; the request proves just that its sender
-    /// has the key.
+    /// Generates a key and a CSR. The CSR only proves possession of the key, and the issuer chooses the certificate's
+    /// contents.
     pub fn create() -> Result<Self, CaError> {
-        let failed = CaError::new("make the node's key");
+        let failed = CaError::new("generate the node's key");
         let key = SecretString(KeyPair::generate().map_err(|error| failed(&error))?.serialize_pem());
         Ok(Self { request: Self::request_for(&key)?, key })
     }
 
-    /// A request, in DER, that proves just that its sender has this key.
+    /// Returns a CSR for `key` with an empty subject, in DER format.
     pub(super) fn request_for(key: &SecretString) -> Result<Vec<u8>, CaError> {
-        let failed = CaError::new("make a certificate request");
+        let failed = CaError::new("create a certificate request");
         let key = KeyPair::from_pem(&key.0).map_err(|error| failed(&error))?;
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
@@ -93,7 +93,7 @@ impl NewKey {
     }
 }
 
-/// Checks a request and returns it with the SHA-256 of its public key in hex.
+/// Parses and verifies a CSR. Returns it with the hex SHA-256 digest of its public key.
 pub fn read_request(request: &[u8]) -> Result<(CertificateSigningRequestParams, String), CaError> {
     let failed = CaError::new("read the certificate request");
     let request = CertificateSigningRequestDer::from(request.to_vec());
@@ -102,7 +102,7 @@ pub fn read_request(request: &[u8]) -> Result<(CertificateSigningRequestParams, 
     Ok((request, digest))
 }
 
-/// Signs a node's certificate, in PEM.
+/// Issues a node certificate, in PEM format.
 pub fn issue_node_certificate(
     root: &Root,
     mut request: CertificateSigningRequestParams,
@@ -115,7 +115,7 @@ pub fn issue_node_certificate(
     let failed = CaError::new("sign the node's certificate");
     let key = KeyPair::from_pem(&root.key.0).map_err(|error| failed(&error))?;
     let issuer = Issuer::from_ca_cert_pem(&root.certificate, key).map_err(|error| failed(&error))?;
-    // Nothing but the public key is taken from the request.
+    // Use only the public key from the request.
     let mut params = params(now, expiry)?;
     params.distinguished_name.push(DnType::OrganizationName, cluster.to_string());
     params.distinguished_name.push(DnType::OrganizationalUnitName, role_name(role));
@@ -130,7 +130,8 @@ pub fn issue_node_certificate(
     params.use_authority_key_identifier_extension = true;
     request.params = params;
     let issued = request.signed_by(&issuer).map_err(|error| failed(&error))?;
-    // The library keeps one value of each kind of a name, but a root that was given may have several: two units, say.
+    // rcgen keeps one value per name attribute, but a user-supplied root may have several, such as two organizational
+    // units. Re-signing restores the exact issuer name.
     let (name, _) = subject_and_key(&pem_certificate(&root.certificate)?)?;
     let is_named = CertificateFacts::read(issued.der())?.issuer == name;
     if is_named { Ok(issued.pem()) } else { root.sign_anew(&issued.pem()) }
@@ -138,8 +139,9 @@ pub fn issue_node_certificate(
 
 fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {
     let mut params = params(now, ROOT_EXPIRY)?;
-    // as Go writes names: cfssl's servers copy this one into certificates of theirs, where it must be the same to the byte
-    let name = "swarm-ca".try_into().map_err(|error| CaError::new("name the root")(&error))?;
+    // Encode the name as Go does. CFSSL copies it into the certificates that it signs, where it must match byte for
+    // byte.
+    let name = "swarm-ca".try_into().map_err(|error| CaError::new("encode the root's name")(&error))?;
     params.distinguished_name.push(DnType::CommonName, DnValue::PrintableString(name));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -147,7 +149,7 @@ fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {
 }
 
 fn params(now: Timestamp, expiry: Duration) -> Result<CertificateParams, CaError> {
-    let failed = CaError::new("make a certificate");
+    let failed = CaError::new("create a certificate");
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     let since_epoch = Duration::from_nanos(u64::try_from(now.as_nanos()).unwrap_or(0));
@@ -156,12 +158,12 @@ fn params(now: Timestamp, expiry: Duration) -> Result<CertificateParams, CaError
     params.not_after = epoch + since_epoch + expiry;
     let mut serial = [0; 16];
     SystemRandom::new().fill(&mut serial).map_err(|error| failed(&error))?;
-    serial[0] &= 0x7f; // a positive number
+    serial[0] &= 0x7f; // Serial numbers must be positive.
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     Ok(params)
 }
 
-/// DER in its usual wrapping.
+/// Encodes DER as PEM.
 pub(super) fn pem(label: &str, der: &[u8]) -> String {
     let mut text = format!("-----BEGIN {label}-----\n");
     let mut rest = STANDARD.encode(der);

@@ -1,9 +1,9 @@
-//! Certificates: the swarm's root, the nodes' own, and what TLS makes of them.
+//! The swarm's PKI: the root CA, node certificates and TLS configuration.
 //!
-//! A node certificate says who (`CN` = node id), what (`OU` = `swarm-manager` or `swarm-worker`) and of which swarm
-//! (`O` = cluster id). Its role is also a DNS name in it, so that a client that asks for `swarm-manager` is refused by
-//! TLS itself when a worker answers. Servers read the peer's identity from its certificate ([`Peer`]); what a role may
-//! do is decided in `transport`. Join tokens are pure and live in `swarm_manager::ca`.
+//! A node certificate contains the node ID (`CN`), the role (`OU`, either `swarm-manager` or `swarm-worker`) and the
+//! cluster ID (`O`). The role is also a DNS name in the certificate, so TLS itself rejects a worker when the client
+//! expects `swarm-manager`. Servers take the peer's identity ([`Peer`]) from its certificate, and `transport` decides
+//! what each role may do. Join tokens need no I/O and are in `swarm_manager::ca`.
 
 mod der;
 mod early;
@@ -25,7 +25,7 @@ pub use tls::{Credentials, check_issued, joiner_config, root_digest};
 
 use swarm_types::NodeRole;
 
-/// The names of the roles in certificates.
+/// Returns the name of a role as it appears in certificates.
 pub const fn role_name(role: NodeRole) -> &'static str {
     match role {
         NodeRole::Manager => MANAGER_NAME,
@@ -33,21 +33,21 @@ pub const fn role_name(role: NodeRole) -> &'static str {
     }
 }
 
-/// What managers' certificates are called.
+/// The name of the manager role in certificates.
 pub const MANAGER_NAME: &str = "swarm-manager";
 
-/// A certificate could not be made, read or trusted.
+/// An error creating, parsing or verifying a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CaError {
-    /// The library refused.
-    #[error("{what}: {reason}")]
+    /// A cryptographic operation failed.
+    #[error("failed to {what}: {reason}")]
     Crypto {
-        /// What was tried.
+        /// The operation that was attempted.
         what: &'static str,
-        /// Why not.
+        /// Why it failed.
         reason: String,
     },
-    /// A certificate that does not say what node certificates say.
+    /// The certificate lacks the fields of a node certificate.
     #[error("not a swarm node's certificate: {0}")]
     NotANode(&'static str),
 }

@@ -1,4 +1,4 @@
-//! What a certificate says.
+//! Extracts a node's identity from its certificate.
 
 use sha2::{Digest, Sha256};
 use swarm_types::{ClusterId, NodeId, NodeRole, Timestamp};
@@ -6,36 +6,36 @@ use x509_parser::prelude::{FromDer, X509Certificate, X509Name};
 
 use super::{CaError, MANAGER_NAME, role_name};
 
-/// Who is at the other end of a connection, as its certificate says.
+/// The identity of the other end of a connection, according to its certificate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Peer {
-    /// The node.
+    /// The node ID.
     pub node: NodeId,
-    /// The role that its certificate was issued for.
+    /// The role that the certificate was issued for.
     pub role: NodeRole,
-    /// Its swarm.
+    /// The ID of the node's swarm.
     pub cluster: ClusterId,
 }
 
-/// A certificate's other facts.
+/// The parsed contents of a node certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CertificateFacts {
-    /// Whose.
+    /// The node that the certificate identifies.
     pub peer: Peer,
-    /// Valid from.
+    /// The start of the validity period.
     pub not_before: Timestamp,
-    /// Valid until.
+    /// The end of the validity period.
     pub not_after: Timestamp,
-    /// The issuer's name in DER.
+    /// The issuer's name, in DER format.
     pub issuer: Vec<u8>,
-    /// SHA-256 of its public key in hex.
+    /// The hex SHA-256 digest of the public key.
     pub public_key_digest: String,
 }
 
 impl CertificateFacts {
-    /// Reads a node's certificate in DER.
+    /// Parses a node certificate in DER format.
     pub fn read(der: &[u8]) -> Result<Self, CaError> {
-        let (_, certificate) = X509Certificate::from_der(der).map_err(|_| CaError::NotANode("it cannot be read"))?;
+        let (_, certificate) = X509Certificate::from_der(der).map_err(|_| CaError::NotANode("it cannot be parsed"))?;
         let subject = certificate.subject();
         let node = one(subject.iter_common_name()).and_then(|name| name.parse().ok());
         let cluster = one(subject.iter_organization()).and_then(|name| name.parse().ok());
@@ -47,9 +47,9 @@ impl CertificateFacts {
         let validity = certificate.validity();
         Ok(Self {
             peer: Peer {
-                node: node.ok_or(CaError::NotANode("its common name is no node id"))?,
-                role: role.ok_or(CaError::NotANode("its organizational unit is no role"))?,
-                cluster: cluster.ok_or(CaError::NotANode("its organization is no cluster id"))?,
+                node: node.ok_or(CaError::NotANode("its common name is not a node ID"))?,
+                role: role.ok_or(CaError::NotANode("its organizational unit is not a swarm role"))?,
+                cluster: cluster.ok_or(CaError::NotANode("its organization is not a cluster ID"))?,
             },
             not_before: Timestamp::from_secs(validity.not_before.timestamp()),
             not_after: Timestamp::from_secs(validity.not_after.timestamp()),
@@ -59,9 +59,10 @@ impl CertificateFacts {
     }
 }
 
-/// Subject and public key (both DER) of a root certificate: what nodes report as their issuer.
+/// Returns the subject and public key of a root certificate, both in DER format. Nodes report these as their issuer.
 pub(super) fn subject_and_key(der: &[u8]) -> Result<(Vec<u8>, Vec<u8>), CaError> {
-    let (_, certificate) = X509Certificate::from_der(der).map_err(|_| CaError::NotANode("the root cannot be read"))?;
+    let (_, certificate) =
+        X509Certificate::from_der(der).map_err(|_| CaError::NotANode("the root cannot be parsed"))?;
     Ok((issuer_der(certificate.subject()), certificate.public_key().raw.to_vec()))
 }
 

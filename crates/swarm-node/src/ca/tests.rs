@@ -1,3 +1,5 @@
+//! Tests of issuing certificates and of TLS handshakes between nodes.
+
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use swarm_types::{ClusterId, NodeId, NodeRole, SecretString, Timestamp};
 use super::*;
 use crate::clock::now;
 
-/// A node's certificate and its key.
+/// Issues a node certificate and returns it with its key.
 fn certificate(root: &Root, node: u128, role: NodeRole, now: Timestamp) -> (String, SecretString) {
     let new = NewKey::create().unwrap();
     let (request, _) = read_request(&new.request).unwrap();
@@ -24,7 +26,7 @@ fn credentials(root: &Root, node: u128, role: NodeRole, now: Timestamp) -> Crede
     Credentials::new(&root.certificate, &certificate, &key).unwrap()
 }
 
-/// Shakes hands in memory; the server's view of the client's certificate.
+/// Performs an in-memory handshake and returns the client's identity as the server sees it.
 fn handshake(client: Arc<ClientConfig>, server: &Credentials, name: &str) -> Result<Option<Peer>, rustls::Error> {
     let mut client = ClientConnection::new(client, ServerName::try_from(name.to_owned()).unwrap())?;
     let mut server = ServerConnection::new(server.server.clone())?;
@@ -80,7 +82,7 @@ fn while_the_root_is_replaced_all_nodes_know_each_other() {
     let cross_signed = old.sign_anew(&new.certificate).unwrap();
     let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
-    // certificates of both roots, and trust in both: what nodes have one after another
+    // These are the stages that a node goes through during a rotation.
     let before = credentials(&old, 1, NodeRole::Manager, now());
     let issued = credentials(&new, 2, NodeRole::Manager, now());
     let (certificate, key) = certificate(&new, 2, NodeRole::Manager, now());
@@ -90,8 +92,11 @@ fn while_the_root_is_replaced_all_nodes_know_each_other() {
     for (client, server) in [(&before, &between), (&between, &before), (&between, &after), (&after, &between)] {
         assert!(handshake(client.client.clone(), server, MANAGER_NAME).unwrap().is_some());
     }
-    assert!(handshake(issued.client.clone(), &after, MANAGER_NAME).unwrap().is_some(), "joined later");
-    assert!(handshake(before.client.clone(), &after, MANAGER_NAME).is_err(), "the old root is over");
+    assert!(
+        handshake(issued.client.clone(), &after, MANAGER_NAME).unwrap().is_some(),
+        "a node that joined after the rotation is accepted"
+    );
+    assert!(handshake(before.client.clone(), &after, MANAGER_NAME).is_err(), "the old root is no longer trusted");
     assert_eq!(between.tls_info.cert_issuer_public_key, rotation.public_key);
     assert_eq!(after.tls_info.cert_issuer_public_key, issued.tls_info.cert_issuer_public_key);
     assert_ne!(before.tls_info.cert_issuer_public_key, rotation.public_key);

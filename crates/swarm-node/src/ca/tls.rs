@@ -1,4 +1,4 @@
-//! TLS configurations of nodes, and of a joiner that has no certificate yet.
+//! TLS configurations for nodes, and for joining nodes that have no certificate yet.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,35 +17,36 @@ use super::early::{self, Early};
 use super::peer::subject_and_key;
 use super::{CaError, CertificateFacts};
 
-/// A node's certificate with its key and the root that it trusts, ready for TLS.
+/// A node's TLS credentials: its certificate, its key and the root that it trusts.
 #[derive(Debug, Clone)]
 pub struct Credentials {
-    /// The node's certificate in PEM, perhaps followed by that of its issuer, signed by a former root.
+    /// The node's certificate in PEM format, optionally followed by its issuer's certificate cross-signed by the
+    /// previous root.
     pub certificate: String,
-    /// What it says.
+    /// The parsed contents of the certificate.
     pub facts: CertificateFacts,
-    /// For connections from here: presents the certificate, trusts the root.
+    /// The configuration for outgoing connections.
     pub client: Arc<ClientConfig>,
-    /// For connections to here: a client's certificate is checked if it presents one.
+    /// The configuration for incoming connections. Client certificates are optional, but verified if present.
     pub server: Arc<ServerConfig>,
-    /// What the node reports of itself.
+    /// The TLS information that the node reports to the managers.
     pub tls_info: NodeTlsInfo,
 }
 
 impl Credentials {
-    /// Checks that key, certificate and root belong together, and makes the configurations.
+    /// Builds the TLS configurations. Fails if the key doesn't match the certificate.
     pub fn new(root: &str, certificate: &str, key: &SecretString) -> Result<Self, CaError> {
         let failed = CaError::new("set up TLS with the node's certificate");
         let root_der = pem_certificate(root)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
         let mut chain = chain.map_err(|error| failed(&error))?;
-        let own = chain.first().ok_or_else(|| failed(&"there is none"))?;
+        let own = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
         let facts = CertificateFacts::read(own)?;
         let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
         let private = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
         let mut trusted = roots(root)?;
-        // The root that signed this certificate, and that a former one vouches for, is good too: while this node was away, it may have
-        // taken the former one's place, and a third may be about to take its own.
+        // Also trust the cross-signed root that issued this certificate. While this node was offline, that root may
+        // have replaced the old one, and another rotation may have started.
         if let Some(issuer) = chain.get(1) {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
@@ -69,7 +70,7 @@ impl Credentials {
             .with_client_cert_verifier(Arc::new(Early(verifier)))
             .with_single_cert(chain, private()?)
             .map_err(|error| failed(&error))?;
-        // Sessions are not resumed: a resumed one would not see that its certificate was revoked meanwhile.
+        // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.
         server.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
         let mut client = client;
@@ -85,7 +86,7 @@ impl Credentials {
 }
 
 impl Credentials {
-    /// For connections to a certificate authority outside the swarm, which has a certificate of one of these roots.
+    /// Returns a client configuration for an external CA whose certificate chains to one of the `trusted` roots.
     pub fn for_authority(&self, trusted: &[&str]) -> Result<Arc<ClientConfig>, CaError> {
         let failed = CaError::new("set up TLS");
         let config = ClientConfig::builder_with_provider(provider())
@@ -97,12 +98,12 @@ impl Credentials {
     }
 }
 
-/// Checks a node's certificate (in PEM, perhaps with that of its issuer beside it) as the nodes will that trust this root.
+/// Verifies a node's PEM certificate chain in the same way as a node that trusts `root`.
 pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<CertificateFacts, CaError> {
     let failed = CaError::new("check the node's certificate");
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
     let chain = chain.map_err(|error| failed(&error))?;
-    let [own, others @ ..] = chain.as_slice() else { return Err(failed(&"there is none")) };
+    let [own, others @ ..] = chain.as_slice() else { return Err(failed(&"no certificate found")) };
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(root)?), provider());
     let verifier = verifier.build().map_err(|error| failed(&error))?;
     let since_epoch = Duration::from_nanos(u64::try_from(now.as_nanos()).unwrap_or(0));
@@ -111,7 +112,10 @@ pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<Cer
     CertificateFacts::read(own)
 }
 
-/// For a joiner: without a root (to fetch it, whoever answers), or trusting one that the token's digest vouches for.
+/// Returns a client configuration for a joining node.
+///
+/// Without `root`, it accepts any server and is only for fetching the root. Otherwise it trusts `root`, which the
+/// caller must have verified against the join token.
 pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
     let failed = CaError::new("set up TLS");
     let provider = provider();
@@ -120,7 +124,7 @@ pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
         .map_err(|error| failed(&error))?;
     let config = match root {
         Some(root) => builder.dangerous().with_custom_certificate_verifier(servers(Arc::new(roots(root)?))?),
-        // the root's digest is then compared with the token's
+        // The caller verifies the fetched root against the token's digest.
         None => builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider)),
     };
     let mut config = config.with_no_client_auth();
@@ -128,12 +132,12 @@ pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
     Ok(Arc::new(config))
 }
 
-/// SHA-256 of a root certificate given in PEM.
+/// Returns the SHA-256 digest of a PEM root certificate.
 pub fn root_digest(root: &str) -> Result<[u8; 32], CaError> {
     Ok(Sha256::digest(pem_certificate(root)?).into())
 }
 
-/// The public key of a root certificate given in PEM, in DER.
+/// Returns the DER public key of a PEM root certificate.
 pub(super) fn root_public_key(root: &str) -> Result<Vec<u8>, CaError> {
     Ok(subject_and_key(&pem_certificate(root)?)?.1)
 }
@@ -153,7 +157,7 @@ fn roots(pem: &str) -> Result<RootCertStore, CaError> {
     Ok(roots)
 }
 
-/// Checks whom a node connects to.
+/// Returns the verifier for server certificates.
 fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaError> {
     let verifier = WebPkiServerVerifier::builder_with_provider(roots, provider()).build();
     Ok(early::servers(provider(), verifier.map_err(|error| CaError::new("set up TLS")(&error))?))
@@ -162,7 +166,8 @@ fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaE
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     provider.signature_verification_algorithms.all = super::verified::algorithms();
-    // As Go's TLS does: where the processor has no instructions for AES, as in the book's pages, ChaCha20 is several times as fast.
+    // Like Go's TLS, prefer ChaCha20 on CPUs without AES instructions, such as the emulated one in the book's pages. It
+    // is several times faster there.
     if !has_aes() {
         provider
             .cipher_suites

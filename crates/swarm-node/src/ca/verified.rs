@@ -1,8 +1,8 @@
-//! Signatures of certificates that were found good are remembered: nodes meet the same few again and again, and to verify them is
+//! A cache of verified certificate signatures. Nodes see the same few certificates repeatedly, and verifying them takes
 //! nearly half of a handshake.
 //!
-//! Only the arithmetic is saved, whose result depends on nothing but key, message and signature. Whether the key is trusted, whether
-//! the certificate has ended, and that the peer has its private key are asked each time.
+//! Only the signature check is cached, because it depends on nothing but the key, the message and the signature. Trust,
+//! expiry and possession of the private key are checked on every handshake.
 
 use std::collections::BTreeSet;
 use std::sync::{LazyLock, Mutex, PoisonError};
@@ -10,10 +10,10 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerificationAlgorithm};
 use sha2::{Digest, Sha256};
 
-/// Signatures that are remembered of one algorithm; then all are forgotten.
+/// The maximum number of cached signatures per algorithm. A full cache is cleared.
 const MOST: usize = 4096;
 
-/// ring's algorithms for certificates, each with a memory.
+/// Returns ring's certificate signature algorithms, each wrapped in a cache.
 pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static OWNED: LazyLock<Vec<Remembering>> = LazyLock::new(|| {
         let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
@@ -32,7 +32,7 @@ struct Remembering {
 
 impl SignatureVerificationAlgorithm for Remembering {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
-        // with their lengths, so that no byte can move from one part to the next
+        // Prefix each part with its length, so that moving bytes between parts changes the digest.
         let add = |digest: Sha256, part: &[u8]| digest.chain_update(part.len().to_le_bytes()).chain_update(part);
         let digest: [u8; 32] = [key, message, signature].into_iter().fold(Sha256::new(), add).finalize().into();
         let good = || self.good.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,4 @@
-//! A node's life in one swarm: its agent, its certificate, and its part as a manager if it is one.
+//! The state of a node that belongs to a swarm: its agent, its certificate and, on a manager, the control plane.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -25,16 +25,16 @@ use crate::networking::NetworkFacts;
 use crate::storage::{RaftLog, StorageError, Written};
 use crate::transport::Listener;
 
-/// Tasks may take so long to stop when a node leaves; then it leaves without waiting.
+/// How long a leaving node waits for its tasks to stop before it leaves anyway.
 const LEAVE_PATIENCE: Duration = Duration::from_secs(30);
 
-/// The longest wait before a node asks the managers anew for a session, in raft's ticks: 8 s with Docker's.
+/// The agent's maximum backoff between session attempts, in Raft ticks (8 s with Docker's tick length).
 const LONGEST_WAIT: u32 = 8;
 
-/// Where the networks' packets go unless the swarm was made with another port; Docker's figure (RFC 7348, section 8.1).
+/// The default data path port, as in Docker (RFC 7348, section 8.1).
 const VXLAN_PORT: u16 = 4789;
 
-/// A node in a swarm.
+/// A node that belongs to a swarm.
 pub(super) struct ActiveNode {
     pub context: Context,
     pub identity: Identity,
@@ -44,49 +44,49 @@ pub(super) struct ActiveNode {
     task_files: TaskFiles,
     link: AgentLink,
     link_number: u64,
-    /// The managers' facts of the node, from the last session.
+    /// What the managers reported about this node in the latest session.
     pub facts: Option<Box<SessionFacts>>,
-    /// The networks that the agent has, once a session has told.
+    /// The agent's networks. `None` until a session has delivered them.
     networks: Option<Vec<Arc<Network>>>,
-    /// The swarm port, on managers and on those who become one.
+    /// The listener on the swarm port. Only managers and nodes being promoted have one.
     pub listener: Option<Listener>,
     pub managing: Option<Managing>,
     pub group_join: GroupJoin,
     pub renewal: Renewal,
-    /// Why the node cannot work as it should.
+    /// The error that keeps the node from working, if any.
     pub error: Option<String>,
     leaving: Option<(Timestamp, Option<Reply<()>>)>,
     left: bool,
-    /// Told once the node works: who asked to join or to make the swarm.
+    /// The pending init or join request, answered once the node is active.
     entering: Option<Reply<NodeId>>,
-    /// When whoever asked is told that it takes longer.
+    /// When the pending request times out. The join itself continues in the background.
     entering_until: Option<Timestamp>,
-    /// Whether the swarm's state stays if the node does not work after all: it was there before.
+    /// Whether to keep the swarm's state if the pending request fails, because the state predates the request.
     keep: bool,
-    /// Connections that other managers send raft messages over; closed when dropped.
+    /// Tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
 }
 
-/// The agent's connection.
+/// The agent's connection to a manager.
 enum AgentLink {
     None,
-    /// To the manager in this same process.
+    /// The manager runs in this process.
     Local,
     Remote(Link),
 }
 
-/// How a turn of the event loop ended.
+/// The outcome of one iteration of the event loop.
 pub(super) enum Turn {
-    /// Quiet.
+    /// There is nothing left to do.
     Quiet,
-    /// The node has left: whom to tell.
+    /// The node has left the swarm. Holds the reply to the leave request.
     Left(Option<Reply<()>>),
     /// The pending init or join failed: the reply to send, and the reason.
     NotEntered(Reply<NodeId>, NodeError),
 }
 
 impl ActiveNode {
-    /// A node that has an identity on disk.
+    /// Starts a node from the identity stored on its disk.
     pub fn restore(context: Context, identity: Identity) -> Result<Self, StorageError> {
         let unusable = |reason: String| StorageError::Unusable { path: context.dir.clone(), reason };
         let credentials = identity.credentials().map_err(|error| unusable(error.to_string()))?;
@@ -138,26 +138,26 @@ impl ActiveNode {
         self.entering_until = Some(until);
     }
 
-    /// The same for a node that is in the swarm already and stays in it, whatever comes.
+    /// Like `set_entering`, but for a node that is already in the swarm and stays in it even if the request fails.
     pub fn set_returning(&mut self, reply: Reply<NodeId>, until: Timestamp) {
         self.set_entering(reply, until);
         self.keep = true;
-        // It is active again once it has a new session.
+        // The node only counts as active again once it has a new session.
         self.facts = None;
     }
 
-    /// Whether somebody waits for the node to enter the swarm.
+    /// Returns whether an init or join request is waiting for the node to become active.
     pub fn is_entering(&self) -> bool {
         self.entering.is_some()
     }
 
-    /// Whether this node listens there already, be it because it does everywhere.
+    /// Returns whether the node already listens on `addr`, either directly or through a wildcard address.
     pub fn listens_at(&self, addr: SocketAddr) -> bool {
         let everywhere = |own: SocketAddr| own.ip().is_unspecified() && own.port() == addr.port();
         self.listener.as_ref().is_some_and(|listener| listener.addr == addr || everywhere(listener.addr))
     }
 
-    /// Begins (or goes on) to be a manager, as the certificate says.
+    /// Starts the manager from its Raft log, or schedules a request to join the Raft group if it has no Raft ID yet.
     pub fn manage(&mut self) {
         if let Err(error) = self.listen() {
             return self.fail(messages::cannot_listen(self.identity.listen_addr, &error));
@@ -184,28 +184,28 @@ impl ActiveNode {
         Ok(())
     }
 
-    /// A listener for the swarm.
+    /// Binds a listener for the swarm port.
     pub fn listen_at(&self, addr: SocketAddr) -> std::io::Result<Listener> {
         let context = &self.context;
         let incoming = context.wrap(|incoming| Mail::Incoming(Box::new(incoming)));
         let listener = Listener::bind(addr, self.credentials.subscribe(), context.mailbox.clone(), incoming)?;
-        info!("listening for the swarm on {}", listener.addr);
+        info!("listening for swarm connections on {}", listener.addr);
         Ok(listener)
     }
 
-    /// No longer a manager: the raft state goes.
+    /// Stops the manager and deletes its Raft state.
     pub fn stop_managing(&mut self) {
         if self.managing.take().is_some() {
             info!("this node is no longer a manager");
         }
-        // what kept it from managing is no trouble for a worker
+        // An error that stopped the manager doesn't affect a worker.
         self.error = None;
         self.group_join = GroupJoin::default();
         self.listener = None;
         self.drop_manager(self.context.now());
         self.identity.raft_id = None;
         self.identity.lock_version = Default::default();
-        // nobody unlocks a worker
+        // Autolock doesn't apply to workers.
         if self.identity.unlock_key.take().is_some() {
             self.store_identity();
         }
@@ -215,7 +215,7 @@ impl ActiveNode {
         }
     }
 
-    /// Ends the manager, and the agent's session with it; what is on disk stays.
+    /// Stops the manager and ends the agent's local session. The state on disk is kept.
     pub fn drop_manager(&mut self, now: Timestamp) {
         self.managing = None;
         if matches!(self.link, AgentLink::Local) {
@@ -224,7 +224,7 @@ impl ActiveNode {
         }
     }
 
-    /// Ends the agent's session, wherever it is; it looks for a manager anew.
+    /// Ends the agent's session, local or remote, so that the agent reconnects to a manager.
     pub fn drop_session(&mut self, now: Timestamp) {
         if !matches!(self.link, AgentLink::None) {
             self.link = AgentLink::None;
@@ -232,7 +232,7 @@ impl ActiveNode {
         }
     }
 
-    /// The node cannot be a manager: said in `docker info`, tried again by a restart.
+    /// Stops the manager after a fatal error. `docker info` shows the reason, and a restart tries again.
     pub fn fail(&mut self, reason: String) {
         error!("{reason}");
         self.drop_manager(self.context.now());
@@ -249,17 +249,17 @@ impl ActiveNode {
         self.credentials.borrow().facts.peer.role
     }
 
-    /// Whether it takes part in the managers' decisions, or tries to.
+    /// Returns whether the node has a manager certificate, even if its manager isn't running.
     pub fn is_manager(&self) -> bool {
         self.role() == NodeRole::Manager
     }
 
-    /// Whether this node is the leader.
+    /// Returns whether this node is the leader.
     pub fn leads(&self) -> bool {
         self.managing.as_ref().is_some_and(|managing| managing.manager.is_leader())
     }
 
-    /// When to call `tick` next.
+    /// Returns when to call `tick` next.
     pub fn deadline(&self) -> Option<Timestamp> {
         let manager = self.managing.as_ref().map(|managing| managing.manager.poll_timeout());
         let leaving = self.leaving.as_ref().map(|(until, _)| *until);
@@ -267,7 +267,8 @@ impl ActiveNode {
         times.into_iter().chain([self.entering_until]).flatten().min()
     }
 
-    /// The clock was set `by` so many nanoseconds, see [`Core::follow_clock`](super::Core::follow_clock).
+    /// Adjusts deadlines after the system clock jumped by `by` nanoseconds. See
+    /// [`Core::follow_clock`](super::Core::follow_clock).
     pub fn clock_set(&mut self, by: i64) {
         if let Some(managing) = &mut self.managing {
             managing.manager.clock_set(by);
@@ -297,7 +298,7 @@ impl ActiveNode {
             self.join_group();
         }
         if due(self.leaving.as_ref().map(|(until, _)| *until)) {
-            warn!("tasks take too long to stop: leaving the swarm all the same");
+            warn!("timed out waiting for tasks to stop; leaving the swarm anyway");
             self.left = true;
         }
         if due(self.entering_until) {
@@ -317,8 +318,8 @@ impl ActiveNode {
                     match managing.manager.handle_raft(now, &bytes) {
                         Ok(()) => {}
                         Err(error @ ConsensusError::Forgotten { .. }) => self.fail(error.to_string()),
-                        // A malformed message from one peer must not end this manager.
-                        Err(error) => warn!("raft message from {from}: {error}"),
+                        // A malformed message from one peer must not stop this manager.
+                        Err(error) => warn!("failed to handle a Raft message from node {from}: {error}"),
                     }
                 }
             }
@@ -356,7 +357,7 @@ impl ActiveNode {
         }
     }
 
-    /// The raft log's thread has written, or failed to.
+    /// Handles the result of a write by the Raft log's writer thread.
     pub fn written(&mut self, generation: u64, written: Written) {
         let Some(managing) = self.managing.as_mut().filter(|managing| managing.generation == generation) else {
             return;
@@ -365,7 +366,7 @@ impl ActiveNode {
             Written::Through(number) => {
                 managing.manager.persisted(self.context.now(), number).map_err(|error| error.to_string())
             }
-            Written::Failed(error) => Err(format!("the raft log cannot be written: {error}")),
+            Written::Failed(error) => Err(format!("failed to write the Raft log: {error}")),
         };
         if let Err(reason) = result {
             self.fail(reason);
@@ -383,7 +384,7 @@ impl ActiveNode {
         }
     }
 
-    /// Carries out what manager and agent want, until both are quiet.
+    /// Processes the outputs of the manager and the agent until neither has any left.
     pub fn settle(&mut self, now: Timestamp) -> Turn {
         loop {
             let mut quiet = true;
@@ -426,7 +427,8 @@ impl ActiveNode {
         Turn::Quiet
     }
 
-    /// What the next start needs before the raft log can be read: its settings, and whether this manager is locked.
+    /// Persists the settings that the next start needs before it can read the Raft log: the Raft configuration and the
+    /// autolock key.
     fn keep_settings(&mut self) {
         let managing = self.managing.as_ref();
         let Some(cluster) = managing.and_then(|managing| managing.manager.store().cluster()) else { return };
@@ -438,8 +440,8 @@ impl ActiveNode {
             self.identity.lock_version = cluster.meta.version;
             self.identity.raft.clone_from(&cluster.spec.raft);
             info!(
-                "after a restart, this manager {} be unlocked",
-                if unlock_key.is_some() { "must" } else { "need not" }
+                "this manager {} to be unlocked after a restart",
+                if unlock_key.is_some() { "needs" } else { "does not need" }
             );
             if let Err(error) = self.identity.store_lock(&self.context.dir) {
                 self.fail(error.to_string());
@@ -502,12 +504,12 @@ impl ActiveNode {
         }
     }
 
-    /// To the leader if it is known, otherwise to the manager that the agent chose.
+    /// Connects the agent to the leader if it is known, otherwise to the manager that the agent chose.
     fn connect(&mut self, now: Timestamp, chosen: ManagerPeer) {
         self.link_number += 1;
         let leader = self.managing.as_ref().and_then(|managing| {
             let members = managing.manager.members();
-            // The only member will lead as soon as its disk answers.
+            // The sole member of a group becomes leader as soon as its first disk write completes.
             managing.manager.leader().or(members.values().next().filter(|_| members.len() == 1)).cloned()
         });
         let target = leader.unwrap_or(chosen);
@@ -548,7 +550,8 @@ impl ActiveNode {
         self.tell_networks();
     }
 
-    /// Passes on what the managers say of the node's networks, once both halves of it are there.
+    /// Passes the node's network configuration to the runner, once both the session facts and the networks have
+    /// arrived.
     fn tell_networks(&self) {
         let (Some(facts), Some(networks)) = (&self.facts, &self.networks) else { return };
         let address = self.identity.advertise_addr.ip();
@@ -566,7 +569,7 @@ impl ActiveNode {
         }));
     }
 
-    /// Tells whoever asked that the node has entered the swarm, once it has.
+    /// Answers the pending init or join request if the node has become active.
     fn notice_entered(&mut self) {
         if self.entering.is_none() {
             return;
@@ -582,7 +585,7 @@ impl ActiveNode {
         }
     }
 
-    /// Why the user should think again before the node leaves.
+    /// Returns the warning that refuses `docker swarm leave` without `--force`, if there is one.
     pub fn leave_warning(&self) -> Option<NodeError> {
         let managing = self.managing.as_ref();
         let counts = managing.filter(|managing| managing.manager.leader().is_some()).map(|managing| {
@@ -595,10 +598,10 @@ impl ActiveNode {
         (self.role() == NodeRole::Manager).then(|| messages::leaving_manager(counts))
     }
 
-    /// Leaves: tells the managers, stops all tasks, then goes.
+    /// Starts leaving the swarm: notifies the managers and stops all tasks.
     pub fn leave(&mut self, now: Timestamp, reply: Reply<()>) {
         if self.leaving.is_some() {
-            let message = "the node is leaving the swarm already";
+            let message = "the node is already leaving the swarm";
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, message)));
             return;
         }
@@ -610,12 +613,12 @@ impl ActiveNode {
     }
 }
 
-/// Removes all state of a swarm.
+/// Deletes all swarm state in `dir`.
 pub(super) fn remove_state(dir: &Path) -> Result<(), StorageError> {
     if !dir.exists() {
         return Ok(());
     }
-    // The identity first: without it the rest is of no swarm, also if this is interrupted.
+    // Remove the identity first, so that an interrupted removal leaves the node outside the swarm.
     crate::storage::CheckedFile::new(dir.join("identity")).remove()?;
     remove_dir(dir)
 }
@@ -629,7 +632,7 @@ fn remove_dir(dir: &Path) -> Result<(), StorageError> {
     }
 }
 
-/// A new raft log in place of any old one.
+/// Deletes any existing Raft log to make room for a new one.
 pub(super) fn fresh_raft_dir(dir: &Path) -> Result<(), StorageError> {
     if RaftLog::exists(dir) {
         remove_dir(dir)?;

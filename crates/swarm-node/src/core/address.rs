@@ -1,4 +1,4 @@
-//! Addresses as users give them: `ip`, `ip:port`, `interface`, `interface:port`, or nothing.
+//! Parsing of user-supplied addresses: `ip`, `ip:port`, `interface`, `interface:port` or an empty string.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -9,7 +9,7 @@ use nix::net::if_::InterfaceFlags;
 use super::{NodeError, NodeErrorKind};
 use crate::transport::SWARM_PORT;
 
-/// Where to listen; nothing is everywhere.
+/// Parses a listen address. An empty host means `default`, or all interfaces if there is no default.
 pub(super) fn listen_addr(text: &str, default: Option<IpAddr>) -> Result<SocketAddr, NodeError> {
     let default = default.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     if text.is_empty() {
@@ -30,7 +30,7 @@ pub(super) fn listen_addr(text: &str, default: Option<IpAddr>) -> Result<SocketA
     }
 }
 
-/// The advertised address, if the user gave one.
+/// Parses an advertise address. An empty string means the listen address, or `None` if that is a wildcard.
 pub(super) fn advertise_addr(text: &str, listen: SocketAddr) -> Result<Option<SocketAddr>, NodeError> {
     if text.is_empty() {
         let specific = !listen.ip().is_unspecified();
@@ -48,7 +48,7 @@ pub(super) fn advertise_addr(text: &str, listen: SocketAddr) -> Result<Option<So
     }
 }
 
-/// Where the networks' packets go, where the user said something.
+/// Parses a data path address. Returns `None` for an empty string.
 pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
     if text.is_empty() {
         return Ok(None);
@@ -63,11 +63,11 @@ pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
     }
 }
 
-/// The node's only address, if it has just one.
+/// Returns the system's IPv4 address, or an error unless there is exactly one.
 pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
     let mut found: Vec<(String, IpAddr)> = Vec::new();
     for (name, ips) in interfaces() {
-        // Docker leaves its own bridges out.
+        // Docker ignores its own bridges.
         if name.starts_with("docker") || name.starts_with("br-") || name.starts_with("veth") || name == "lo" {
             continue;
         }
@@ -87,16 +87,16 @@ pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
     }
 }
 
-/// A manager's address as users give it, with its port.
+/// Parses a manager's address, adding the default port if there is none.
 pub(super) fn remote_addr(text: &str) -> Result<String, NodeError> {
     let (host, port) = split(text.trim(), SWARM_PORT)?;
     if host.is_empty() {
-        return Err(invalid(format!("invalid remote address {text:?}: a host is missing")));
+        return Err(invalid(format!("invalid remote address {text:?}: the host is missing")));
     }
     Ok(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
-/// Host and port; brackets go.
+/// Splits an address into host and port, stripping any IPv6 brackets.
 fn split(text: &str, default_port: u16) -> Result<(String, u16), NodeError> {
     if let Ok(addr) = text.parse::<SocketAddr>() {
         return Ok((addr.ip().to_string(), addr.port()));
@@ -114,7 +114,7 @@ fn split(text: &str, default_port: u16) -> Result<(String, u16), NodeError> {
     }
 }
 
-/// An interface's address, IPv4 preferred; `None`: no such interface.
+/// Returns an interface's address, preferring IPv4, or `None` if there is no such interface.
 fn interface(name: &str) -> Result<Option<IpAddr>, NodeError> {
     let Some(ips) = interfaces().remove(name) else { return Ok(None) };
     let (v4, v6): (Vec<IpAddr>, Vec<IpAddr>) = ips.into_iter().partition(IpAddr::is_ipv4);

@@ -1,6 +1,7 @@
-//! `docker swarm init --force-new-cluster` on a manager: it goes on alone with all that it has, and the other managers of
-//! its group are no members of it any more. Those that still run, or come back, are told so when they send this one raft messages, and
-//! join it anew (genuine Docker's do the same).
+//! `docker swarm init --force-new-cluster` on a manager.
+//!
+//! The manager keeps its state and becomes the only member of its Raft group. When one of the former members sends it a
+//! Raft message, the message is refused and the sender rejoins the new group, as in Docker Engine.
 
 use swarm_types::{ClusterSpec, ManagerPeer, NodeId, Timestamp};
 use tracing::{info, warn};
@@ -48,7 +49,7 @@ impl ActiveNode {
                 Some(self.listen_at(addresses.listen).map_err(failed)?)
             }
         };
-        // The manager's thread ends with all that it was given on disk.
+        // Dropping the manager flushes its pending writes to disk.
         self.drop_manager(now);
         let written = identity
             .store(&self.context.dir)
@@ -59,29 +60,29 @@ impl ActiveNode {
             self.manage();
             return Err(internal(error));
         }
-        info!("this manager goes on without the others");
+        info!("forced a new cluster with this node as its only manager");
         self.identity = identity;
         self.listener = listener.or(self.listener.take());
         self.error = None;
         self.group_join = GroupJoin::default();
-        // Who sends raft messages must join anew, and is told that it is no member any more.
+        // Disconnect the former members. When they reconnect, they are told to rejoin.
         self.raft_readers.abort_all();
         self.drop_session(now);
         self.manage();
         Ok(())
     }
 
-    /// Raft messages did not get where they were sent to.
+    /// Handles a failure to deliver Raft messages to a peer.
     pub fn raft_loss(&mut self, now: Timestamp, loss: Loss) {
         let Some(managing) = &mut self.managing else { return };
         if loss.refusal != Some(messages::left_behind()) {
             return managing.manager.unreachable(loss.to);
         }
-        // A link of an earlier membership may have said so: the present one must not be given up for it.
+        // Ignore a refusal from a link that belongs to an earlier membership.
         if managing.manager.raft_id() != loss.from {
             return;
         }
-        warn!("the manager at {} goes on without this one's group: asking to join it", loss.addr);
+        warn!("the manager at {} has forced a new cluster; asking to join it", loss.addr);
         self.drop_manager(now);
         self.group_join.elsewhere = Some(loss.addr);
         self.group_join.at = Some(now);

@@ -1,4 +1,4 @@
-//! How a node that joins gets its first certificate, from a manager that it knows by its join token alone.
+//! Obtains a joining node's first certificate. The join token is the node's only means of authenticating the manager.
 
 use swarm_types::{NodeAvailability, SecretString};
 
@@ -9,7 +9,8 @@ use crate::ca::{joiner_config, root_digest};
 use crate::transport::dial;
 use crate::transport::wire::{IssueRequest, Issued, Request};
 
-/// Fetches the root from whoever answers at `addr`, checks it against the token's digest, then asks for a certificate.
+/// Fetches the root CA certificate from `addr`, verifies it against the token's digest, and requests a node
+/// certificate.
 pub(super) async fn certificate_by_token(
     addr: &str,
     token: &SecretString,
@@ -31,7 +32,7 @@ pub(super) async fn certificate_by_token(
     let request = IssueRequest { request, token, availability, node: None };
     let asked = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
     let mut issued = asked.map_err(|error| unreachable(&error))??;
-    // The root is checked against the token's digest; the answer's own word does not count.
+    // Trust the root that was verified against the token, not the one in the response.
     issued.root = root;
     Ok(issued)
 }

@@ -1,4 +1,4 @@
-//! Requests for the managers on their way to the leader: users' own, and what other nodes have passed on.
+//! Forwards control requests to the leader, whether they come from a local user or from another node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,14 +16,14 @@ use super::{Mail, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{MAX_HOPS, Request};
 use crate::transport::{TransportError, dial};
 
-/// A leader that is not reached may be dead, and the next one not elected yet: so long is waited before the request is passed
-/// on again.
+/// The delay before retrying a request that didn't reach the leader. The leader may have died, with its successor not
+/// yet elected.
 const LEADER_RETRY: Duration = Duration::from_millis(300);
 
-/// And so long it is tried; Docker's figure for any request to the managers.
+/// How long a request is retried. This is Docker's timeout for requests to the managers.
 const LEADER_PATIENCE: Duration = Duration::from_secs(20);
 
-/// A request that the leader never heard.
+/// A request that hasn't reached the leader yet.
 pub(crate) struct Unheard {
     pub(super) request: Box<ControlRequest>,
     hops: u8,
@@ -31,14 +31,14 @@ pub(crate) struct Unheard {
     until: Instant,
 }
 
-/// The manager that answers a request.
+/// Which manager handles a request.
 pub(super) enum Route {
     Here,
     There(ManagerPeer),
 }
 
 impl ActiveNode {
-    /// Where a request for the managers goes from here.
+    /// Decides whether to handle a request locally or forward it to the leader.
     pub fn route(&self, hops: u8) -> Result<Route, NodeError> {
         let Some(managing) = &self.managing else { return Err(messages::not_a_manager()) };
         if managing.manager.is_leader() {
@@ -50,7 +50,7 @@ impl ActiveNode {
         }
     }
 
-    /// A user's request.
+    /// Handles a control API request.
     pub fn control(&mut self, now: Timestamp, request: Box<ControlRequest>, hops: u8, reply: Reply<ControlResponse>) {
         let asked = Unheard { request, hops, reply, until: Instant::now() + LEADER_PATIENCE };
         let Some(mut asked) = self.decide_root(now, asked) else { return };
@@ -60,7 +60,7 @@ impl ActiveNode {
         }
     }
 
-    /// Draws the secrets that a rotation or a new lock needs.
+    /// Generates the secrets that the request needs for a rotation or for enabling autolock.
     fn draw_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
         if let ControlRequest::UpdateCluster { spec, rotate, fresh: fresh @ None, .. } = request
             && self.managing.is_some()
@@ -71,7 +71,7 @@ impl ActiveNode {
         Ok(())
     }
 
-    /// Asks whoever leads by now.
+    /// Sends a request to the current leader, which may be this node.
     pub fn ask_again(&mut self, now: Timestamp, asked: Unheard) {
         let Unheard { request, hops, reply, until } = asked;
         match self.route(hops) {
@@ -87,9 +87,11 @@ impl ActiveNode {
         }
     }
 
-    /// Passes a request on. What did not reach the leader did nothing, so it can be asked again, as Docker's managers do:
-    /// users see an election as a pause, or are told that there is no leader. A dead machine answers nothing for long; nobody
-    /// waits for it once it does not lead any more.
+    /// Forwards a request to the leader.
+    ///
+    /// A request that never reached the leader had no effect, so it is retried, as Docker's managers do. Users see an
+    /// election as a delay or as a "no leader" error. Connecting to a dead host takes long to time out, so the attempt
+    /// is abandoned as soon as the leader changes.
     fn ask_leader(&self, leader: ManagerPeer, asked: Unheard) {
         let Some(managing) = &self.managing else { return };
         let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
@@ -133,7 +135,7 @@ impl ActiveNode {
         });
     }
 
-    /// A worker's own request: whichever manager answers first passes it on to the leader.
+    /// Sends a worker's request about itself to the first manager that responds, which forwards it to the leader.
     fn ask_managers(&self, request: ControlRequest, reply: Reply<ControlResponse>) {
         let config = self.credentials.borrow().client.clone();
         let managers = self.agent.managers().to_vec();
@@ -168,13 +170,13 @@ impl ActiveNode {
     }
 }
 
-/// Asks one manager after the other until one answers, and returns the last refusal if none does.
+/// Tries each manager in turn until one succeeds. Returns the last error if none does.
 pub(super) async fn ask_any<T: DeserializeOwned>(
     managers: &[ManagerPeer],
     config: &Arc<rustls::ClientConfig>,
     request: impl Fn() -> Request,
 ) -> Result<T, NodeError> {
-    let mut last = NodeError::new(NodeErrorKind::Unavailable, "no manager is known");
+    let mut last = NodeError::new(NodeErrorKind::Unavailable, "this node does not know the address of any manager");
     for manager in managers {
         let answer = match dial(&manager.addr, config.clone()).await {
             Ok(mut connection) => connection.ask(request(), 0).await,
@@ -189,7 +191,7 @@ pub(super) async fn ask_any<T: DeserializeOwned>(
     Err(last)
 }
 
-/// A manager that does not answer, in Docker's words.
+/// Returns Docker's error for an unreachable manager.
 pub(super) fn unreachable(error: &TransportError) -> NodeError {
     let message = format!("rpc error: code = Unavailable desc = connection error: desc = \"transport: {error}\"");
     NodeError::new(NodeErrorKind::Unavailable, message)

@@ -1,4 +1,4 @@
-//! What the HTTP routes hold of the node: a cheap handle that sends commands to the event loop and waits for answers.
+//! The handle through which the HTTP routes send commands to the node's event loop and await the replies.
 
 use std::time::Duration;
 
@@ -9,21 +9,21 @@ use tokio::sync::{broadcast, mpsc, oneshot};
 use super::{InitOptions, JoinOptions, LogRequest, NodeError, SwarmCounts, SwarmEvent, SwarmInfo};
 use crate::runner::LogMessage;
 
-/// Commands that may wait for the event loop: it answers in microseconds, so this is reached only by a client that
-/// opens that many connections at once, and then those wait.
+/// The capacity of the command queue. The event loop replies in microseconds, so the queue only fills if a client opens
+/// this many connections at once. Further senders then wait.
 const COMMAND_QUEUE: usize = 256;
 
-/// Events that a slow reader of `docker events` may lag behind before it loses some.
+/// The number of events that a slow `docker events` reader can lag behind before it loses some.
 const EVENT_QUEUE: usize = 1024;
 
-/// A handle on the node's event loop. Cloning is cheap.
+/// A handle to the node's event loop. Cloning is cheap.
 #[derive(Debug, Clone)]
 pub struct NodeHandle {
     commands: mpsc::Sender<Command>,
     events: broadcast::Sender<SwarmEvent>,
 }
 
-/// What the event loop is asked.
+/// A request to the event loop.
 #[derive(Debug)]
 pub(crate) enum Command {
     Control(Box<ControlRequest>, Reply<ControlResponse>),
@@ -37,30 +37,32 @@ pub(crate) enum Command {
     Shutdown(oneshot::Sender<()>),
 }
 
-/// How long an unlocked manager may take to hear of a leader before whoever unlocked it goes on.
+/// How long `swarm_unlock` waits for the unlocked manager to find a leader.
 const LEADER_PATIENCE: Duration = Duration::from_secs(5);
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, NodeError>>;
 
 impl NodeHandle {
-    /// A handle and the event loop's end of it.
+    /// Creates a handle and the receiver for its commands.
     pub(crate) fn new() -> (Self, mpsc::Receiver<Command>) {
         let (commands, receiver) = mpsc::channel(COMMAND_QUEUE);
         (Self { commands, events: broadcast::Sender::new(EVENT_QUEUE) }, receiver)
     }
 
-    /// The sender of `subscribe`'s events, for the event loop.
+    /// Returns the sender on which the event loop publishes events for `subscribe`.
     pub(crate) fn event_sender(&self) -> broadcast::Sender<SwarmEvent> {
         self.events.clone()
     }
 
-    /// Asks the swarm's managers: answered here by the leader, forwarded to it by another manager, refused elsewhere.
+    /// Sends a control API request. The leader handles it, other managers forward it, and other nodes reject it.
     pub async fn control(&self, request: ControlRequest) -> Result<ControlResponse, ControlError> {
         self.ask(|reply| Command::Control(Box::new(request), reply)).await
     }
 
-    /// Attaches a container of this node to a network of the swarm, by whatever manager answers. The id is that of the
-    /// task which brings the addresses: the agent hands it to the runner, with [`swarm_types::TaskSpec::attachment`].
+    /// Attaches a container on this node to a swarm network, through any reachable manager.
+    ///
+    /// Returns the ID of the attachment task, which carries the addresses. The agent passes that task to the runner
+    /// with [`swarm_types::TaskSpec::attachment`] set.
     pub async fn attach_network(
         &self,
         network: &str,
@@ -78,11 +80,14 @@ impl NodeHandle {
         };
         match self.ask_for_this_node(request).await.map_err(failed)? {
             ControlResponse::Created { id: ObjectId::Task(id), .. } => Ok(id),
-            _ => Err(ControlError::new(ControlErrorKind::Internal, "an answer to something else")),
+            _ => {
+                Err(ControlError::new(ControlErrorKind::Internal, "the manager's response does not match the request"))
+            }
         }
     }
 
-    /// Ends an attachment of this node. One that is gone already is no error: the managers may have been first.
+    /// Removes one of this node's attachments. A missing attachment isn't an error, because the managers may have
+    /// removed it first.
     pub async fn detach_network(&self, attachment: TaskId) -> Result<(), ControlError> {
         match self.ask_for_this_node(|node| ControlRequest::DetachNetwork { node, attachment }).await {
             Err(error) if error.kind != ControlErrorKind::NotFound => Err(error),
@@ -100,7 +105,7 @@ impl NodeHandle {
         }
     }
 
-    /// Makes a new swarm with this node as its first manager.
+    /// Creates a swarm with this node as its first manager.
     pub async fn swarm_init(&self, options: InitOptions) -> Result<NodeId, NodeError> {
         self.ask(|reply| Command::Init(Box::new(options), reply)).await
     }
@@ -115,15 +120,16 @@ impl NodeHandle {
         self.ask(|reply| Command::Leave { force, reply }).await
     }
 
-    /// Hands a locked manager its unlock key (`SWMKEY-1-...`). Returns when it knows who leads the swarm, or after some seconds:
-    /// others may be locked still.
+    /// Unlocks a locked manager with its unlock key (`SWMKEY-1-...`).
+    ///
+    /// Returns once the manager knows the leader, or after a few seconds, because other managers may still be locked.
     pub async fn swarm_unlock(&self, key: SecretString) -> Result<(), NodeError> {
         self.ask(|reply| Command::Unlock(key, reply)).await?;
         self.led(LEADER_PATIENCE).await;
         Ok(())
     }
 
-    /// Where the node stands with its swarm.
+    /// Returns the node's swarm status.
     pub async fn swarm_info(&self) -> SwarmInfo {
         let (reply, answer) = oneshot::channel();
         if self.commands.send(Command::Info(reply)).await.is_err() {
@@ -132,16 +138,16 @@ impl NodeHandle {
         answer.await.unwrap_or_default()
     }
 
-    /// How much there is in the swarm; `None` on nodes that are no managers.
+    /// Returns the number of objects in the swarm, or `None` if this node isn't a manager.
     pub async fn swarm_counts(&self) -> Option<SwarmCounts> {
         let (reply, answer) = oneshot::channel();
         self.commands.send(Command::Counts(reply)).await.ok()?;
         answer.await.ok().flatten()
     }
 
-    /// Waits until a manager that comes back knows who leads, at most for `patience`; nobody else waits. Before that it could
-    /// answer nothing that is asked of the swarm.
-    pub async fn led(&self, patience: Duration) {
+    /// Waits up to `timeout` for a restarted manager to find a leader, without which it can't serve swarm requests.
+    /// Returns immediately on other nodes.
+    pub async fn led(&self, timeout: Duration) {
         let led = async {
             loop {
                 let info = self.swarm_info().await;
@@ -151,20 +157,20 @@ impl NodeHandle {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        let _ = tokio::time::timeout(patience, led).await;
+        let _ = tokio::time::timeout(timeout, led).await;
     }
 
-    /// The changes of the swarm's objects from now on; silent on nodes that are no managers.
+    /// Subscribes to future changes of the swarm's objects. Only managers produce events.
     pub fn subscribe(&self) -> broadcast::Receiver<SwarmEvent> {
         self.events.subscribe()
     }
 
-    /// Output of tasks on all nodes. The receiver ends with the logs; drop it to stop following.
+    /// Streams task logs from all nodes. The channel closes when the logs end. Drop the receiver to stop following.
     pub async fn logs(&self, request: LogRequest) -> Result<mpsc::Receiver<LogMessage>, NodeError> {
         self.ask(|reply| Command::Logs(Box::new(request), reply)).await
     }
 
-    /// Ends the event loop; containers go on.
+    /// Stops the event loop. Containers keep running.
     pub async fn shutdown(&self) {
         let (reply, answer) = oneshot::channel();
         if self.commands.send(Command::Shutdown(reply)).await.is_ok() {

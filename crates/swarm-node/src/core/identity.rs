@@ -1,4 +1,4 @@
-//! Who this node is in its swarm: what must survive a restart, in one file that only the node reads.
+//! The node's identity: the membership state that must survive a restart, stored in a file that only the node can read.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -9,10 +9,10 @@ use swarm_types::{ManagerPeer, NodeId, RaftSpec, SecretBytes, SecretString, Vers
 use crate::ca::{CaError, Credentials};
 use crate::storage::{CheckedFile, Repair, SealKey, StorageError};
 
-/// The format of the file.
+/// The version of the file format.
 const FORMAT_VERSION: u32 = 1;
 
-/// The label of the sealed keys, which cannot be opened as anything else.
+/// The associated data for the encrypted keys, which prevents them from being decrypted in another context.
 const SEALED_FOR: &[u8] = b"identity";
 
 /// A node's identity.
@@ -20,39 +20,40 @@ const SEALED_FOR: &[u8] = b"identity";
 pub(super) struct Identity {
     pub format_version: u32,
     pub node: NodeId,
-    /// The node's certificate in PEM.
+    /// The node's certificate, in PEM format.
     pub certificate: String,
-    /// Its key in PEM.
+    /// The node's private key, in PEM format.
     pub key: SecretString,
-    /// The swarm's root in PEM.
+    /// The swarm's root CA certificate, in PEM format.
     pub root: String,
-    /// The key of the raft log.
+    /// The key that encrypts the Raft log.
     pub raft_key: SecretBytes,
-    /// The node's id in the raft group, once it was added.
+    /// The node's Raft ID, once it has been added to the Raft group.
     pub raft_id: Option<u64>,
-    /// The swarm's raft settings as last heard.
+    /// The swarm's last known Raft settings.
     pub raft: RaftSpec,
     pub listen_addr: SocketAddr,
     pub advertise_addr: SocketAddr,
-    /// Where the networks' packets go to and come from; `None`: the advertised address.
+    /// The address for overlay network traffic. `None` means the advertise address.
     #[serde(default)]
     pub data_path: Option<IpAddr>,
-    /// The managers as last heard.
+    /// The last known managers.
     pub managers: Vec<ManagerPeer>,
-    /// On the disk of a manager that is locked: `key` and `raft_key`, which are empty there, sealed with the unlock key.
+    /// `key` and `raft_key`, encrypted with the unlock key. Only set in the file of a locked manager, where those two
+    /// fields are empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sealed: Option<SecretBytes>,
-    /// The unlock key that seals them. Never on disk.
+    /// The key that encrypts `sealed`. It is never written to disk.
     #[serde(skip)]
     pub unlock_key: Option<SecretBytes>,
-    /// The version of the swarm's object that `unlock_key` was taken from. A manager that comes back sees older ones first, and
-    /// must not lock itself with a key that was replaced.
+    /// The version of the cluster object that `unlock_key` came from. A restarted manager replays older versions first
+    /// and must not lock itself with a key that has since been rotated.
     #[serde(default)]
     pub lock_version: Version,
 }
 
 impl Identity {
-    /// A new node's.
+    /// Creates the identity of a new node.
     pub fn new(
         node: NodeId,
         (certificate, key, root): (String, SecretString, String),
@@ -80,7 +81,7 @@ impl Identity {
         })
     }
 
-    /// The identity in a folder, if the node is in a swarm.
+    /// Loads the identity from `dir`. Returns `None` if the node isn't in a swarm.
     pub fn load(dir: &Path) -> Result<(Option<Self>, Vec<Repair>), StorageError> {
         let (content, repairs) = file(dir).read()?;
         let Some(content) = content else { return Ok((None, repairs)) };
@@ -88,12 +89,14 @@ impl Identity {
         let identity: Self = serde_json::from_slice(&content).map_err(|error| unusable(error.to_string()))?;
         if identity.format_version != FORMAT_VERSION {
             let version = identity.format_version;
-            return Err(unusable(format!("has format version {version}, this program knows {FORMAT_VERSION}")));
+            return Err(unusable(format!(
+                "has format version {version}, but this release supports only version {FORMAT_VERSION}"
+            )));
         }
         Ok((Some(identity), repairs))
     }
 
-    /// Writes it, locked if there is an unlock key; on return it is on disk.
+    /// Writes the identity durably, encrypting its keys if there is an unlock key.
     pub fn store(&self, dir: &Path) -> Result<(), StorageError> {
         let content = match &self.unlock_key {
             Some(key) => self.locked(key).and_then(|locked| Ok(serde_json::to_vec_pretty(&locked)?)),
@@ -104,34 +107,37 @@ impl Identity {
         file(dir).write(&content)
     }
 
-    /// Writes it with another lock than before, or without one. The file's backup must not give away what is locked now, nor
-    /// ask for a key that was replaced, so it is written over as well.
+    /// Writes the identity after the unlock key was set, rotated or removed.
+    ///
+    /// It writes twice to replace the backup copy too, which must neither expose the keys nor require the old unlock
+    /// key.
     pub fn store_lock(&self, dir: &Path) -> Result<(), StorageError> {
         self.store(dir)?;
         self.store(dir)
     }
 
     fn locked(&self, unlock_key: &SecretBytes) -> std::io::Result<Self> {
-        let seal = SealKey::new(unlock_key).ok_or_else(|| std::io::Error::other("an unlock key has 32 bytes"))?;
+        let seal =
+            SealKey::new(unlock_key).ok_or_else(|| std::io::Error::other("the unlock key must be 32 bytes long"))?;
         let mut sealed = Vec::new();
         seal.seal(SEALED_FOR, &serde_json::to_vec(&(&self.key, &self.raft_key))?, &mut sealed)?;
         let (key, raft_key) = Default::default();
         Ok(Self { key, raft_key, sealed: Some(SecretBytes(sealed)), ..self.clone() })
     }
 
-    /// Whether the unlock key is needed to use it.
+    /// Returns whether the identity needs the unlock key before it can be used.
     pub fn is_locked(&self) -> bool {
         self.sealed.is_some()
     }
 
-    /// The identity with its keys; `None`: it was locked with another key.
+    /// Returns the identity with its keys decrypted, or `None` if `unlock_key` is wrong.
     pub fn unlocked(&self, unlock_key: SecretBytes) -> Option<Self> {
         let content = SealKey::new(&unlock_key)?.open(SEALED_FOR, &self.sealed.as_ref()?.0)?;
         let (key, raft_key) = serde_json::from_slice(&content).ok()?;
         Some(Self { key, raft_key, sealed: None, unlock_key: Some(unlock_key), ..self.clone() })
     }
 
-    /// Key, certificate and root for TLS.
+    /// Returns the node's TLS credentials.
     pub fn credentials(&self) -> Result<Credentials, CaError> {
         Credentials::new(&self.root, &self.certificate, &self.key)
     }

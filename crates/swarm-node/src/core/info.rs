@@ -1,4 +1,4 @@
-//! What `docker info` says of the swarm, and what monitoring counts in it.
+//! The swarm section of `docker info`, and the object counts for metrics.
 
 use swarm_manager::manager::NO_LEADER;
 use swarm_types::{NodeState, TaskState};
@@ -35,7 +35,7 @@ impl Core {
         if let Some(managing) = &active.managing {
             let store = managing.manager.store();
             info.remote_managers = managing.managers();
-            // a manager stays one while nobody leads; what is wrong is said beside it
+            // A manager without a leader is still a manager. The missing leader is reported in `error`.
             info.control_available = true;
             if managing.manager.leader().is_none() && info.error.is_empty() {
                 info.error = NO_LEADER.to_owned();
@@ -47,7 +47,7 @@ impl Core {
         info
     }
 
-    /// `None` where there is no manager.
+    /// Counts the swarm's objects. Returns `None` unless a manager is running.
     pub(super) fn counts(&self) -> Option<SwarmCounts> {
         let manager = &self.active.as_ref()?.managing.as_ref()?.manager;
         let store = manager.store();

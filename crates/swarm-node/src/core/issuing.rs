@@ -1,4 +1,4 @@
-//! Certificates for nodes: who gets one, signed by the swarm's root here or by an authority outside.
+//! Issues node certificates: authorizes each request, then signs it with the swarm's root CA or an external CA.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,35 +20,36 @@ use super::{Mail, NodeError, NodeErrorKind, messages, random_id};
 use crate::ca::{Peer, Root, check_issued, external, issue_node_certificate, read_request, root_digest};
 use crate::transport::wire::{IssueRequest, Issued, Request};
 
-/// A request that is granted: what its certificate is to say, and who signs it.
+/// An approved request: the contents of the certificate and its signer.
 struct Granted {
     peer: Peer,
-    /// Of a node that is new.
+    /// The initial availability. Only set for a new node.
     availability: Option<NodeAvailability>,
     public_key_digest: String,
     signer: Signer,
 }
 
-/// The root that signs.
+/// The root CA that signs a certificate.
 struct Signer {
     root: Root,
-    /// The root as the former one signed it, sent with each certificate for nodes that trust only that.
+    /// During a rotation, the new root cross-signed by the old one. It is appended to each certificate for nodes that
+    /// only trust the old root.
     beside: String,
-    /// The roots that nodes trust.
+    /// The root certificates that nodes currently trust.
     trusted: String,
 }
 
 /// Where a certificate is signed.
 enum Authorities {
     Here {
-        /// How long it lasts; others decide that themselves.
+        /// The certificate's lifetime. External CAs choose their own.
         expiry: Duration,
     },
-    /// By one of those at these addresses.
+    /// The URLs of the external CAs to try.
     Outside(Vec<String>),
 }
 
-/// An authority's answer.
+/// The result of a signing request.
 pub(crate) struct Signed {
     granted: Granted,
     certificate: Result<String, String>,
@@ -56,7 +57,7 @@ pub(crate) struct Signed {
 }
 
 impl Signer {
-    /// The new root signs as soon as there is one; who trusts only the old one needs the certificate beside it.
+    /// Chooses the signer. During a rotation, the new root signs and its cross-signed certificate goes with the result.
     fn of(ca: &RootCa) -> Self {
         let trusted = ca.certificate.clone();
         match &ca.rotation {
@@ -70,7 +71,7 @@ impl Signer {
 }
 
 impl ActiveNode {
-    /// Has a certificate signed: for a new node that has a token, or for a node of the swarm anew.
+    /// Issues a certificate to a new node that presents a join token, or renews an existing node's certificate.
     pub fn issue(
         &mut self,
         now: Timestamp,
@@ -116,14 +117,14 @@ impl ActiveNode {
         });
     }
 
-    /// A certificate was signed, or not. It counts once the store knows of it.
+    /// Handles the result of signing. The certificate is only returned once it has been recorded in the store.
     pub fn signed(&mut self, now: Timestamp, signed: Signed) {
         let Signed { granted, certificate, reply } = signed;
         let checked = certificate.and_then(|certificate| check(&granted, certificate, now));
         let (certificate, not_after) = match checked {
             Ok(checked) => checked,
             Err(error) => {
-                warn!("no certificate for node {}: {error}", granted.peer.node);
+                warn!("failed to issue a certificate for node {}: {error}", granted.peer.node);
                 let message = format!("rpc error: code = Internal desc = failed to sign CSR: {error}");
                 return drop(reply.send(Err(NodeError::new(NodeErrorKind::Internal, message))));
             }
@@ -137,7 +138,7 @@ impl ActiveNode {
                 Ok(())
             }
             Ok((issued, action)) => {
-                info!("certificate of a {} for node {}", role_text(issued.role), issued.node);
+                info!("issuing a {} certificate to node {}", role_text(issued.role), issued.node);
                 let pending = managing.manager.write(now, vec![action]);
                 managing.wait(pending, Waiting::Issue(Box::new(issued), reply))
             }
@@ -149,7 +150,7 @@ pub(super) fn present_root(ca: &RootCa) -> Root {
     Root { certificate: ca.certificate.clone(), key: ca.key.clone() }
 }
 
-/// Where the authorities are that sign for this root. One that names no root signs for the present one.
+/// Returns the URLs of the external CAs that sign for `root`. A CA that doesn't name a root signs for the current one.
 pub(super) fn authorities(external: &[ExternalCa], root: &str, present: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
     let signs = |authority: &&ExternalCa| {
@@ -159,7 +160,7 @@ pub(super) fn authorities(external: &[ExternalCa], root: &str, present: &str) ->
     external.iter().filter(signs).map(|authority| authority.url.clone()).collect()
 }
 
-/// Whether the sender gets a certificate, and who signs it.
+/// Authorizes a certificate request and chooses its signer.
 fn grant(
     managing: &Managing,
     request: &IssueRequest,
@@ -185,7 +186,7 @@ fn grant(
         (false, _) => Authorities::Outside(urls),
         (true, false) => Authorities::Here { expiry: cluster.spec.node_cert_expiry },
         (true, true) => {
-            return Err(internal("the swarm's root has no key here, and no external CA signs for it"));
+            return Err(internal("the swarm has no key for its root CA, and no external CA is configured for it"));
         }
     };
     let availability = known.is_none().then_some(request.availability);
@@ -193,20 +194,21 @@ fn grant(
     Ok((Granted { peer, availability, public_key_digest, signer }, csr, authorities))
 }
 
-/// Whether the certificate says what it should, and the nodes will accept it; with what goes beside it, and its end.
+/// Verifies that the certificate matches the request and that nodes will accept it. Returns the chain and its expiry
+/// time.
 fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(String, Timestamp), String> {
     let certificate = format!("{}\n{}", certificate.trim_end(), granted.signer.beside);
     let facts = check_issued(&certificate, &granted.signer.trusted, now).map_err(|error| error.to_string())?;
     if facts.peer != granted.peer {
-        return Err("the certificate is for another node, role or swarm".into());
+        return Err("the certificate was issued for a different node, role or swarm".into());
     }
     if facts.public_key_digest != granted.public_key_digest {
-        return Err("the certificate is for another key".into());
+        return Err("the certificate was issued for a different key".into());
     }
     Ok((certificate, facts.not_after))
 }
 
-/// The certificate, and what the store has to say about it first.
+/// Builds the response and the store update that must be committed before it is sent.
 fn record(
     managing: &Managing,
     granted: &Granted,
@@ -216,9 +218,10 @@ fn record(
     let Granted { peer: Peer { node, role, .. }, availability, public_key_digest, signer, .. } = granted;
     let (node, role) = (*node, *role);
     let store = managing.manager.store();
-    // an authority takes its time, in which much may have changed
+    // The swarm may have changed while an external CA was signing.
     let outdated = || {
-        let message = "rpc error: code = Aborted desc = the swarm changed while the certificate was signed: ask again";
+        let message =
+            "rpc error: code = Aborted desc = the swarm changed while the certificate was being signed; try again";
         NodeError::new(NodeErrorKind::Unavailable, message)
     };
     let cluster = store.cluster().ok_or_else(outdated)?;
@@ -245,7 +248,7 @@ fn record(
     Ok((Issued { node, role, certificate, root: cluster.root_ca.certificate.clone(), managers }, action))
 }
 
-/// A node that has just been let in.
+/// Builds the object for a newly admitted node.
 pub(super) fn new_node(
     id: NodeId,
     role: NodeRole,

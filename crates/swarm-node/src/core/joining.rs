@@ -1,4 +1,4 @@
-//! The ways into a swarm: making one, and joining one.
+//! `docker swarm init` and `docker swarm join`.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -29,14 +29,14 @@ use crate::storage::create_private_dir;
 use crate::transport::wire::Issued;
 use crate::transport::{SWARM_PORT, dial_local_addr};
 
-/// A join that has no certificate yet.
+/// A join that is waiting for its certificate.
 pub(super) struct Joining {
     reply: Option<Reply<NodeId>>,
     until: Timestamp,
     work: AbortHandle,
 }
 
-/// A join that got its certificate.
+/// A join that has obtained its certificate.
 pub(crate) struct Entered {
     issued: Issued,
     key: SecretString,
@@ -72,7 +72,7 @@ impl Joining {
 }
 
 impl Core {
-    /// `docker swarm init`.
+    /// Handles `docker swarm init`.
     pub(super) fn init(&mut self, options: InitOptions, reply: Reply<NodeId>) {
         if options.force_new_cluster && self.active.is_some() {
             return self.go_on_alone(options, reply);
@@ -100,11 +100,11 @@ impl Core {
         let addresses = self.check_init(&options)?;
         self.context.epoch += 1;
         let active = enter_with(&self.context, |context| first_state(context, &options, addresses))?;
-        info!("made a swarm with node {} as its first manager", active.identity.node);
+        info!("created a swarm with node {} as its first manager", active.identity.node);
         Ok(active)
     }
 
-    /// Refuses what is wrong before anything is touched.
+    /// Validates the options before any state is changed.
     pub(super) fn check_init(&self, options: &InitOptions) -> Result<Addresses, NodeError> {
         check_first_spec(&options.spec)?;
         address_pools::check(&options.default_addr_pool, options.subnet_size).map_err(internal)?;
@@ -126,7 +126,7 @@ impl Core {
         Ok(Addresses { listen, advertise, data_path })
     }
 
-    /// `docker swarm join`.
+    /// Handles `docker swarm join`.
     pub(super) fn join(&mut self, options: JoinOptions, reply: Reply<NodeId>) {
         if self.is_taken() {
             return drop(reply.send(Err(messages::already_in_swarm())));
@@ -150,7 +150,7 @@ impl Core {
             Ok(prepared) => prepared,
             Err(error) => return drop(reply.send(Err(error))),
         };
-        // Nothing is on disk until there is a certificate.
+        // Nothing is written to disk until the node has a certificate.
         self.context.epoch += 1;
         let context = self.context.clone();
         let work = tokio::spawn(async move {
@@ -172,11 +172,11 @@ impl Core {
         self.joining = Some(Joining { reply: Some(reply), until, work: work.abort_handle() });
     }
 
-    /// The certificate is there, or refused.
+    /// Completes or fails a join once the certificate request has been answered.
     pub(super) fn entered(&mut self, result: Result<Entered, NodeError>) {
         let Some(joining) = self.joining.take() else { return };
         let active = result.and_then(|entered| {
-            info!("joined a swarm as node {}, a {}", entered.issued.node, role_text(entered.issued.role));
+            info!("joined a swarm as node {} with role {}", entered.issued.node, role_text(entered.issued.role));
             enter_with(&self.context, |_| identity_of(entered))
         });
         match (active, joining.reply) {
@@ -187,7 +187,7 @@ impl Core {
                 self.active = Some(Box::new(active));
             }
             (Err(error), reply) => {
-                warn!("joining a swarm: {error}");
+                warn!("failed to join the swarm: {error}");
                 if let Some(reply) = reply {
                     let _ = reply.send(Err(error));
                 }
@@ -195,12 +195,12 @@ impl Core {
         }
     }
 
-    /// Whether this node is in a swarm, or on its way into one.
+    /// Returns whether this node is in a swarm or is joining one.
     fn is_taken(&self) -> bool {
         self.joining.is_some() || self.active.is_some() || self.locked.is_some() || self.broken.is_some()
     }
 
-    /// The port that this node was started with, unless the user named one.
+    /// Applies the port that the node was started with, unless the user specified one.
     fn default_port(&self, listen: &mut SocketAddr, text: &str) {
         let port = self.context.options.port;
         if port != SWARM_PORT && !text.ends_with(&format!(":{SWARM_PORT}")) && listen.port() == SWARM_PORT {
@@ -209,15 +209,15 @@ impl Core {
     }
 }
 
-/// Where a node is to be reached.
+/// The addresses of a node.
 pub(super) struct Addresses {
     pub listen: SocketAddr,
     pub advertise: SocketAddr,
     pub data_path: Option<IpAddr>,
 }
 
-/// Makes the folder of a node's swarm, with what `make` puts there beside the identity. Where anything fails, nothing of
-/// it stays.
+/// Creates the swarm state directory, populates it with `make`, and starts the node. On failure, the directory is
+/// removed.
 fn enter_with(
     context: &Context,
     make: impl FnOnce(&Context) -> Result<Identity, NodeError>,
@@ -227,19 +227,19 @@ fn enter_with(
         .map_err(internal)
         .and_then(|()| make(context))
         .and_then(|identity| {
-            // The identity comes last: with it the node is in a swarm.
+            // Write the identity last, because its presence is what makes the node a swarm member.
             identity.store(&context.dir).map_err(internal)?;
             ActiveNode::restore(context.clone(), identity).map_err(internal)
         });
     if entered.is_err()
         && let Err(error) = remove_state(&context.dir)
     {
-        warn!("what is left of a swarm that this node is not in: {error}");
+        warn!("failed to remove leftover swarm state: {error}");
     }
     entered
 }
 
-/// Writes the first state of a new swarm, and returns its first manager's identity.
+/// Writes the initial state of a new swarm and returns the identity of its first manager.
 fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -> Result<Identity, NodeError> {
     let Addresses { listen, advertise, data_path } = addresses;
     let now = context.now();
@@ -270,7 +270,7 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
     Ok(identity)
 }
 
-/// The identity of a node that was let in.
+/// Builds the identity of a newly admitted node.
 fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
     let Entered { issued, key, listen, advertise, data_path, asked } = entered;
     let mut managers = issued.managers;
@@ -332,13 +332,13 @@ fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Clus
     })
 }
 
-/// Random bytes from the system's cryptographic source; `None` when it gives none.
+/// Returns cryptographically secure random bytes, or `None` if the system's generator fails.
 pub(super) fn draw<const N: usize>() -> Option<[u8; N]> {
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).is_ok().then_some(bytes)
 }
 
-/// Secrets for tokens and keys, from the system's cryptographic source.
+/// Generates new join token secrets and a new unlock key.
 pub(super) fn fresh_secrets() -> Result<FreshSecrets, NodeError> {
     let unlock: [u8; 32] = draw().ok_or_else(no_random)?;
     Ok(FreshSecrets {
@@ -350,10 +350,10 @@ pub(super) fn fresh_secrets() -> Result<FreshSecrets, NodeError> {
 }
 
 fn no_random() -> NodeError {
-    NodeError::new(NodeErrorKind::Internal, "the system gives no random numbers")
+    NodeError::new(NodeErrorKind::Internal, "the system's random number generator failed")
 }
 
-/// Refuses to make a swarm on a port that is taken, before anything is made.
+/// Fails if the port is in use, so that init stops before it creates any state.
 fn check_port_free(addr: SocketAddr) -> Result<(), NodeError> {
     match std::net::TcpListener::bind(addr) {
         Ok(_) => Ok(()),

@@ -1,7 +1,8 @@
-//! Autolock: a manager's keys lie on its disk sealed with a key that only the swarm's owner has. After a restart the manager
-//! waits for that key, and nobody who has the disk alone can read the swarm's secrets or act as the manager.
+//! Autolock: a manager's keys are encrypted at rest with an unlock key that only the swarm's owner has.
 //!
-//! What is sealed is in `identity`; the unlock key is an object of the swarm, and each manager follows it ([`ActiveNode`]).
+//! After a restart, the manager waits for that key, so the disk alone isn't enough to read the swarm's secrets or to
+//! impersonate the manager. The `identity` module does the encryption. The unlock key is part of the cluster object,
+//! and each manager re-encrypts its keys when it changes.
 
 use swarm_manager::ca::parse_unlock_key;
 use swarm_types::SecretString;
@@ -13,7 +14,7 @@ use super::{Core, NodeError, messages};
 use crate::agent_io::TaskFiles;
 
 impl Core {
-    /// `docker swarm unlock`.
+    /// Handles `docker swarm unlock`.
     pub(super) fn unlock(&mut self, key: &SecretString) -> Result<(), NodeError> {
         let Some(locked) = &self.locked else {
             return Err(match &self.active {
@@ -25,13 +26,13 @@ impl Core {
         let identity = locked.unlocked(key).ok_or_else(messages::wrong_unlock_key)?;
         self.context.epoch += 1;
         let active = ActiveNode::restore(self.context.clone(), identity).map_err(super::joining::internal)?;
-        info!("unlocked: node {} is in its swarm again", active.identity.node);
+        info!("node {} was unlocked and is rejoining its swarm", active.identity.node);
         self.locked = None;
         self.active = Some(Box::new(active));
         Ok(())
     }
 
-    /// Gives up a swarm that this node cannot read any more. Its containers go too, as with any that leaves.
+    /// Leaves a swarm whose state is locked or unreadable. As with a normal leave, the task containers are removed.
     pub(super) fn leave_unread(&mut self, force: bool, reply: Reply<()>) {
         if !force && self.locked.is_some() {
             return drop(reply.send(Err(messages::leaving_locked())));
@@ -39,7 +40,7 @@ impl Core {
         let tasks = match TaskFiles::open(&self.context.dir.join("tasks")) {
             Ok((_, tasks, _)) => tasks,
             Err(error) => {
-                warn!("the tasks of a swarm that this node leaves: {error}");
+                warn!("failed to read this node's tasks while leaving the swarm: {error}");
                 Vec::new()
             }
         };
@@ -49,7 +50,7 @@ impl Core {
         tokio::spawn(async move {
             for stored in tasks {
                 if let Err(error) = runner.remove(stored.task.id).await {
-                    warn!("removing a container of the swarm that this node left: {error}");
+                    warn!("failed to remove a task container after leaving the swarm: {error}");
                 }
             }
             let _ = reply.send(result);

@@ -1,5 +1,5 @@
-//! Output of tasks on all nodes, gathered by the leader: it asks the nodes that run the tasks, each sends its lines over
-//! a connection of its own, and all lines go to one reader.
+//! Service and task logs. The leader requests them from the nodes that run the tasks, receives each stream over its own
+//! connection, and merges the lines for the reader.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,18 +18,18 @@ use crate::runner::{LogMessage, TaskLogRequest};
 use crate::transport::wire::{Answer, ManagerFrame, Request};
 use crate::transport::{Connection, dial};
 
-/// A node that was asked for a log has so long to connect.
+/// How long a node has to connect after it was asked for a log.
 pub(super) const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Lines that wait for a slow reader before those who send them do.
+/// The number of lines buffered for a slow reader before the senders block.
 const QUEUE: usize = 256;
 
-/// Who reads which logs.
+/// Tracks log readers and the streams that feed them.
 #[derive(Default)]
 pub(super) struct LogBroker {
     next: u64,
     readers: BTreeMap<u64, Reader>,
-    /// Streams that were asked for, until the node connects.
+    /// Requested streams whose node hasn't connected yet.
     expected: BTreeMap<u64, (NodeId, mpsc::Sender<LogMessage>)>,
     changed: bool,
 }
@@ -41,7 +41,7 @@ struct Reader {
 }
 
 impl LogBroker {
-    /// A new reader; its logs are opened by `open_streams`.
+    /// Adds a reader. Call `open_streams` to open its logs.
     pub fn add(&mut self, request: LogRequest) -> mpsc::Receiver<LogMessage> {
         let (lines, receiver) = mpsc::channel(QUEUE);
         self.next += 1;
@@ -50,13 +50,13 @@ impl LogBroker {
         receiver
     }
 
-    /// Notes whether a change of the store may concern a reader.
+    /// Records whether a store event may affect a reader.
     pub fn applied(&mut self, event: &Event) {
         self.changed |= !self.readers.is_empty() && matches!(event.object(), Object::Task(_));
     }
 
-    /// Opens the logs of tasks that have come up since the last call: those of this node at once, those of others by
-    /// the messages returned.
+    /// Opens the logs of tasks that have started since the last call. Local logs are opened directly. For remote tasks,
+    /// returns the requests to send to their nodes.
     pub fn open_streams(&mut self, context: &Context, store: &Store, this: NodeId) -> Vec<(NodeId, ManagerFrame)> {
         if !std::mem::take(&mut self.changed) {
             return Vec::new();
@@ -91,12 +91,12 @@ impl LogBroker {
                 }
             }
         }
-        // Without following, the streams alone keep the reader's end open.
+        // Drop readers that don't follow, so that their channel closes when the last stream ends.
         self.readers.retain(|_, reader| reader.request.options.follow);
         frames
     }
 
-    /// A node connected to send a log.
+    /// Accepts the connection on which a node sends a requested log.
     pub fn connected(&mut self, node: NodeId, stream: u64, connection: Connection) {
         match self.expected.remove(&stream) {
             Some((expected, lines)) if expected == node => drop(tokio::spawn(pass_on(connection, lines))),
@@ -105,14 +105,14 @@ impl LogBroker {
         }
     }
 
-    /// A stream that nobody connects for ends.
+    /// Cancels a stream whose node never connected.
     pub fn expire(&mut self, stream: u64) {
         self.expected.remove(&stream);
     }
 }
 
 impl ActiveNode {
-    /// Output of tasks: gathered here by the leader, fetched from the leader by another manager.
+    /// Streams task logs. The leader collects them itself, and other managers fetch them from the leader.
     pub fn logs(&mut self, request: LogRequest, hops: u8, reply: Reply<mpsc::Receiver<LogMessage>>) {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
@@ -149,7 +149,7 @@ impl ActiveNode {
         }
     }
 
-    /// Another manager's reader.
+    /// Streams logs to a reader on another manager.
     pub fn logs_for(&mut self, request: LogRequest, hops: u8, mut connection: Connection) {
         let (reply, lines) = tokio::sync::oneshot::channel();
         self.logs(request, hops, reply);
@@ -168,7 +168,7 @@ impl ActiveNode {
                         Some(chunk) => chunk,
                         None => break,
                     },
-                    // Nothing comes this way but the end.
+                    // The peer never sends data, so this only completes when it disconnects.
                     _ = receiving.receive_bytes() => return,
                 };
                 if sending.send(&chunk).await.is_err() {
@@ -180,7 +180,7 @@ impl ActiveNode {
     }
 }
 
-/// Tasks that have, or had, a container.
+/// Returns whether the task has, or had, a container.
 fn has_output(task: &Task) -> bool {
     task.node_id.is_some() && task.status.state >= TaskState::Starting && task.status.state != TaskState::Rejected
 }
@@ -195,13 +195,13 @@ async fn pass_on(mut connection: Connection, lines: mpsc::Sender<LogMessage>) {
                     }
                 }
             }
-            Some(Err(reason)) => return debug!("log stream: {reason}"),
+            Some(Err(reason)) => return debug!("log stream ended: {reason}"),
             None => return,
         }
     }
 }
 
-/// `None`: the reader went away first.
+/// Runs `work`, or returns `None` if the reader goes away first.
 async fn until_closed<T>(lines: &mpsc::Sender<LogMessage>, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         result = work => Some(result),

@@ -1,5 +1,5 @@
-//! What a manager adds to a node: the control plane with its raft log, links to the other managers, the agents'
-//! sessions, and the requests that wait for an answer.
+//! The manager side of a node: the control plane and its Raft log, links to the other managers, agent sessions, and
+//! pending requests.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,27 +23,28 @@ use crate::storage::{RaftLog, RaftWriter, SealKey};
 use crate::transport::wire::{Answer as WireAnswer, Issued, Joined, ManagerFrame};
 use crate::transport::{Connection, RaftLink, Receiving, Sending, Spare};
 
-/// Messages that wait for one agent. One that lets so many pile up is cut off; it comes back and is told all anew.
+/// The maximum number of messages queued for one agent. An agent that falls further behind is disconnected, and
+/// receives the full state when it reconnects.
 const SESSION_QUEUE: usize = 64;
 
-/// The manager's part of a node.
+/// A running manager and its I/O.
 pub(super) struct Managing {
     pub manager: Manager,
-    /// Tells this writer's results from an earlier one's.
+    /// Distinguishes this writer's results from those of an earlier writer.
     pub generation: u64,
     writer: RaftWriter,
     credentials: watch::Receiver<Arc<Credentials>>,
     links: BTreeMap<u64, RaftLink>,
-    /// Members that the leader named before this manager knew any itself.
+    /// The members that the leader listed when this manager joined, for use until its own log has them.
     book: BTreeMap<u64, ManagerPeer>,
     sessions: BTreeMap<NodeId, Session>,
     next_connection: u64,
     waiting: BTreeMap<RequestId, Waiting>,
     pub logs: LogBroker,
     node: NodeId,
-    /// The leader, as far as this manager knows.
+    /// The last known leader.
     pub leader: watch::Sender<Option<NodeId>>,
-    /// For reads that are passed on to the leader.
+    /// An idle connection for forwarding reads to the leader.
     pub spare: Spare,
 }
 
@@ -58,11 +59,11 @@ struct Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.tasks[0].abort();
-        // The other one sends what is queued (why the session ended, for one) and then ends by itself.
+        // The writer task flushes its queue, which may say why the session ended, and then exits on its own.
     }
 }
 
-/// Where the answer to a request goes.
+/// The recipient of a request's response.
 pub(super) enum Waiting {
     Control(Reply<ControlResponse>),
     Issue(Box<Issued>, Reply<Issued>),
@@ -71,15 +72,15 @@ pub(super) enum Waiting {
 
 /// An event that the node must handle for the manager.
 pub(super) enum Event {
-    /// Nothing more.
+    /// The output has been handled.
     Done,
     ToOwnAgent(Box<DispatcherMessage>),
-    /// No longer a member of the raft group.
+    /// This manager was removed from the Raft group.
     Removed,
 }
 
 impl Managing {
-    /// A manager with what is on its disk; `book`: members that are known otherwise.
+    /// Starts a manager from its Raft log. `book` lists members that the log may not contain yet.
     pub fn restore(
         context: &Context,
         identity: &Identity,
@@ -87,7 +88,7 @@ impl Managing {
         book: BTreeMap<u64, ManagerPeer>,
         credentials: watch::Receiver<Arc<Credentials>>,
     ) -> Result<Self, String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the key of the raft log has not 32 bytes")?;
+        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
         let dir = context.dir.join("raft");
         let (log, state, repairs) = RaftLog::open(&dir, key).map_err(|error| error.to_string())?;
         for repair in repairs {
@@ -100,7 +101,7 @@ impl Managing {
         static GENERATION: AtomicU64 = AtomicU64::new(1);
         let generation = GENERATION.fetch_add(1, Ordering::Relaxed);
         let writer = RaftWriter::start(log, generation, context.written.clone())
-            .map_err(|error| format!("start the raft log's thread: {error}"))?;
+            .map_err(|error| format!("failed to start the Raft log writer thread: {error}"))?;
         Ok(Self {
             manager,
             generation,
@@ -118,28 +119,28 @@ impl Managing {
         })
     }
 
-    /// Tells those who wait for a leader that does not answer when it leads no more.
+    /// Publishes the current leader, so that forwarded requests stop waiting for a former one.
     pub fn tell_leader(&self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
         self.leader.send_if_modified(|told| std::mem::replace(told, leader) != leader);
     }
 
-    /// Writes the first state of a new swarm.
+    /// Writes the initial state of a new swarm.
     pub fn write_first_state(context: &Context, identity: &Identity, state: &PersistedState) -> Result<(), String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the key of the raft log has not 32 bytes")?;
+        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
         let (mut log, _, _) = RaftLog::open(&context.dir.join("raft"), key).map_err(|error| error.to_string())?;
         log.write_state(state).map_err(|error| error.to_string())
     }
 
-    /// Puts this manager alone in place of its group, with all that is on its disk, and `spec` as the swarm's settings.
-    /// No manager may be running on it.
+    /// Rewrites the Raft log so that this manager is the only member, keeping the stored objects and applying `spec`.
+    /// No manager may be running on the log.
     pub fn write_state_of_one(
         context: &Context,
         identity: &Identity,
         raft_id: u64,
         spec: &ClusterSpec,
     ) -> Result<(), String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the key of the raft log has not 32 bytes")?;
+        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
         let (mut log, state, repairs) =
             RaftLog::open(&context.dir.join("raft"), key).map_err(|error| error.to_string())?;
         for repair in repairs {
@@ -155,18 +156,18 @@ impl Managing {
         log.write_state(&alone).map_err(|error| error.to_string())
     }
 
-    /// Whether a node may send raft messages. A new member does not know the group yet and hears whoever has a
-    /// manager's certificate.
+    /// Returns whether a node may send Raft messages. A new member doesn't know the group yet, so it accepts any node
+    /// with a manager certificate.
     pub fn is_member(&self, node: NodeId) -> bool {
         let members = self.manager.members();
         members.is_empty() || members.values().chain(self.book.values()).any(|member| member.node_id == node)
     }
 
-    /// Whether the swarm still has the node of this certificate.
+    /// Returns whether the certificate's node is still part of the swarm.
     pub fn knows(&self, peer: &Peer) -> bool {
         let store = self.manager.store();
         match store.cluster() {
-            // Nothing replicated yet: the certificate must do.
+            // Nothing has been replicated yet, so rely on the certificate alone.
             None => true,
             Some(cluster) => {
                 !cluster.revoked_nodes.iter().any(|(node, _)| *node == peer.node)
@@ -175,13 +176,13 @@ impl Managing {
         }
     }
 
-    /// Whether this is a manager of the past: its certificate says more than the node may do now.
+    /// Returns whether the peer presents a manager certificate although it has been demoted.
     pub fn demoted(&self, peer: &Peer) -> bool {
         let is_worker = |node: &Arc<swarm_types::Node>| [node.role, node.spec.desired_role] == [NodeRole::Worker; 2];
         peer.role == NodeRole::Manager && self.manager.store().nodes().get(peer.node).is_some_and(is_worker)
     }
 
-    /// Remembers who waits for a request.
+    /// Registers the recipient of a request's response.
     pub fn wait(&mut self, request: Result<RequestId, ConsensusError>, waiting: Waiting) -> Result<(), String> {
         match request {
             Ok(request) => {
@@ -195,13 +196,13 @@ impl Managing {
         }
     }
 
-    /// Carries out the manager's next output; `None`: there is none.
+    /// Processes the manager's next output. Returns `None` if there is none.
     pub fn next(&mut self, context: &Context) -> Option<Event> {
         match self.manager.poll_output()? {
             Output::Persist(persist) => self.writer.write(persist),
             Output::SendRaft { to, member, bytes } => self.send_raft(context, to, member, bytes),
             Output::SendAgent { node, message } if node == self.node => {
-                // Its own agent may be connected to itself; otherwise the message is dropped there.
+                // The caller drops the message unless the local agent is connected to this manager.
                 return Some(Event::ToOwnAgent(Box::new(message)));
             }
             Output::SendAgent { node, message } => self.send_agent(node, ManagerFrame::Dispatcher(message)),
@@ -214,7 +215,7 @@ impl Managing {
                 let time = context.now();
                 for event in events {
                     self.logs.applied(&event);
-                    // Nobody listening is no error.
+                    // Having no subscribers isn't an error.
                     let _ = context.events.send(SwarmEvent { time, event: Arc::new(event) });
                 }
                 self.open_logs(context);
@@ -231,9 +232,9 @@ impl Managing {
             }
             Output::Removed => return Some(Event::Removed),
             Output::RotateNetworkKeys => {
-                info!("the keys of the swarm's networks are rotated");
+                info!("rotating the swarm's network keys");
                 if let Err(error) = self.manager.rotate_network_keys(context.now(), super::joining::draw) {
-                    warn!("rotating the networks' keys: {error}");
+                    warn!("failed to rotate the network keys: {error}");
                 }
             }
         }
@@ -242,7 +243,7 @@ impl Managing {
 
     fn send_raft(&mut self, context: &Context, to: u64, member: Option<ManagerPeer>, bytes: Vec<u8>) {
         let Some(member) = member.or_else(|| self.book.get(&to).cloned()) else {
-            debug!("raft message for the unknown member {to} dropped");
+            debug!("dropped a Raft message for unknown member {to}");
             return;
         };
         if self.links.get(&to).is_none_or(|link| link.addr != member.addr) {
@@ -259,22 +260,22 @@ impl Managing {
         }
     }
 
-    /// Sends to an agent of another node; without a session it is dropped.
+    /// Sends a frame to a remote agent. The frame is dropped if the agent has no session.
     pub fn send_agent(&mut self, node: NodeId, frame: ManagerFrame) {
         if let Some(session) = self.sessions.get(&node)
             && session.queue.try_send(frame).is_err()
         {
-            warn!("node {node} does not take its messages: ending its session");
+            warn!("node {node} is not reading its messages; closing its session");
             self.sessions.remove(&node);
         }
     }
 
-    /// Whether an agent is connected here.
+    /// Returns whether the node's agent is connected to this manager.
     pub fn has_session(&self, node: NodeId) -> bool {
         self.sessions.contains_key(&node)
     }
 
-    /// An agent's connection, in place of any that its node had before.
+    /// Registers an agent's connection, replacing any previous one from the same node.
     pub fn add_session(&mut self, context: &Context, peer: Peer, addr: String, connection: Connection) {
         self.next_connection += 1;
         let number = self.next_connection;
@@ -300,14 +301,14 @@ impl Managing {
         }
     }
 
-    /// A connection ended. The dispatcher notices by the missing heartbeats.
+    /// Forgets a closed connection. The dispatcher detects the loss through missed heartbeats.
     pub fn agent_gone(&mut self, connection: u64, node: NodeId) {
         if self.sessions.get(&node).is_some_and(|session| session.connection == connection) {
             self.sessions.remove(&node);
         }
     }
 
-    /// The managers that nodes can turn to.
+    /// Returns the managers that nodes can connect to.
     pub fn managers(&self) -> Vec<ManagerPeer> {
         self.manager.members().values().cloned().collect()
     }
@@ -318,7 +319,7 @@ impl Managing {
         }
     }
 
-    /// Asks a node for a log; without a session the stream ends at once.
+    /// Requests a log from a node. If the node has no session, the stream ends immediately.
     pub fn open_log(&mut self, context: &Context, node: NodeId, frame: ManagerFrame) {
         let ManagerFrame::LogOpen { stream, .. } = frame else { return };
         if self.has_session(node) {
@@ -350,7 +351,8 @@ impl Waiting {
             (Self::Group(raft, reply), Ok(Answer::Member { raft_id, members })) => {
                 let _ = reply.send(Ok(Joined { raft_id, members, raft }));
             }
-            (waiting, Ok(_)) => waiting.fail(ControlError::new(NodeErrorKind::Internal, "an answer to something else")),
+            (waiting, Ok(_)) => waiting
+                .fail(ControlError::new(NodeErrorKind::Internal, "the manager's response does not match the request")),
         }
     }
 
@@ -375,7 +377,7 @@ async fn read_session(mut receiving: Receiving, node: NodeId, connection: u64, c
             Err(reason) => break reason,
         }
     };
-    debug!("session of node {node}: {reason}");
+    debug!("session of node {node} ended: {reason}");
     let _ = post(Mail::AgentGone { connection, node }).await;
 }
 
@@ -392,7 +394,7 @@ async fn write_session(mut sending: Sending, mut frames: mpsc::Receiver<ManagerF
     sending.close().await;
 }
 
-/// The role that a certificate gives, for messages.
+/// Returns the name of a role, for log messages.
 pub(super) const fn role_text(role: NodeRole) -> &'static str {
     match role {
         NodeRole::Manager => "manager",

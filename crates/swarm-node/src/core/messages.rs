@@ -1,11 +1,11 @@
-//! The refusals of a node, in Docker's words.
+//! The errors that a node returns, worded as in Docker where Docker has an equivalent.
 
 use std::net::SocketAddr;
 use std::path::Path;
 
 use super::{NodeError, NodeErrorKind};
 
-/// A request for the managers, on a node outside any swarm.
+/// A manager-only request was sent to a node that isn't in a swarm.
 pub fn not_in_swarm() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -14,7 +14,7 @@ pub fn not_in_swarm() -> NodeError {
     )
 }
 
-/// A request for the managers, on a worker.
+/// A manager-only request was sent to a worker.
 pub fn not_a_manager() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -23,12 +23,12 @@ pub fn not_a_manager() -> NodeError {
     )
 }
 
-/// Leaving without being in a swarm.
+/// The node was asked to leave but isn't in a swarm.
 pub fn no_swarm() -> NodeError {
     NodeError::new(NodeErrorKind::Unavailable, "This node is not part of a swarm")
 }
 
-/// Joining or initialising twice.
+/// The node was asked to init or join but is already in a swarm.
 pub fn already_in_swarm() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -36,12 +36,12 @@ pub fn already_in_swarm() -> NodeError {
     )
 }
 
-/// Unlocking what is not locked.
+/// The node was asked to unlock but isn't locked.
 pub fn not_locked() -> NodeError {
     NodeError::new(NodeErrorKind::FailedPrecondition, "swarm is not locked")
 }
 
-/// A request for the managers, on one that waits for its unlock key.
+/// A manager-only request was sent to a locked manager.
 pub fn locked() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -49,7 +49,7 @@ pub fn locked() -> NodeError {
     )
 }
 
-/// Leaving without force, on a manager that waits for its unlock key.
+/// A locked manager was asked to leave without `--force`.
 pub fn leaving_locked() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -62,12 +62,12 @@ pub fn no_unlock_key() -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, "invalid key string")
 }
 
-/// An unlock key of another swarm, or of another time.
+/// The unlock key belongs to another swarm or has been rotated.
 pub fn wrong_unlock_key() -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, "swarm could not be unlocked: invalid key provided")
 }
 
-/// A new lock for a manager that goes on alone: the key would be told to nobody.
+/// `--force-new-cluster` can't enable autolock, because the new key would never be shown to the user.
 pub fn lock_later() -> NodeError {
     NodeError::new(
         NodeErrorKind::InvalidArgument,
@@ -75,7 +75,7 @@ pub fn lock_later() -> NodeError {
     )
 }
 
-/// A join has not finished in time and goes on in the background.
+/// A join timed out and continues in the background.
 pub fn join_goes_on() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
@@ -84,12 +84,12 @@ pub fn join_goes_on() -> NodeError {
     )
 }
 
-/// The node leaves before it had entered.
+/// The node was asked to leave before its join finished.
 pub fn left_while_joining() -> NodeError {
     NodeError::new(NodeErrorKind::Unavailable, "the node was told to leave the swarm while it was joining")
 }
 
-/// The swarm port cannot be had.
+/// The swarm port couldn't be bound.
 pub fn cannot_listen(addr: SocketAddr, error: &std::io::Error) -> String {
     format!("failed to listen on remote API address: listen tcp {addr}: bind: {error}")
 }
@@ -97,7 +97,7 @@ pub fn cannot_listen(addr: SocketAddr, error: &std::io::Error) -> String {
 /// The leader cannot connect to a new manager.
 pub const PROSPECTIVE_MEMBER: &str = "could not connect to prospective new cluster member using its advertised address";
 
-/// A join with a token that is none (any more).
+/// The join token is invalid or has been rotated.
 pub fn invalid_token() -> NodeError {
     NodeError::new(
         NodeErrorKind::InvalidArgument,
@@ -105,7 +105,7 @@ pub fn invalid_token() -> NodeError {
     )
 }
 
-/// A node that was removed, and still has its certificate.
+/// A removed node connected with its old certificate.
 pub fn removed_node() -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,
@@ -113,14 +113,16 @@ pub fn removed_node() -> NodeError {
     )
 }
 
-/// A node that was demoted, and asks with its old certificate for what only managers may have.
+/// A demoted node used its old certificate for a manager-only request.
 pub fn former_manager(what: &str) -> NodeError {
     let message =
         format!("rpc error: code = PermissionDenied desc = {what} requested with the certificate of a former manager");
     NodeError::new(NodeErrorKind::FailedPrecondition, message)
 }
 
-/// A raft message from a member of the group that this one was made from by force.
+/// A Raft message came from a member of the group that `--force-new-cluster` replaced.
+///
+/// The sender recognizes this error by its text, so the text is part of the wire protocol.
 pub fn left_behind() -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,
@@ -128,28 +130,30 @@ pub fn left_behind() -> NodeError {
     )
 }
 
-/// Making a swarm of a manager that has nothing to make it of.
+/// `--force-new-cluster` was used on a manager that has no swarm state.
 pub fn no_state() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
-        "This manager has not received the swarm's state yet, and so cannot go on alone. Use another manager that still \
-         has it, or restore the whole folder from a backup.",
+        "This manager has not received the swarm's state yet, so it cannot force a new cluster. Use another manager that still \
+         has it, or restore the whole directory from a backup.",
     )
 }
 
-/// The folder `dir` has a raft log, and not the keys that open it. Going on would make an empty swarm in its place.
+/// `dir` has a Raft log but not the keys to decrypt it. Continuing would replace it with an empty swarm.
 pub fn half_a_backup(dir: &Path) -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,
         format!(
-            "{} is missing, and the raft log beside it cannot be read without it. Restore the whole folder from the backup, \
-             or use \"docker swarm init\" without --force-new-cluster to begin a new swarm.",
+            "{} is missing, and the Raft log cannot be read without it. Restore the whole directory from the backup, \
+             or use \"docker swarm init\" without --force-new-cluster to create a new swarm.",
             dir.join("identity").display()
         ),
     )
 }
 
-/// A manager leaves without force. `counts`: managers that are reached and that are not, where a leader is known.
+/// A manager was asked to leave without `--force`.
+///
+/// `counts` holds the numbers of reachable and unreachable managers, or `None` if there is no known leader.
 pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
     let mut message = "You are attempting to leave the swarm on a node that is participating as a manager. ".to_owned();
     match counts {
@@ -157,7 +161,7 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
             message += "Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ";
             return NodeError::new(NodeErrorKind::Unavailable, message);
         }
-        // Without this one the others have no majority of the group.
+        // The remaining managers would lose quorum.
         Some((reachable, unreachable)) if reachable <= unreachable + 2 => {
             let (left, all) = (reachable.saturating_sub(1), reachable + unreachable);
             message += &format!(

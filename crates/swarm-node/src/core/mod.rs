@@ -1,14 +1,21 @@
-//! The node's event loop and the handle on it.
+//! The node's event loop and its handle.
 //!
-//! One task of a single-threaded runtime owns all of the swarm's state on this node ([`Core`]): the agent, and on
-//! managers the [`swarm_manager::manager::Manager`]. Everything that takes time (connections, the disk, containers)
-//! happens elsewhere and comes back as [`Mail`]; the loop itself never waits. In each turn it takes one input in, then
-//! carries out what manager and agent want until both are quiet.
+//! One task on a single-threaded runtime owns all of the node's swarm state (`Core`): the agent and, on managers, the
+//! [`swarm_manager::manager::Manager`]. The loop never blocks. Slow work (network, disk, containers) runs elsewhere and
+//! reports back as a `Mail`. Each iteration handles one input, then processes the outputs of the manager and the agent
+//! until none are left.
 //!
-//! `active_node` is a node's life in one swarm, `managing` what a manager adds, `serving` what other nodes ask of it,
-//! `forwarding` the way of requests to the leader, `raft_group` a manager's way into the raft group, `joining` the ways
-//! into a swarm, `locking` the way back in for a manager that waits for its key, `alone` the way on for one that has lost
-//! the others, `logs` the output of tasks on all nodes.
+//! The main modules are:
+//!
+//! - `active_node`: the state of a node that belongs to a swarm.
+//! - `managing`: the additional state of a manager.
+//! - `serving`: requests from other nodes.
+//! - `forwarding`: routing requests to the leader.
+//! - `raft_group`: adding managers to the Raft group.
+//! - `joining`: creating and joining a swarm.
+//! - `locking`: autolock.
+//! - `force_new_cluster`: recovering from a loss of quorum.
+//! - `logs`: task logs from all nodes.
 
 mod active_node;
 mod address;
@@ -45,7 +52,7 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 pub use handle::NodeHandle;
-/// A refusal with Docker's words: `kind` decides the HTTP status.
+/// An error with Docker's wording. Its `kind` determines the HTTP status.
 pub use swarm_manager::control_api::ControlError as NodeError;
 pub use swarm_manager::control_api::ControlErrorKind as NodeErrorKind;
 use swarm_manager::manager::TICK;
@@ -64,29 +71,29 @@ use joining::{Entered, Joining};
 use raft_group::{GroupChecked, GroupJoined};
 use renewal::Renewed;
 
-/// Messages that may wait for the event loop before their senders do.
+/// The number of events queued for the event loop before senders block.
 const MAILBOX: usize = 1024;
 
-/// What a node is started with.
+/// The options for starting a node.
 pub struct NodeOptions {
-    /// Where everything of the swarm is kept, in the folder `swarm` below.
+    /// The state directory. Swarm state is stored in its `swarm` subdirectory.
     pub state_dir: PathBuf,
-    /// The advertised address if the user gives none.
+    /// The advertise address to use if the user doesn't specify one.
     pub advertise_addr: Option<IpAddr>,
-    /// Where to listen if the user names no address; default: everywhere.
+    /// The listen address to use if the user doesn't specify one. Defaults to all interfaces.
     pub listen_addr: Option<IpAddr>,
-    /// Where to listen if the user names no port; 2377 but in tests.
+    /// The port to listen on if the user doesn't specify one. This is 2377 except in tests.
     pub port: u16,
-    /// How long raft's ticks last; [`TICK`] but in tests.
+    /// The length of a Raft tick. This is [`TICK`] except in tests.
     pub tick: Duration,
-    /// Runs tasks.
+    /// Runs the node's tasks.
     pub runner: Arc<dyn TaskRunner>,
-    /// The node's time.
+    /// The node's clock.
     pub clock: Clock,
 }
 
 impl NodeOptions {
-    /// The options of a node that leaves everything else to the user.
+    /// Returns the default options for the given state directory and runner.
     pub fn new(state_dir: PathBuf, runner: Arc<dyn TaskRunner>) -> Self {
         Self {
             state_dir,
@@ -100,7 +107,7 @@ impl NodeOptions {
     }
 }
 
-/// Starts a node's event loop with what is on its disk. It ends by [`NodeHandle::shutdown`].
+/// Restores a node from disk and starts its event loop, which runs until [`NodeHandle::shutdown`] is called.
 pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), StorageError> {
     let dir = options.state_dir.join("swarm");
     create_private_dir(&options.state_dir)?;
@@ -114,7 +121,7 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
         Context { options: Arc::new(options), dir, mailbox, written, lost, events: handle.event_sender(), epoch: 0 };
     let mut core = Core { context, joining: None, active: None, locked: None, broken: None, _lock: lock };
     if let Err(error) = core.restore() {
-        error!("this node is not in its swarm: {error}");
+        error!("failed to restore this node's swarm state: {error}");
         core.broken = Some(error.to_string());
     }
     let inputs = Inputs { commands, mail, writes, losses, runner_events };
@@ -122,22 +129,22 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
     Ok((handle, running))
 }
 
-/// What the parts of the event loop share.
+/// State shared by all parts of the event loop.
 #[derive(Clone)]
 pub(crate) struct Context {
     options: Arc<NodeOptions>,
-    /// The folder of the swarm's state.
+    /// The directory that holds the swarm state.
     dir: PathBuf,
     mailbox: mpsc::Sender<(u64, Mail)>,
     written: mpsc::UnboundedSender<(u64, Written)>,
     lost: mpsc::Sender<Loss>,
     events: broadcast::Sender<SwarmEvent>,
-    /// Which stay in a swarm this is: mail of an earlier one is dropped.
+    /// Incremented whenever the node enters or leaves a swarm. Events from an earlier epoch are dropped.
     epoch: u64,
 }
 
 impl Context {
-    /// Does something elsewhere, whose result comes back as mail.
+    /// Runs `work` in the background and delivers its result to the event loop.
     fn spawn(&self, work: impl Future<Output = Mail> + Send + 'static) {
         let (mailbox, epoch) = (self.mailbox.clone(), self.epoch);
         tokio::spawn(async move {
@@ -146,7 +153,7 @@ impl Context {
         });
     }
 
-    /// The node's time.
+    /// Returns the current time on the node's clock.
     fn now(&self) -> Timestamp {
         self.options.clock.now()
     }
@@ -160,33 +167,33 @@ impl Context {
     }
 }
 
-/// What comes back to the event loop.
+/// An event that a background task delivers to the event loop.
 pub(crate) enum Mail {
-    /// A connection to the swarm port.
+    /// A new connection to the swarm port.
     Incoming(Box<Incoming>),
-    /// A raft message of another manager.
+    /// A Raft message from another manager.
     Raft { from: NodeId, bytes: Vec<u8> },
-    /// A message of another node's agent.
+    /// A message from another node's agent.
     Agent { connection: u64, node: NodeId, message: AgentMessage },
-    /// Its connection ended.
+    /// Another node's agent disconnected.
     AgentGone { connection: u64, node: NodeId },
-    /// Something happened on the agent's own link (of this number).
+    /// An event on the local agent's link, with the link's number.
     Link(u64, LinkEvent),
-    /// A task's container.
+    /// An event from a task's container.
     Runtime(TaskId, RuntimeEvent),
-    /// A join got its certificate, or did not.
+    /// The result of a joining node's certificate request.
     Entered(Box<Result<Entered, NodeError>>),
-    /// The leader's answer to a manager that wants into the raft group.
+    /// The leader's response to this manager's request to join the Raft group.
     GroupJoined(Result<GroupJoined, NodeError>),
-    /// A prospective member of the raft group was looked at.
+    /// The result of checking that a prospective Raft member is reachable.
     GroupChecked(Box<GroupChecked>),
-    /// An authority signed a node's certificate, or did not.
+    /// The result of asking an external CA to sign a node certificate.
     Signed(Box<issuing::Signed>),
-    /// A new certificate.
+    /// The result of renewing this node's certificate.
     Renewed(Box<Result<Renewed, NodeError>>),
-    /// A log stream that nobody connected for.
+    /// A node didn't connect in time to send a requested log stream.
     LogExpired(u64),
-    /// A request that did not reach the leader: to be passed on anew.
+    /// A request that hasn't reached the leader and must be routed again.
     Control(Box<Unheard>),
 }
 
@@ -198,20 +205,20 @@ struct Inputs {
     runner_events: mpsc::UnboundedReceiver<(TaskId, RunnerEvent)>,
 }
 
-/// All of the swarm's state on this node.
+/// All swarm state on this node.
 struct Core {
     context: Context,
     joining: Option<Joining>,
     active: Option<Box<ActiveNode>>,
-    /// A manager's identity that waits for the unlock key.
+    /// The identity of a manager that is waiting for the unlock key.
     locked: Option<Identity>,
-    /// Why what is on disk cannot be used. It stays there until the node leaves the swarm, or a backup takes its place.
+    /// Why the state on disk is unusable. The state is kept until the node leaves the swarm or a backup replaces it.
     broken: Option<String>,
     _lock: DirLock,
 }
 
 impl Core {
-    /// Goes on where the daemon was before it ended.
+    /// Restores the state that the daemon had when it last stopped.
     fn restore(&mut self) -> Result<(), StorageError> {
         let (identity, repairs) = Identity::load(&self.context.dir)?;
         for repair in repairs {
@@ -222,11 +229,11 @@ impl Core {
                 warn!("{}", messages::half_a_backup(&self.context.dir).message);
                 return Ok(());
             }
-            // The files of a failed init or join belong to no swarm.
+            // Clean up files left by a failed init or join.
             return active_node::remove_state(&self.context.dir);
         };
         if identity.is_locked() {
-            info!("node {} is a locked manager: it waits for the unlock key", identity.node);
+            info!("node {} is a locked manager and is waiting for the unlock key", identity.node);
             self.locked = Some(identity);
             return Ok(());
         }
@@ -236,8 +243,8 @@ impl Core {
         Ok(())
     }
 
-    /// Whether a node outside any swarm has a raft log: of a backup that is not whole, or of an init that a crash cut off. It stays until
-    /// the node makes or joins a swarm.
+    /// Returns whether a node without an identity has a Raft log, left by an incomplete backup or by a crash during
+    /// init. The log is kept until the node creates or joins a swarm.
     fn has_log_without_identity(&self) -> bool {
         RaftLog::exists(&self.context.dir.join("raft"))
     }
@@ -278,14 +285,14 @@ impl Core {
             }
             self.settle();
         }
-        // Dropping the active node ends the raft log's thread after what is queued.
+        // Dropping the active node flushes the Raft log and stops its writer thread.
         drop(self);
         if let Some(reply) = shutdown {
             let _ = reply.send(());
         }
     }
 
-    /// Carries out what manager and agent want, until both are quiet.
+    /// Processes all pending outputs, and deletes the swarm state if the node has left or failed to join.
     fn settle(&mut self) {
         let turn = match &mut self.active {
             Some(active) => active.settle(self.context.now()),
@@ -301,7 +308,7 @@ impl Core {
             }
             Turn::NotEntered(reply, error) => {
                 if let Err(error) = self.forget_swarm() {
-                    warn!("what is left of a swarm that this node is not in: {error}");
+                    warn!("failed to remove leftover swarm state: {error}");
                 }
                 let _ = reply.send(Err(error));
             }
@@ -314,10 +321,11 @@ impl Core {
         joining.into_iter().chain(active).min()
     }
 
-    /// Where the machine's clock was set, everybody goes on waiting as long as before; only a certificate's time may have come.
+    /// Handles a jump of the system clock. Timeouts keep their remaining duration, but certificate renewal follows the
+    /// new time.
     fn follow_clock(&mut self) {
         let Some(by) = self.context.options.clock.follow() else { return };
-        info!("the machine's clock was set by {} ms", by / 1_000_000);
+        info!("the system clock jumped by {} ms", by / 1_000_000);
         if let Some(joining) = &mut self.joining {
             joining.clock_set(by);
         }
@@ -367,7 +375,7 @@ impl Core {
         }
     }
 
-    /// Why nothing can be asked of the managers here.
+    /// Returns the error that explains why this node can't serve manager-only requests.
     fn no_manager(&self) -> NodeError {
         match (&self.active, &self.locked) {
             (Some(_), _) => messages::not_a_manager(),
@@ -376,7 +384,7 @@ impl Core {
         }
     }
 
-    /// `docker swarm leave`.
+    /// Handles `docker swarm leave`.
     fn leave(&mut self, force: bool, reply: Reply<()>) {
         if self.locked.is_some() || self.broken.is_some() {
             return self.leave_unread(force, reply);
@@ -397,7 +405,7 @@ impl Core {
         }
     }
 
-    /// Out of the swarm: nothing of it stays.
+    /// Drops all swarm state, in memory and on disk.
     fn forget_swarm(&mut self) -> Result<(), NodeError> {
         self.active = None;
         self.context.epoch += 1;
@@ -407,7 +415,7 @@ impl Core {
     }
 }
 
-/// Waits for a point in time, or for ever.
+/// Sleeps until `deadline`, or forever if it is `None`.
 async fn sleep_until(deadline: Option<Instant>) {
     match deadline {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
@@ -415,20 +423,20 @@ async fn sleep_until(deadline: Option<Instant>) {
     }
 }
 
-/// Seeds of the core's random choices; not for secrets.
+/// Returns a seed for randomized decisions. Don't use it for secrets.
 fn seed() -> u64 {
     let mut bytes = [0; 8];
     match ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes) {
         Ok(()) => u64::from_le_bytes(bytes),
-        // Without entropy TLS does not work either; the clock keeps nodes apart.
+        // Without entropy, TLS fails anyway. The clock at least gives each node a different seed.
         Err(_) => u64::from_le_bytes(crate::clock::now().as_nanos().to_le_bytes()),
     }
 }
 
-/// A random 128 bits for ids that must be unique in the world.
+/// Returns a random 128-bit ID that is globally unique.
 fn random_id<K>() -> swarm_types::Id<K> {
     swarm_types::Id::from_bits((u128::from(seed()) << 64) | u128::from(seed()))
 }
 
-/// How long a join may take before the caller is told that it goes on in the background, as Docker's.
+/// How long the caller waits for a join before it continues in the background, as in Docker.
 const JOIN_PATIENCE: Duration = Duration::from_secs(20);

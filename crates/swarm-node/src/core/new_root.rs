@@ -1,5 +1,5 @@
-//! Which root certificate the swarm is to have after an update of its settings, with the rules and messages of swarmkit's
-//! `manager/controlapi/ca_rotation.go`. How the nodes come to it is `swarm_manager::ca`'s.
+//! Decides which root CA the swarm should have after a cluster update, using the rules and messages of SwarmKit's
+//! `manager/controlapi/ca_rotation.go`. The rotation itself is in `swarm_manager::ca`.
 
 use std::sync::Arc;
 
@@ -14,19 +14,21 @@ use super::joining::{fresh_secrets, internal};
 use super::{Mail, NodeError, NodeErrorKind};
 use crate::ca::{Credentials, Root, external, read_root, root_digest};
 
-/// A requested change of the root, with the settings that it depends on.
+/// A requested change of root CA, with the settings that it depends on.
 struct Question {
     present: RootCa,
     external: Vec<ExternalCa>,
     given: Option<GivenRoot>,
-    /// A new root is wanted, whichever.
+    /// Whether to rotate even if no new root was given.
     force: bool,
     own: Arc<Credentials>,
 }
 
 impl ActiveNode {
-    /// Decides on the root before the request goes to the leader, where the request has to do with it. That may need answers of
-    /// authorities outside, so it is done beside the event loop.
+    /// Resolves the root CA of a request before it goes to the leader. Returns the request if it doesn't affect the
+    /// root.
+    ///
+    /// Resolving may involve external CAs, so it runs in the background and resubmits the request when it is done.
     pub(super) fn decide_root(&self, now: Timestamp, mut asked: Unheard) -> Option<Unheard> {
         let question = self.question(&mut asked.request);
         let Some(question) = question else { return Some(asked) };
@@ -71,7 +73,7 @@ fn invalid(message: impl std::fmt::Display) -> NodeError {
 }
 
 impl Question {
-    /// The root that is to take the present one's place; `None`: all stays as it is.
+    /// Returns the rotation to start, or `None` if the root stays the same.
     async fn decide(self, now: Timestamp) -> Result<Option<RootRotation>, NodeError> {
         let given = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
         if given.is_none() && self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty()) {
@@ -119,7 +121,7 @@ impl Question {
             Err(error) => Err(error.to_string()),
         });
         let cross_signed = checked.map_err(|error| {
-            warn!("a new root certificate: {error}");
+            warn!("failed to cross-sign the new root certificate: {error}");
             internal(
                 "rpc error: code = Internal desc = unable to generate a cross-signed certificate for root rotation",
             )
@@ -133,7 +135,7 @@ impl Question {
         external::sign(authorities, &tls, &external::cross_request(root).map_err(failed)?).await
     }
 
-    /// The authorities that sign for a root, if one of them can be reached.
+    /// Returns the URLs of the external CAs for `root`, or an error if none of them is reachable.
     async fn reached(&self, root: &str, which: &str) -> Result<Vec<String>, NodeError> {
         let urls = authorities(&self.external, root, &self.present.certificate);
         let tls = self.own.for_authority(&[root]).map_err(invalid)?;

@@ -1,4 +1,4 @@
-//! A manager's way into the raft group: how a new one asks, and how the leader adds it.
+//! Joining the Raft group: how a new manager requests membership, and how the leader adds it.
 
 use std::time::Duration;
 
@@ -14,28 +14,29 @@ use super::{Mail, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{Joined, Request};
 use crate::transport::{TransportError, dial};
 
-/// How long a new manager waits before it asks again to join the raft group.
+/// The delay before a new manager retries joining the Raft group.
 const GROUP_RETRY: Duration = Duration::from_secs(2);
 
-/// A manager that is not in the group's list of members asks after so long: usually it has just been added.
+/// The delay before a manager that is missing from the member list asks to join. Usually it has just been added and the
+/// list is stale.
 const GROUP_RECHECK: Duration = Duration::from_secs(5);
 
-/// A new manager's way into the raft group.
+/// The state of a manager's attempt to join the Raft group.
 #[derive(Debug, Default)]
 pub(super) struct GroupJoin {
-    /// When to ask (again).
+    /// When to send the next request.
     pub at: Option<Timestamp>,
     asking: bool,
-    /// The manager that goes on without this one's group, and so is asked.
+    /// The address of a manager that has forced a new cluster. If set, the request goes there.
     pub elsewhere: Option<String>,
-    /// The group that was asked did not add this manager: next time its own group is tried again.
+    /// Whether the new cluster failed to add this manager, so that the next attempt returns to the old group.
     go_back: bool,
 }
 
-/// What the leader answered.
+/// The leader's response to a join request.
 pub(crate) struct GroupJoined(Joined);
 
-/// Whether a prospective member can be reached.
+/// The result of checking that a prospective member is reachable.
 pub(crate) struct GroupChecked {
     node: NodeId,
     addr: String,
@@ -44,8 +45,8 @@ pub(crate) struct GroupChecked {
 }
 
 impl ActiveNode {
-    /// Adds a manager to the raft group, once it is seen to listen: a member that nobody reaches would cost the group
-    /// its quorum.
+    /// Adds a manager to the Raft group after checking that it accepts connections. An unreachable member could cost
+    /// the group its quorum.
     pub fn add_to_group(&mut self, node: NodeId, addr: String, hops: u8, reply: Reply<Joined>) {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
@@ -55,10 +56,11 @@ impl ActiveNode {
             Ok(Route::Here) => {
                 let Some(managing) = &self.managing else { return };
                 let known = managing.manager.store().nodes().get(node);
-                // One that is just being demoted must not slip in again between leaving the group and its new certificate.
+                // A node that is being demoted must not rejoin between leaving the group and receiving its worker
+                // certificate.
                 let to_be = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
                 if !known.is_some_and(|node| to_be(node)) {
-                    let message = "rpc error: code = FailedPrecondition desc = the node is not to be a manager";
+                    let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
                     let _ = reply.send(Err(NodeError::new(NodeErrorKind::FailedPrecondition, message)));
                     return;
                 }
@@ -74,7 +76,7 @@ impl ActiveNode {
     pub fn group_checked(&mut self, now: Timestamp, checked: GroupChecked) {
         let GroupChecked { node, addr, result, reply } = checked;
         if let Err(error) = result {
-            warn!("node {node} wants to be a manager, but is not reached at {addr}: {error}");
+            warn!("node {node} asked to join the Raft group but is unreachable at {addr}: {error}");
             let message = format!("rpc error: code = Unavailable desc = {}: {error}", messages::PROSPECTIVE_MEMBER);
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, message)));
             return;
@@ -90,22 +92,24 @@ impl ActiveNode {
         });
     }
 
-    /// Whether the managers, by what they last said, want this node as one of them.
+    /// Returns whether this node should be a manager, according to its certificate and its latest session.
     fn is_to_manage(&self) -> bool {
         let roles = self.facts.as_ref().map(|facts| [facts.node.role, facts.node.spec.desired_role]);
         self.role() == NodeRole::Manager && roles == Some([NodeRole::Manager; 2])
     }
 
-    /// Whether the managers list this one with another raft id than it has, or not at all: it was demoted and
-    /// promoted again while it was away. With its old id nobody would ever answer it.
+    /// Returns whether the managers list this node under a different Raft ID, or not at all. This happens if it was
+    /// demoted and promoted again while offline, and no peer would respond to its old ID.
     fn has_other_raft_id(&self) -> bool {
         let (Some(facts), Some(own)) = (&self.facts, self.identity.raft_id) else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);
         self.managing.is_some() && !self.leads() && self.is_to_manage() && raft_id != Some(own)
     }
 
-    /// Looks at what the managers said of this node's membership of the raft group. One that was taken out of the group and
-    /// promoted again before it had a worker's certificate is no member, and nothing else reminds it.
+    /// Schedules a join request if this node should be a Raft member but isn't.
+    ///
+    /// This covers a node that was removed from the group and promoted again before it received a worker certificate.
+    /// Nothing else would make it rejoin.
     pub fn check_membership(&mut self, now: Timestamp) {
         if self.group_join.asking || self.group_join.at.is_some() {
             return;
@@ -119,7 +123,7 @@ impl ActiveNode {
         }
     }
 
-    /// Asks the managers to take this node into the raft group.
+    /// Asks the managers to add this node to the Raft group.
     pub fn join_group(&mut self) {
         self.group_join.at = None;
         if std::mem::take(&mut self.group_join.go_back) {
@@ -153,7 +157,7 @@ impl ActiveNode {
                 return self.fail(format!("manager stopped: can't initialize raft node: {error}"));
             }
             Err(error) => {
-                warn!("joining the managers' raft group: {error}");
+                warn!("failed to join the Raft group: {error}");
                 self.group_join.at = Some(now.plus(GROUP_RETRY));
                 self.group_join.go_back = self.group_join.elsewhere.take().is_some();
                 return;
@@ -164,7 +168,7 @@ impl ActiveNode {
             if self.identity.raft_id == Some(joined.raft_id) {
                 return;
             }
-            info!("this manager was removed from the raft group, and is a member anew");
+            info!("this manager was removed from the Raft group and has rejoined it");
             self.drop_manager(now);
         }
         info!("this node is now a manager, with {} others", joined.members.len().saturating_sub(1));

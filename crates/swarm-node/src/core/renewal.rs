@@ -1,4 +1,4 @@
-//! New certificates: before the old one ends, and when the node's role changes.
+//! Renews the node's certificate before it expires and when the node's role changes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,11 @@ use crate::ca::{CertificateFacts, NewKey};
 use crate::transport::wire::{IssueRequest, Issued, Request};
 use swarm_agent::Input;
 
-/// The first wait after a failure; doubled each time up to the longest.
+/// The initial retry delay. It doubles after each failure, up to `LONGEST_RETRY`.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 const LONGEST_RETRY: Duration = Duration::from_secs(60);
 
-/// When the certificate is renewed.
+/// The schedule for renewing the certificate.
 #[derive(Debug)]
 pub(super) struct Renewal {
     at: Timestamp,
@@ -34,8 +34,8 @@ pub(crate) struct Renewed {
 }
 
 impl Renewal {
-    /// Somewhere between half and four fifths of the certificate's life, so that nodes that joined together do not
-    /// renew together, and that there is time to try again.
+    /// Schedules renewal at a random point between 50% and 80% of the certificate's lifetime. This spreads out nodes
+    /// that joined together and leaves time to retry.
     pub fn plan(facts: &CertificateFacts) -> Self {
         let life = facts.not_after.since(facts.not_before);
         let percent = 50 + IdSource::from_seed(seed()).below(31);
@@ -43,7 +43,7 @@ impl Renewal {
         Self { at: facts.not_before.plus(after), retry: FIRST_RETRY, running: false }
     }
 
-    /// The clock was set: a certificate's time does not move along with it.
+    /// Reschedules after a clock jump, because a certificate's validity period is in absolute time.
     pub fn clock_set(&mut self, facts: &CertificateFacts) {
         *self = Self { running: self.running, ..Self::plan(facts) };
     }
@@ -54,7 +54,7 @@ impl Renewal {
 }
 
 impl ActiveNode {
-    /// Asks for a new certificate, unless that is under way.
+    /// Requests a new certificate, unless a renewal is already in progress.
     pub fn renew(&mut self, now: Timestamp) {
         if self.renewal.running {
             return;
@@ -70,8 +70,8 @@ impl ActiveNode {
         self.renewal.running = true;
         let key = new.key;
         let request = IssueRequest { request: new.request, token: None, availability: Default::default(), node: None };
-        // Only a leader asks itself. Any other manager may just have been demoted: then it passes nothing on any more, not even
-        // this, and where it looked elsewhere when it was taken out of the group, it knows no leader. As itself it is heard.
+        // Only the leader handles its own request. Any other manager may just have been demoted, in which case it can't
+        // forward requests and may not know the leader. A direct request under its own identity still works.
         let route = self.route(0);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();
@@ -97,7 +97,7 @@ impl ActiveNode {
         });
     }
 
-    /// Takes a new certificate into use; a new role follows from it.
+    /// Installs a renewed certificate and switches to the role that it grants.
     pub fn renewed(&mut self, now: Timestamp, result: Result<Renewed, NodeError>) {
         self.renewal.running = false;
         if let Err(error) = result.and_then(|renewed| self.take_certificate(renewed)) {
@@ -119,15 +119,15 @@ impl ActiveNode {
         let mut identity = self.identity.clone();
         identity.certificate = issued.certificate;
         identity.key = key;
-        // A session tells of each new root. One that came while this certificate was on its way must not be forgotten for it.
+        // Prefer the root from the session, which may have announced a new one while this request was in flight.
         let told = self.facts.as_ref().filter(|_| self.agent.in_session()).map(|facts| facts.trust_root.clone());
         identity.root = told.filter(|root| !root.is_empty()).unwrap_or(issued.root);
         self.take_identity(identity)?;
-        info!("new certificate, as a {}", super::managing::role_text(self.role()));
+        info!("installed a new {} certificate", super::managing::role_text(self.role()));
         Ok(())
     }
 
-    /// Trusts another root certificate from now on: the managers have replaced theirs.
+    /// Switches to a new root certificate after the managers have rotated it.
     pub fn trust(&mut self, root: &str) {
         if root.is_empty() || root == self.identity.root {
             return;
@@ -140,7 +140,7 @@ impl ActiveNode {
         }
     }
 
-    /// Uses other certificates: from now on, and after a restart.
+    /// Persists an identity with new certificates and starts using them.
     fn take_identity(&mut self, identity: Identity) -> Result<(), NodeError> {
         let internal = |message: String| NodeError::new(NodeErrorKind::Internal, message);
         let credentials = identity.credentials().map_err(|error| internal(error.to_string()))?;

@@ -1,4 +1,4 @@
-//! Serves the swarm port: what other nodes ask, as far as their certificates allow it.
+//! Serves requests from other nodes on the swarm port, subject to what their certificates allow.
 
 use swarm_types::{NodeRole, Timestamp};
 use tokio::sync::oneshot;
@@ -12,22 +12,22 @@ use crate::transport::wire::{Answer, Request};
 use crate::transport::{Connection, Incoming};
 
 impl ActiveNode {
-    /// A connection to the swarm port; what it asks is allowed to its certificate.
+    /// Dispatches a request on the swarm port. The listener has already authorized it for the peer's certificate.
     pub fn incoming(&mut self, now: Timestamp, incoming: Incoming) {
         let Incoming { peer, addr, hops, request, mut connection, again } = incoming;
         if let (Some(peer), Some(managing)) = (&peer, &self.managing)
             && !managing.knows(peer)
         {
-            info!("node {} at {addr} was removed from the swarm and is refused", peer.node);
+            info!("refused node {} at {addr}: it was removed from the swarm", peer.node);
             return refuse(connection, messages::removed_node());
         }
-        // raft looks at its members by itself
+        // Raft requests are exempt, because they are checked against the member list.
         if let (Some(peer), Some(managing)) = (&peer, &self.managing)
             && matches!(request, Request::Control(_) | Request::Logs(_) | Request::Issue(_))
             && managing.demoted(peer)
             && !request.allowed(Some(&Peer { role: NodeRole::Worker, ..*peer }))
         {
-            info!("node {} at {addr} is no manager any more and is refused", peer.node);
+            info!("refused node {} at {addr}: it is no longer a manager", peer.node);
             return refuse(connection, messages::former_manager(request.name()));
         }
         match (request, peer) {
@@ -82,7 +82,8 @@ impl ActiveNode {
     }
 }
 
-/// A reply that goes out over a connection, which then is closed or handed to `again`.
+/// Returns a reply channel that sends its response over `connection`. The connection is then passed to `again` for
+/// reuse, or closed.
 fn answering<T: serde::Serialize + Send + Sync + 'static>(
     mut connection: Connection,
     again: Option<oneshot::Sender<Connection>>,

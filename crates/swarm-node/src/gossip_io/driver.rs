@@ -1,4 +1,4 @@
-//! The one task that owns a node's gossip: joins commands, sockets, keys and the clock.
+//! The task that drives a node's gossip state machine with commands, packets, keys and timers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,16 +16,16 @@ use super::sealing::{Keyring, OVERHEAD, Way};
 use super::streams::Streams;
 use crate::clock::Clock;
 
-/// The most commands or packets that are taken before their consequences are sent.
+/// The maximum number of commands or packets handled before the resulting output is sent.
 const BATCH: usize = 256;
-/// So many batches are taken before what is due is done.
+/// The maximum number of batches handled while a timer is overdue.
 const PATIENCE: u32 = 8;
-/// So long a packet may wait for the socket.
+/// How long a send waits for the socket.
 const SEND: Duration = Duration::from_millis(100);
-/// Complaints of the same kind are logged at most this often.
+/// The minimum interval between warnings of the same kind.
 const COMPLAIN: Duration = Duration::from_secs(60);
 
-/// What handles ask of the task.
+/// A request from a handle to the task.
 #[derive(Debug)]
 pub(super) enum Command {
     Input(Input),
@@ -34,7 +34,7 @@ pub(super) enum Command {
     Leave(oneshot::Sender<()>),
 }
 
-/// Says something at most once in [`COMPLAIN`].
+/// Limits a warning to once per [`COMPLAIN`].
 #[derive(Debug, Default)]
 struct Complaint {
     last: Option<Instant>,
@@ -50,10 +50,10 @@ impl Complaint {
     }
 }
 
-/// Everything that the task owns.
+/// The state owned by the gossip task.
 pub(super) struct Driver {
     pub gossip: Gossip,
-    /// Never follows the machine's: members only compare times of their own.
+    /// This clock never follows the system clock, because members only compare their own timestamps.
     pub clock: Clock,
     pub udp: UdpSocket,
     pub streams: Streams,
@@ -61,11 +61,11 @@ pub(super) struct Driver {
     pub commands: mpsc::UnboundedReceiver<Command>,
     pub events: mpsc::UnboundedSender<Event>,
     pub keys: Keyring,
-    /// How many payloads could not be opened.
+    /// The number of payloads that couldn't be decrypted.
     pub unopened: Arc<AtomicU64>,
 }
 
-/// The task's private state besides.
+/// State that is local to the task's loop.
 #[derive(Default)]
 struct Notes {
     seeds: Vec<SocketAddr>,
@@ -77,7 +77,7 @@ struct Notes {
 }
 
 impl Driver {
-    /// Runs until it is told to leave or nobody holds a handle any more.
+    /// Runs until the node leaves or all handles are dropped.
     pub(super) async fn run(mut self) {
         let random = SystemRandom::new();
         let mut notes = Notes::default();
@@ -87,7 +87,8 @@ impl Driver {
             self.carry_out(&random).await;
             self.look_around(&mut notes);
             let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
-            // Received packets are read before any node is declared dead, but only so many, so that a flood does not stop the timers.
+            // Read pending packets before declaring any node dead, but only up to a limit, so that a flood can't starve
+            // the timers.
             overdue = if wake.is_some_and(|at| at <= Instant::now()) { overdue + 1 } else { 0 };
             if overdue > PATIENCE {
                 self.gossip.tick(self.clock.now());
@@ -131,7 +132,7 @@ impl Driver {
         }
     }
 
-    /// True: the end.
+    /// Handles a command. Returns `true` if the task should exit.
     async fn command(&mut self, command: Command, notes: &mut Notes, random: &SystemRandom) -> bool {
         match command {
             Command::Input(input) => {
@@ -144,7 +145,7 @@ impl Driver {
                 let could = self.keys.can_seal();
                 self.keys = Keyring::new(&keys);
                 if !could && self.keys.can_seal() {
-                    // Attempts from before the keys were known are made again.
+                    // Retry the seeds, because nothing could be sent to them without a key.
                     self.gossip.handle(self.clock.now(), Input::Seeds(notes.seeds.clone()));
                 }
             }
@@ -177,21 +178,21 @@ impl Driver {
 
     fn unopened(&self, from: SocketAddr, notes: &mut Notes) {
         let count = self.unopened.fetch_add(1, Ordering::Relaxed) + 1;
-        // Without keys nothing can be opened, which is no wonder.
+        // Failures are expected until the keys have arrived.
         if self.keys.can_seal() && notes.unopened.is_due() {
-            tracing::warn!(%from, count, "gossip that none of this swarm's keys opens was dropped");
+            tracing::warn!(%from, count, "dropped gossip that none of this swarm's keys can decrypt");
         }
     }
 
-    /// Does what gossip wants done.
+    /// Processes the state machine's outputs.
     async fn carry_out(&mut self, random: &SystemRandom) {
         while let Some(output) = self.gossip.poll_output() {
             match output {
-                // The receiver may be gone, and then needs no events.
+                // If the receiver is gone, the events aren't needed.
                 Output::Event(event) => drop(self.events.send(event)),
                 Output::Datagram { to, bytes } => {
                     let Some(sealed) = self.keys.seal(random, Way::Datagram, &bytes) else { continue };
-                    // A full buffer or a missing route is a packet lost, for which gossip is made.
+                    // A full buffer or a missing route counts as packet loss, which gossip tolerates.
                     if let Ok(Err(error)) = tokio::time::timeout(SEND, self.udp.send_to(&sealed, to)).await {
                         tracing::debug!(%to, %error, "cannot send gossip");
                     }
@@ -204,7 +205,7 @@ impl Driver {
         }
     }
 
-    /// Answers those who wait, and complains.
+    /// Answers callers whose records have been acknowledged, and logs new errors.
     fn look_around(&self, notes: &mut Notes) {
         let settled = |network: &NetworkId, id: &String| self.gossip.acknowledged(*network, id);
         let waiting = std::mem::take(&mut notes.waiting);
@@ -218,10 +219,16 @@ impl Driver {
         let stats = self.gossip.stats();
         if stats.refused > notes.stats.refused && notes.refused.is_due() {
             let count = stats.refused;
-            tracing::error!(count, "endpoints of this node are too many or too large to be told to other nodes");
+            tracing::error!(
+                count,
+                "cannot announce some of this node's endpoints: there are too many, or they are too large"
+            );
         }
         if stats.malformed > notes.stats.malformed && notes.malformed.is_due() {
-            tracing::warn!(count = stats.malformed, "malformed gossip was dropped: do all nodes run the same release?");
+            tracing::warn!(
+                count = stats.malformed,
+                "dropped malformed gossip; check that all nodes run the same release"
+            );
         }
         notes.stats = stats;
     }

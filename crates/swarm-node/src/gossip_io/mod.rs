@@ -1,7 +1,8 @@
-//! Gossip on the wire: the sockets on 7946, UDP and TCP, every payload sealed ([`sealing`]), around the pure
-//! `swarm_gossip::Gossip`. One task owns it ([`driver`]); handles send it commands; streams ([`streams`]) come and go in
-//! tasks of their own. Left out: where keys and seeds come from, and
-//! what records mean (`networking`).
+//! The network I/O for `swarm_gossip::Gossip`: encrypted UDP and TCP on port 7946.
+//!
+//! One task (`driver`) owns the state machine, and handles send it commands. `sealing` encrypts every payload, and
+//! `streams` runs each TCP transfer in its own task. The `networking` module supplies the keys and seeds, and
+//! interprets the records.
 
 mod driver;
 mod sealing;
@@ -30,15 +31,17 @@ use sealing::Keyring;
 pub(crate) use sealing::in_use;
 use streams::Streams;
 
-/// Room for packets while the daemon does something else: a burst of a thousand records.
+/// The size of the UDP receive buffer. It holds a burst of a thousand records while the daemon is busy.
 const BUFFER: usize = 4 << 20;
-/// Streams that arrived and wait for their turn.
+/// The maximum number of received TCP payloads waiting to be handled.
 const ARRIVED: usize = 4;
-/// Tries to find a port that is free for UDP and TCP, where any will do.
+/// The number of attempts to find an ephemeral port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
 
-/// Holds a node's running gossip. Clones are the same gossip; it ends with the last of them, without a word to the
-/// others, who then find that the node is gone. See [`Self::leave`].
+/// A handle to a node's gossip task.
+///
+/// Clones share the task. Dropping the last handle stops it without notifying the peers, which then detect a failure.
+/// Use [`Self::leave`] to leave gracefully.
 #[derive(Debug, Clone)]
 pub struct GossipHandle {
     commands: mpsc::UnboundedSender<Command>,
@@ -47,11 +50,14 @@ pub struct GossipHandle {
 }
 
 impl GossipHandle {
-    /// Listens on `listen`:`port`, UDP and TCP. Others shall reach this node at `me.addr`; if its port is 0 they are told
-    /// the one that is listened on. Without keys of the subsystem `networking:gossip` nothing is sent.
+    /// Starts gossiping on `listen`:`port`, over UDP and TCP.
+    ///
+    /// Peers reach this node at `me.addr`. If its port is 0, the bound port is advertised instead. Nothing is sent
+    /// until there is a `networking:gossip` key.
     ///
     /// # Errors
-    /// The port cannot be listened on.
+    ///
+    /// Fails if the port can't be bound.
     pub async fn start(
         mut me: NetworkPeer,
         listen: IpAddr,
@@ -59,7 +65,7 @@ impl GossipHandle {
         keys: Vec<EncryptionKey>,
     ) -> io::Result<(Self, mpsc::UnboundedReceiver<Event>)> {
         let (udp, tcp) = bind(listen, port).await?;
-        // Refused without privileges; then the system's default has to do.
+        // Forcing the size needs privileges. Without them, the system's limit applies.
         let _ = setsockopt(&udp.as_fd(), sockopt::RcvBufForce, &BUFFER)
             .or_else(|_| setsockopt(&udp.as_fd(), sockopt::RcvBuf, &BUFFER));
         if me.addr.port() == 0 {
@@ -67,7 +73,9 @@ impl GossipHandle {
         }
         let addr = me.addr;
         let mut seed = [0; 8];
-        SystemRandom::new().fill(&mut seed).map_err(|_| io::Error::other("no random numbers for gossip"))?;
+        SystemRandom::new()
+            .fill(&mut seed)
+            .map_err(|_| io::Error::other("failed to generate a random seed for gossip"))?;
         let clock = Clock::default();
         let timings = Timings::default().calmer(calm());
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
@@ -91,44 +99,45 @@ impl GossipHandle {
         Ok((Self { commands, addr, unopened }, happened))
     }
 
-    /// Where others reach this node.
+    /// Returns the address at which peers reach this node.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 
-    /// How many payloads arrived so far that no key opened.
+    /// Returns the number of received payloads that no key could decrypt.
     pub fn unopened(&self) -> u64 {
         self.unopened.load(Ordering::Relaxed)
     }
 
-    /// This node has this endpoint now; replaces what it said of the same network and id before.
+    /// Announces an endpoint of this node, replacing any record with the same network and ID.
     pub fn publish(&self, record: EndpointRecord) {
         self.command(Command::Input(Input::Publish(record)));
     }
 
-    /// This node no longer has this endpoint.
+    /// Announces that an endpoint of this node is gone.
     pub fn withdraw(&self, network: NetworkId, id: String) {
         self.command(Command::Input(Input::Withdraw { network, id }));
     }
 
-    /// Addresses to greet while nobody there is known as a member; replaces earlier ones.
+    /// Replaces the seed addresses. A seed is contacted until a member is known at its address.
     pub fn seeds(&self, seeds: Vec<SocketAddr>) {
         self.command(Command::Input(Input::Seeds(seeds)));
     }
 
-    /// The managers' keys; of the subsystem `networking:gossip` the second newest seals (or the only one), all open.
+    /// Replaces the keys. Any `networking:gossip` key can decrypt, and the second newest (or the only one) encrypts.
     pub fn keys(&self, keys: Vec<EncryptionKey>) {
         self.command(Command::Keys(keys));
     }
 
-    /// Returns once every live member has the latest word on this endpoint, or after `limit`, or if gossip has ended.
+    /// Waits until every live member has acknowledged the endpoint's latest state. Returns early after `limit`, or if
+    /// gossip has stopped.
     pub async fn settled(&self, network: NetworkId, id: String, limit: Duration) {
         let (reply, settled) = oneshot::channel();
         self.command(Command::Settled(network, id, reply));
         let _ = tokio::time::timeout(limit, settled).await;
     }
 
-    /// Tells the others that this node goes, and ends for all clones of this handle.
+    /// Tells the peers that this node is leaving, and stops the task for all clones of this handle.
     pub async fn leave(self) {
         let (reply, left) = oneshot::channel();
         self.command(Command::Leave(reply));
@@ -136,12 +145,12 @@ impl GossipHandle {
     }
 
     fn command(&self, command: Command) {
-        // After the end nobody listens: then there is nothing to do, either.
+        // If the task has stopped, there is nothing to do.
         let _ = self.commands.send(command);
     }
 }
 
-/// The same port for both; if any will do, one that is free for both.
+/// Binds UDP and TCP to the same port. If `port` is 0, finds one that is free for both.
 async fn bind(listen: IpAddr, port: u16) -> io::Result<(UdpSocket, TcpListener)> {
     let mut tries = if port == 0 { PORT_TRIES } else { 1 };
     loop {

@@ -1,9 +1,9 @@
-//! Payloads, sealed: ChaCha20-Poly1305, which is quick on any processor, under keys that only the swarm's nodes have.
+//! Encrypts gossip payloads with the swarm's keys, using ChaCha20-Poly1305 because it is fast on any CPU.
 //!
-//! A sealed payload is `version (1) | key id (8) | nonce (12) | ciphertext | tag (16)`; what stands before the ciphertext
-//! is authenticated with it. Nonces are random, so that nodes which share a key need not agree on them: at 2^32 payloads
-//! under one key two would be equal with a chance of 2^-33, and managers rotate keys every 12 hours. An old payload that
-//! is played back opens, and is harmless since gossip takes only later versions.
+//! A sealed payload is `version (1) | key id (8) | nonce (12) | ciphertext | tag (16)`, and the header is authenticated
+//! too. Nonces are random, so nodes that share a key don't need to coordinate. After 2^32 payloads under one key, the
+//! chance of a collision is 2^-33, and managers rotate keys every 12 hours. A replayed payload decrypts successfully
+//! but is harmless, because gossip only accepts newer versions.
 
 use std::collections::BTreeMap;
 
@@ -12,18 +12,18 @@ use ring::hkdf;
 use ring::rand::{SecureRandom, SystemRandom};
 use swarm_types::{EncryptionKey, SecretBytes};
 
-/// What managers call the keys that gossip is sealed with.
+/// The subsystem name of the gossip keys.
 const SUBSYSTEM: &str = "networking:gossip";
-/// The format's version.
+/// The version of the payload format.
 const VERSION: u8 = 2;
 const KEY_ID: usize = 8;
 const HEAD: usize = 1 + KEY_ID + NONCE_LEN;
-/// How many bytes sealing adds.
+/// The number of bytes that encryption adds.
 pub(super) const OVERHEAD: usize = HEAD + 16;
-/// The most keys that are kept; managers hand out three.
+/// The maximum number of keys kept. Managers distribute three.
 const MAX_KEYS: usize = 8;
 
-/// How a payload travels. What was sealed for one way does not open on another.
+/// The transport of a payload. A payload sealed for one transport can't be opened on the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Way {
@@ -48,8 +48,8 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// A name for the key that tells nothing of it, and the key proper: both are derived, so that a key may have any length
-/// (managers draw 16 bytes, as swarmkit's do) and serves nothing else.
+/// Derives a key ID, which reveals nothing about the key, and the encryption key. Deriving them allows secrets of any
+/// length (managers generate 16 bytes, as in SwarmKit) and makes the key specific to gossip.
 fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
     let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab gossip 2").extract(secret);
     let (mut id, mut key) = ([0; KEY_ID], [0; 32]);
@@ -58,9 +58,10 @@ fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
     Some((id, LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key).ok()?)))
 }
 
-/// The keys that managers hand out for this purpose, all of which open. The first one seals: the second newest, or the only one. The
-/// newest is not used before every node has it, which is so at the next rotation (`swarm-manager/src/manager/keys.rs`, and
-/// swarmkit's agents).
+/// Returns the keys of a subsystem, with the encryption key first. All of them are valid for decryption.
+///
+/// The encryption key is the second newest, or the only one. As in SwarmKit's agents, the newest key isn't used until
+/// the next rotation, when every node has it (see `swarm-manager/src/manager/keys.rs`).
 pub(crate) fn in_use(keys: &[EncryptionKey], subsystem: &str) -> Vec<SecretBytes> {
     let mut keys: Vec<&EncryptionKey> =
         keys.iter().filter(|key| key.subsystem == subsystem && !key.key.0.is_empty()).collect();
@@ -73,7 +74,7 @@ pub(crate) fn in_use(keys: &[EncryptionKey], subsystem: &str) -> Vec<SecretBytes
 }
 
 impl Keyring {
-    /// See [`in_use`].
+    /// Builds a keyring from the gossip keys. See [`in_use`].
     pub(super) fn new(keys: &[EncryptionKey]) -> Self {
         let derived: Vec<(KeyId, LessSafeKey)> =
             in_use(keys, SUBSYSTEM).iter().filter_map(|key| derive(&key.0)).collect();
@@ -81,12 +82,12 @@ impl Keyring {
         Self { seals, keys: derived.into_iter().collect() }
     }
 
-    /// Whether anything can be sent.
+    /// Returns whether there is a key to encrypt with.
     pub(super) fn can_seal(&self) -> bool {
         self.seals.is_some()
     }
 
-    /// `None` without a key.
+    /// Encrypts a payload. Returns `None` if there is no key.
     pub(super) fn seal(&self, random: &SystemRandom, way: Way, payload: &[u8]) -> Option<Vec<u8>> {
         let id = self.seals?;
         let key = self.keys.get(&id)?;
@@ -105,7 +106,7 @@ impl Keyring {
         Some(sealed)
     }
 
-    /// `None`: not sealed with a key of this ring, or damaged.
+    /// Decrypts a payload. Returns `None` if it is corrupt or its key isn't in this keyring.
     pub(super) fn open(&self, way: Way, mut sealed: Vec<u8>) -> Option<Vec<u8>> {
         let (head, _) = sealed.split_at_checked(HEAD)?;
         let (&VERSION, rest) = head.split_first()? else { return None };
@@ -119,7 +120,7 @@ impl Keyring {
     }
 }
 
-/// The additional data that is authenticated with the payload.
+/// Returns the associated data that is authenticated with the payload.
 fn aad(way: Way, head: &[u8]) -> Vec<u8> {
     [&[way as u8], head].concat()
 }

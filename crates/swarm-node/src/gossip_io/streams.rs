@@ -1,4 +1,5 @@
-//! Payloads too long for a packet: one TCP connection each, a length of four bytes and the sealed payload.
+//! Transfers payloads that are too large for a datagram. Each uses its own TCP connection, which carries a 4-byte
+//! length and the encrypted payload.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -14,20 +15,20 @@ use tokio::time::timeout;
 
 use super::sealing::OVERHEAD;
 
-/// The most connections at once, in each direction.
+/// The maximum number of concurrent connections in each direction.
 const CONNECTIONS: usize = 32;
-/// The most connections to one node at once; gossip sends again what found no room.
+/// The maximum number of concurrent connections to one node. Gossip retransmits payloads dropped at this limit.
 const CONNECTIONS_TO_ONE: usize = 2;
-/// Connecting may take so long.
+/// The timeout for connecting.
 const CONNECT: Duration = Duration::from_secs(3);
-/// A whole payload may take so long.
+/// The timeout for transferring a whole payload.
 const TRANSFER: Duration = Duration::from_secs(20);
-/// A claimed length costs memory only as bytes arrive.
+/// Payloads are read in chunks of this size, so that a declared length uses no memory until the bytes arrive.
 const CHUNK: u64 = 64 << 10;
-/// After accepting failed (out of descriptors), so long until the next try.
+/// The delay after a failed `accept`, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Takes connections and hands on what arrived, still sealed, until nobody takes it any more.
+/// Accepts connections and sends their payloads, still encrypted, to `arrived` until it is closed.
 pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketAddr, Vec<u8>)>) {
     let room = Arc::new(Semaphore::new(CONNECTIONS));
     loop {
@@ -38,12 +39,12 @@ pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketA
         let (stream, from) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::debug!(%error, "cannot take a connection of gossip");
+                tracing::debug!(%error, "failed to accept a gossip connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
         };
-        // Connections above the limit are closed at once; the sender tries again later.
+        // Close connections over the limit immediately. The sender retries later.
         let Ok(permit) = Arc::clone(&room).try_acquire_owned() else { continue };
         let arrived = arrived.clone();
         tokio::spawn(async move {
@@ -53,8 +54,8 @@ pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketA
             };
             match received {
                 Ok(Ok(sealed)) => drop(arrived.send((from, sealed)).await),
-                Ok(Err(error)) => tracing::debug!(%from, %error, "a stream of gossip broke"),
-                Err(_) => tracing::debug!(%from, "a stream of gossip took too long"),
+                Ok(Err(error)) => tracing::debug!(%from, %error, "failed to read a gossip stream"),
+                Err(_) => tracing::debug!(%from, "a gossip stream timed out"),
             }
             drop(permit);
         });
@@ -65,7 +66,7 @@ async fn receive(mut stream: TcpStream) -> io::Result<Vec<u8>> {
     let length = stream.read_u32().await?;
     let length = usize::try_from(length).unwrap_or(usize::MAX);
     if !(OVERHEAD..=MAX_STREAM + OVERHEAD).contains(&length) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("{length} bytes announced")));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, format!("invalid payload length: {length} bytes")));
     }
     let mut sealed = Vec::new();
     while sealed.len() < length {
@@ -77,7 +78,7 @@ async fn receive(mut stream: TcpStream) -> io::Result<Vec<u8>> {
     Ok(sealed)
 }
 
-/// Sends payloads, each by a connection of its own.
+/// Sends each payload over its own connection.
 #[derive(Debug, Clone)]
 pub(super) struct Streams {
     from: std::net::IpAddr,
@@ -85,12 +86,13 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Connections come from this address, unless it is the unspecified one.
+    /// Creates a sender whose connections use the source address `from`, unless it is the unspecified address.
     pub(super) fn new(from: std::net::IpAddr) -> Self {
         Self { from, busy: Arc::default() }
     }
 
-    /// Begins to send. What finds no room or no answer is dropped: gossip sends it again.
+    /// Sends a payload in the background. It is dropped if a connection limit is reached or the peer doesn't respond,
+    /// and gossip retransmits it.
     pub(super) fn send(&self, to: SocketAddr, sealed: Vec<u8>) {
         {
             let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
@@ -106,7 +108,7 @@ impl Streams {
                 timeout(TRANSFER, transfer(&mut stream, &sealed)).await?
             };
             if let Err::<(), io::Error>(error) = sent.await {
-                tracing::debug!(%to, %error, "cannot send a stream of gossip");
+                tracing::debug!(%to, %error, "failed to send a gossip stream");
             }
             let mut busy = this.busy.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(n) = busy.get_mut(&to) {
@@ -131,6 +133,6 @@ async fn transfer(stream: &mut TcpStream, sealed: &[u8]) -> io::Result<()> {
     stream.write_u32(length).await?;
     stream.write_all(sealed).await?;
     stream.shutdown().await?;
-    // The other side closes when it has it all.
+    // The peer closes the connection once it has the whole payload.
     stream.read(&mut [0]).await.map(|_| ())
 }

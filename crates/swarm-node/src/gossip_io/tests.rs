@@ -1,4 +1,4 @@
-//! Several nodes' gossip on 127.0.0.1.
+//! Tests of gossip between several nodes on 127.0.0.1.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -10,7 +10,7 @@ use super::*;
 
 const NETWORK: NetworkId = NetworkId::from_bits(7);
 const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
-/// Far beyond what anything here should take, for a busy machine.
+/// A generous timeout, to allow for a busy machine.
 const LIMIT: Duration = Duration::from_secs(30);
 
 fn key(byte: u8, lamport_time: u64) -> EncryptionKey {
@@ -34,7 +34,7 @@ fn record(id: &str) -> EndpointRecord {
     }
 }
 
-/// A handle, and what its events add up to.
+/// A gossip handle and the state accumulated from its events.
 struct Node {
     handle: GossipHandle,
     events: mpsc::UnboundedReceiver<Event>,
@@ -63,21 +63,25 @@ impl Node {
         }
     }
 
-    /// Takes events until `done`.
+    /// Processes events until `done` returns `true`.
     async fn until(&mut self, what: &str, done: impl Fn(&Self) -> bool) {
         let all = async {
             while !done(self) {
-                let event = self.events.recv().await.expect("gossip goes on");
+                let event = self.events.recv().await.expect("gossip is still running");
                 self.take(event);
             }
         };
         if tokio::time::timeout(LIMIT, all).await.is_err() {
-            panic!("not within {LIMIT:?}: {what}: {} peers, {} records", self.peers.len(), self.records.len());
+            panic!(
+                "timed out after {LIMIT:?} waiting until {what}: {} peers, {} records",
+                self.peers.len(),
+                self.records.len()
+            );
         }
     }
 }
 
-/// Nodes that have found each other.
+/// Starts `count` nodes and waits until they have discovered each other.
 async fn cluster(count: u128, keys: &[EncryptionKey]) -> Vec<Node> {
     let mut nodes = Vec::new();
     for n in 0..count {
@@ -123,7 +127,7 @@ async fn what_has_settled_is_known_everywhere() {
         }
         assert_eq!(node.records.len(), 1);
     }
-    // Where the others cannot be told, the limit ends the waiting.
+    // If the peers are unreachable, the wait ends at the limit.
     let silent: Vec<GossipHandle> = nodes.drain(1..).map(|node| node.handle).collect();
     drop(silent);
     nodes[0].handle.withdraw(NETWORK, "a".into());
@@ -146,12 +150,12 @@ async fn a_node_with_a_wrong_key_is_not_heard() {
         }
     };
     tokio::time::timeout(LIMIT, heard).await.unwrap();
-    // The others' own talk goes on.
+    // Gossip between the other nodes is unaffected.
     nodes[1].handle.publish(record("good"));
-    nodes[0].until("the honest are heard", |node| node.records.len() == 1).await;
+    nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;
     assert_eq!((nodes[0].peers.len(), stranger.peers.len()), (1, 0));
     assert!(stranger.events.try_recv().is_err());
-    // With the right key it is one of them.
+    // With the right key, the node can join.
     stranger.handle.keys(vec![key(1, 1)]);
     stranger.until("it joins", |node| node.peers.len() == 2 && node.records.len() == 1).await;
 }
@@ -165,7 +169,7 @@ async fn without_keys_nothing_is_sent_and_with_keys_it_begins() {
     let listener = UdpSocket::bind((LOCALHOST, 0)).await.unwrap();
     late.handle.seeds(vec![nodes[0].handle.addr(), listener.local_addr().unwrap()]);
     nodes[1].handle.publish(record("b"));
-    nodes[0].until("the others are heard", |node| node.records.len() == 1).await;
+    nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;
     let silence = tokio::time::timeout(Duration::from_millis(1500), listener.recv(&mut [0; 2000])).await;
     assert!(silence.is_err(), "something was sent without a key");
     late.handle.keys(vec![key(1, 1)]);
@@ -181,7 +185,7 @@ async fn keys_rotate_without_interruption() {
     };
     let mut nodes = cluster(3, &ring(3)).await;
     for newest in 4..8 {
-        // The nodes hear of new keys one after the other, and talk meanwhile.
+        // The nodes receive the new keys one at a time and keep gossiping in between.
         for (n, node) in nodes.iter().enumerate() {
             node.handle.keys(ring(newest));
             node.handle.publish(record(&format!("{newest}-{n}")));
@@ -205,7 +209,7 @@ async fn a_node_that_leaves_is_gone_at_once_and_its_port_is_free() {
     for node in &mut nodes {
         node.until("it is gone", |node| node.peers.len() == 1 && node.records.is_empty()).await;
     }
-    // The handles that are left do nothing, and do not hang.
+    // Calls on the remaining handles do nothing and don't hang.
     clone.publish(record("b"));
     clone.settled(NETWORK, "b".into(), LIMIT).await;
     clone.leave().await;
@@ -235,7 +239,7 @@ async fn noise_on_the_ports_disturbs_nobody() {
         noise.send_to(&vec![1; length], addr).await.unwrap();
     }
     let mut held = Vec::new();
-    // Connections that say too much, too little, or nothing; more than there is room for.
+    // Open more connections than the limit allows, with oversized, invalid, truncated and empty payloads.
     for (prefix, body) in [(u32::MAX, 10), (100, 100), (100, 10), (0, 0)] {
         for _ in 0..20 {
             let mut stream = tokio::net::TcpStream::connect(addr).await.unwrap();
@@ -244,13 +248,13 @@ async fn noise_on_the_ports_disturbs_nobody() {
             held.push(stream);
         }
     }
-    // By packets gossip goes on beside that, and by streams once the others have gone.
+    // Datagrams keep working meanwhile, and streams work again once those connections are closed.
     nodes[1].handle.publish(record("a"));
-    nodes[0].until("packets are heard", |node| node.records.len() == 1).await;
+    nodes[0].until("a datagram arrives", |node| node.records.len() == 1).await;
     drop(held);
     let mut large = record("large");
     large.aliases = (0..100).map(|n| format!("{n}-{}", "x".repeat(100))).collect();
     nodes[1].handle.publish(large);
-    nodes[0].until("streams are heard", |node| node.records.len() == 2).await;
+    nodes[0].until("a stream arrives", |node| node.records.len() == 2).await;
     assert_eq!(nodes[0].downs, 0);
 }

@@ -1,4 +1,4 @@
-//! A task's networks as the data plane wants them. Pure.
+//! Converts a task's network attachments to the form that the data plane uses. This module does no I/O.
 
 use std::sync::Arc;
 
@@ -6,16 +6,16 @@ use swarm_types::{EndpointMode, Network, PublishMode, ServiceBinding, SwarmAttac
 
 use super::plan::is_overlay;
 
-/// A task's networks on its node.
+/// The networks that a task is attached to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TaskNetworks {
-    /// Overlays, in the order of the container's interfaces.
+    /// The overlay networks, in the order of the container's interfaces.
     pub swarm: Vec<SwarmAttachment>,
-    /// A network of the node itself that the service asked for: `host` or `bridge`.
+    /// The node-local network that the service requested, if any: `host` or `bridge`.
     pub local: Option<String>,
 }
 
-/// The networks of a task. `networks`: those that the managers sent with it.
+/// Resolves a task's attachments against the `networks` that the managers sent with it.
 pub fn task_networks(task: &Task, networks: &[Arc<Network>]) -> Result<TaskNetworks, String> {
     let mut found = TaskNetworks::default();
     for attachment in &task.networks {
@@ -39,7 +39,7 @@ pub fn task_networks(task: &Task, networks: &[Arc<Network>]) -> Result<TaskNetwo
     Ok(found)
 }
 
-/// The task's service as it is known on one of its networks; `None` for a container that was attached by hand.
+/// Returns the service binding of a task on one network, or `None` for a standalone container.
 fn binding(task: &Task, network: &Network, aliases: &[String]) -> Option<ServiceBinding> {
     let id = task.service_id?;
     let endpoint = task.endpoint.as_deref();

@@ -1,4 +1,4 @@
-//! What the managers told a node of its networks, and the file that keeps it.
+//! The network configuration that a node receives from the managers, and the file that persists it.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -10,38 +10,38 @@ use swarm_types::{EncryptionKey, Network, NetworkAttachment, NetworkId, NodeId};
 
 use crate::storage::{CheckedFile, StorageError};
 
-/// All that a node needs to take part in the swarm's networks.
+/// Everything that a node needs to participate in the swarm's networks.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NetworkFacts {
-    /// This node.
+    /// This node's ID.
     pub node: NodeId,
-    /// Its host name.
+    /// The node's hostname.
     pub name: String,
-    /// Its address for other nodes.
+    /// The node's advertise address.
     pub address: IpAddr,
-    /// The address that VXLAN packets go to and come from.
+    /// The node's address for VXLAN traffic.
     pub data_path: IpAddr,
-    /// Their UDP port, 4789 unless the swarm was made with another.
+    /// The UDP port for VXLAN traffic. The default is 4789.
     pub data_path_port: u16,
-    /// The addresses of managers, to find the other nodes by.
+    /// The managers' addresses, which serve as gossip seeds.
     pub managers: Vec<IpAddr>,
-    /// The keys of gossip's packets.
+    /// The network encryption keys.
     pub keys: Vec<EncryptionKey>,
-    /// The networks that this node has to do with.
+    /// The networks that this node participates in.
     pub networks: Vec<Arc<Network>>,
-    /// This node's own addresses on them: where its load balancer is.
+    /// This node's load balancer addresses on each network.
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
 }
 
 impl NetworkFacts {
-    /// Whether these are of another life of the node than `other`: nothing of it is of use then.
+    /// Returns whether the node's ID, addresses or data path port differ, which invalidates all existing network state.
     pub(super) fn is_another_life(&self, other: &Self) -> bool {
         let identity = |facts: &Self| (facts.node, facts.address, facts.data_path, facts.data_path_port);
         identity(self) != identity(other)
     }
 }
 
-/// The file of the facts; holds keys, so only its owner may read it.
+/// The file that stores the facts. It contains keys, so only its owner may read it.
 pub(super) struct FactsFile(CheckedFile);
 
 impl FactsFile {
@@ -49,17 +49,18 @@ impl FactsFile {
         Self(CheckedFile::new(dir.join("swarm-networks")))
     }
 
-    /// What was kept. Unreadable facts are as good as none: the managers repeat them in the next session.
+    /// Reads the stored facts. An unreadable file counts as missing, because the managers send the facts again in the
+    /// next session.
     pub fn read(&self) -> Option<NetworkFacts> {
         let bytes = match self.0.read() {
             Ok((bytes, _)) => bytes?,
             Err(error) => {
-                tracing::warn!("the networks of before the restart are unknown: {error}");
+                tracing::warn!("failed to read the saved network configuration: {error}");
                 return None;
             }
         };
         rmp_serde::from_slice(&bytes)
-            .inspect_err(|error| tracing::warn!("the networks of before the restart are unknown: {error}"))
+            .inspect_err(|error| tracing::warn!("failed to decode the saved network configuration: {error}"))
             .ok()
     }
 
@@ -67,7 +68,7 @@ impl FactsFile {
         match rmp_serde::to_vec_named(facts) {
             Ok(bytes) => self.0.write(&bytes),
             Err(error) => {
-                tracing::error!("networks cannot be written: {error}");
+                tracing::error!("failed to encode the network configuration: {error}");
                 Ok(())
             }
         }

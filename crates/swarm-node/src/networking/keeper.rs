@@ -1,8 +1,8 @@
-//! The one owner of a node's overlay networks: takes commands and gossip in, and makes the data plane follow.
+//! The task that owns a node's overlay networks and reconciles the data plane with commands and gossip.
 //!
-//! What is wished for a network is always derived anew from facts, records and local endpoints, and given to the data
-//! plane as a whole, which changes what differs. So nothing depends on the order in which news came, and a failure is
-//! mended by trying again.
+//! A network's desired state is always recomputed from the managers' facts, the gossip records and the local endpoints.
+//! The data plane receives all of it and applies the difference. The order of updates therefore doesn't matter, and a
+//! retry repairs any failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,32 +23,31 @@ use super::facts::{FactsFile, NetworkFacts};
 use super::{Folders, Gateway, plan};
 use crate::gossip_io::{GossipHandle, in_use};
 
-/// The port that nodes gossip on; Docker's.
+/// The gossip port, as in Docker.
 const GOSSIP_PORT: u16 = 7946;
 
-/// What managers call the keys that encrypted networks are sealed with.
+/// The subsystem name of the keys for encrypted networks.
 const ENCRYPTION: &str = "networking:ipsec";
 
-/// The pause before a failed change is tried again.
+/// The delay before a failed change is retried.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// After a restart the data plane is left as it was found for so long: until the other nodes have repeated what they have,
-/// the records here are incomplete, and acting on them would cut connections that work.
+/// How long the data plane is left untouched after a restart. The records are incomplete until the other nodes have
+/// resent theirs, and reconciling earlier would break working connections.
 const HOLD: Duration = Duration::from_secs(2);
 
-/// So often the kernel is compared with what it should have, also when nothing is known to have changed: somebody may have
-/// removed a link or a rule by hand.
+/// The interval between full reconciliations, which restore links or rules that were removed by hand.
 const AUDIT: Duration = Duration::from_secs(30);
 
-/// How long a task that stops waits at most for the other nodes to know; Docker waits as long in any case. They are told
-/// within milliseconds, unless one is busy or dead.
+/// The longest that a stopping task waits for the other nodes to acknowledge it. Docker always waits this long. It
+/// usually takes milliseconds, unless a node is busy or dead.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// And then so long for the kernels to follow, this node's own too: a connection that is still handed on to the task must
-/// find it at work.
+/// The additional time for all nodes, including this one, to update their kernels. The task must keep serving while
+/// connections can still be routed to it.
 const FOLLOW: Duration = Duration::from_millis(500);
 
-/// What the keeper is asked to do.
+/// A request to the reconciler.
 pub(super) enum Command {
     Facts(Option<Box<NetworkFacts>>),
     Join(Box<JoiningContainer>, oneshot::Sender<Result<(), String>>),
@@ -58,7 +57,7 @@ pub(super) enum Command {
     Known(oneshot::Sender<Vec<Arc<Network>>>),
 }
 
-/// See the module.
+/// Reconciles the data plane with the desired state of the node's networks.
 pub(super) struct Keeper {
     folders: Folders,
     file: FactsFile,
@@ -71,18 +70,18 @@ pub(super) struct Keeper {
     records: BTreeMap<NodeId, BTreeMap<(NetworkId, String), EndpointRecord>>,
     peers: BTreeMap<NodeId, NetworkPeer>,
     local: BTreeMap<String, JoiningContainer>,
-    /// Networks whose data plane is to be looked at.
+    /// The networks that need to be reconciled.
     dirty: BTreeSet<NetworkId>,
-    /// Networks that this node has a namespace for.
+    /// The networks that have a namespace on this node.
     present: BTreeSet<NetworkId>,
-    /// The last hand-over that the gateway took; `None` when it is not known whether it still holds.
+    /// The ingress rules that the gateway last applied. `None` if they may no longer be in place.
     handed_over: Option<Option<IngressRules>>,
-    /// Answers that are due once the data plane is up to date.
+    /// Replies to send once the data plane is up to date.
     waiting: Vec<oneshot::Sender<Result<(), String>>>,
     retry: bool,
-    /// Since when the data plane may be changed.
+    /// The time before which the data plane must not be reconciled.
     hold_until: Option<tokio::time::Instant>,
-    /// Whether to look for namespaces that are left over.
+    /// Whether to check for leftover namespaces.
     sweep: bool,
 }
 
@@ -129,7 +128,7 @@ impl Keeper {
                 () = tokio::time::sleep(RETRY), if self.retry => {}
                 _ = audit.tick() => self.audit(),
             }
-            // All pending commands are read first, so that a burst of them costs one pass over the data plane.
+            // Drain all pending commands and events first, so that a burst needs only one pass over the data plane.
             loop {
                 if let Ok(command) = inbox.try_recv() {
                     self.command(command).await;
@@ -143,16 +142,17 @@ impl Keeper {
         }
     }
 
-    /// Has the whole data plane looked at, the hand-over included.
+    /// Schedules a reconciliation of the whole data plane, including the ingress rules.
     fn audit(&mut self) {
         self.dirty.extend(self.present.iter().copied());
         self.handed_over = self.handed_over.take().filter(Option::is_none);
         self.sweep = true;
     }
 
-    /// Removes namespaces of networks that this node has no part in: a daemon that dies after it was told that a network is
-    /// gone, and before it has removed it, leaves one behind that the next one is never told of. At the first audit, the
-    /// containers that run have long been found again.
+    /// Removes the namespaces of networks that this node no longer participates in.
+    ///
+    /// A daemon that crashes before it removes a deleted network leaves such a namespace behind. This first runs at the
+    /// first audit, when running containers have long since been recovered.
     async fn sweep(&mut self) -> Result<(), overlay_network::NetError> {
         let (Some(facts), Some(driver)) = (&self.facts, &mut self.driver) else { return Ok(()) };
         let known = facts.networks.iter().map(|network| network.id);
@@ -166,7 +166,7 @@ impl Keeper {
             Command::Facts(Some(facts)) => self.learn(facts).await,
             Command::Facts(None) => self.quit().await,
             Command::Join(joining, reply) => match self.join(*joining).await {
-                // Told once the data plane has followed: the container finds everything working.
+                // Reply after reconciling, so that the container starts with a working network.
                 Ok(()) => self.waiting.push(reply),
                 Err(error) => drop(reply.send(Err(error))),
             },
@@ -196,7 +196,7 @@ impl Keeper {
         self.enter(facts).await;
     }
 
-    /// Takes facts on, the first ones or others.
+    /// Applies initial or updated facts.
     async fn enter(&mut self, facts: Box<NetworkFacts>) {
         if self.driver.is_none() {
             let config = OverlayConfig {
@@ -207,7 +207,7 @@ impl Keeper {
             };
             match OverlayDriver::open(config).await {
                 Ok(driver) => self.driver = Some(driver),
-                Err(error) => warn!("this node can take part in no overlay network: {error}"),
+                Err(error) => warn!("overlay networks are unavailable on this node: {error}"),
             }
         }
         if let Some(driver) = &mut self.driver {
@@ -269,13 +269,13 @@ impl Keeper {
                 (self.gossip, self.events) = (Some(gossip), Some(events));
             }
             Err(error) => {
-                warn!("cannot listen on port {GOSSIP_PORT} for the other nodes' endpoints: {error}; trying again");
+                warn!("failed to listen on gossip port {GOSSIP_PORT}: {error}; retrying");
                 self.retry = true;
             }
         }
     }
 
-    /// The node has left the swarm.
+    /// Tears down all networks after the node has left the swarm.
     async fn quit(&mut self) {
         for (container, _) in std::mem::take(&mut self.local) {
             self.dns.stop(&container);
@@ -296,7 +296,7 @@ impl Keeper {
         if let Some(mut driver) = self.driver.take()
             && let Err(error) = driver.retain(&BTreeSet::new()).await
         {
-            warn!("taking the overlay networks down: {error}");
+            warn!("failed to remove the overlay networks: {error}");
         }
         if let Err(error) = self.file.remove() {
             warn!("{error}");
@@ -306,13 +306,13 @@ impl Keeper {
     fn heard(&mut self, event: Event) {
         match event {
             Event::Up(peer) => {
-                info!("node {} ({}) takes part in the networks", peer.name, peer.id);
+                info!("node {} ({}) joined the gossip cluster", peer.name, peer.id);
                 self.dirty.extend(self.records.get(&peer.id).into_iter().flatten().map(|((network, _), _)| *network));
                 self.peers.insert(peer.id, peer);
             }
             Event::Down(node) => {
                 if let Some(peer) = self.peers.remove(&node) {
-                    info!("node {} ({node}) takes no part in the networks any more", peer.name);
+                    info!("node {} ({node}) left the gossip cluster", peer.name);
                 }
                 let gone = self.records.remove(&node);
                 self.dirty.extend(gone.into_iter().flatten().map(|((network, _), _)| network));
@@ -341,7 +341,7 @@ impl Keeper {
             }
             on.insert(attachment.network);
         }
-        // also where it got only half-way: `leave` takes back what is noted here, and nothing else
+        // Record a partial join too, because `leave` only undoes what is recorded here.
         joining.attachments.retain(|(attachment, _)| on.contains(&attachment.network));
         if joined.is_ok() || !joining.attachments.is_empty() {
             self.local.insert(joining.container.clone(), joining);
@@ -349,7 +349,7 @@ impl Keeper {
         joined
     }
 
-    /// Plugs a container into one network, and tells the other nodes.
+    /// Attaches a container to one network and announces the endpoint to the other nodes.
     async fn attach(
         &mut self,
         joining: &JoiningContainer,
@@ -362,7 +362,8 @@ impl Keeper {
         let named = |error: String| format!("network {}: {error}", attachment.name);
         self.ensure(id).await.map_err(named)?;
         let hosts: Vec<_> = attachment.addresses.iter().map(|cidr| cidr.address).collect();
-        let mac = plan::mac(&hosts).ok_or_else(|| named("no IPv4 address was given to the container".to_owned()))?;
+        let mac =
+            plan::mac(&hosts).ok_or_else(|| named("the container was not assigned an IPv4 address".to_owned()))?;
         let port = OverlayPort {
             endpoint: joining.container.clone(),
             pid: joining.pid,
@@ -371,7 +372,7 @@ impl Keeper {
             mac,
         };
         let Some(driver) = &mut self.driver else {
-            return Err(named("there are no overlay networks on this machine: see `swarmlab doctor`".to_owned()));
+            return Err(named("overlay networks are unavailable on this machine; run `swarmlab doctor`".to_owned()));
         };
         driver.attach(&id.to_string(), &port).await.map_err(|error| named(error.to_string()))?;
         self.dirty.insert(id);
@@ -391,7 +392,8 @@ impl Keeper {
             self.dirty.insert(record.network);
             publish(&self.gossip, &mut self.records, facts.node, record);
         }
-        // Only a task that stops has to wait for the others; one that starts is of use where it is known already.
+        // Only a stopping task has to wait for the other nodes. A starting task can serve whichever nodes already know
+        // about it.
         if let Some(gossip) = self.gossip.clone().filter(|_| !serving && !told.is_empty()) {
             tokio::spawn(async move {
                 for (network, id) in told {
@@ -417,7 +419,7 @@ impl Keeper {
             if let Some(driver) = &mut self.driver
                 && let Err(error) = driver.detach(&id.to_string(), container).await
             {
-                warn!(%container, network = %attachment.name, "taking it from its network: {error}");
+                warn!(%container, network = %attachment.name, "failed to detach the container from the network: {error}");
             }
             if let Some(facts) = &self.facts {
                 withdraw(&self.gossip, &mut self.records, facts.node, id, container);
@@ -426,7 +428,7 @@ impl Keeper {
         }
     }
 
-    /// Makes the data plane follow, for all that changed.
+    /// Reconciles all dirty networks.
     async fn settle(&mut self) {
         self.retry = self.gossip.is_none() && self.facts.is_some();
         if self.retry
@@ -440,7 +442,7 @@ impl Keeper {
         let dirty = if holds { BTreeSet::new() } else { std::mem::take(&mut self.dirty) };
         for id in dirty {
             if let Err(error) = self.follow(id).await {
-                warn!(network = %id, "its data plane does not follow: {error}; trying again");
+                warn!(network = %id, "failed to update the network's data plane: {error}; retrying");
                 self.dirty.insert(id);
                 self.retry = true;
             }
@@ -449,14 +451,14 @@ impl Keeper {
             && std::mem::take(&mut self.sweep)
             && let Err(error) = self.sweep().await
         {
-            warn!("removing what is left of former networks: {error}");
+            warn!("failed to remove leftover network namespaces: {error}");
         }
         for reply in self.waiting.drain(..) {
             let _ = reply.send(Ok(()));
         }
     }
 
-    /// One network: its namespace, peers, services and names, or its removal.
+    /// Reconciles one network's namespace, peers, services and DNS names, or removes the network.
     async fn follow(&mut self, id: NetworkId) -> Result<(), String> {
         let key = id.to_string();
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
@@ -474,8 +476,9 @@ impl Keeper {
         }
         let view = self.view(id);
         if network.spec.ingress && !self.present.contains(&id) && plan::published(&view).is_empty() {
-            // Nobody needs it yet. Making and removing a namespace with a bridge holds up the networking of the whole machine, and
-            // most nodes of a lab live without; docker_gwbridge is there from the beginning, as genuine Docker's is.
+            // Defer the ingress namespace until a port is published. Creating or removing a namespace with a bridge
+            // stalls networking on the whole machine, and most lab nodes never need one. `docker_gwbridge` is still
+            // created up front, as in Docker Engine.
             self.gateway.ingress_link().await?;
             self.hand_over(None).await;
             return Ok(());
@@ -505,7 +508,7 @@ impl Keeper {
         match self.gateway.hand_over(rules.clone()).await {
             Ok(()) => self.handed_over = Some(rules),
             Err(error) => {
-                warn!("published ports do not reach the ingress network: {error}; trying again");
+                warn!("failed to route published ports to the ingress network: {error}; retrying");
                 self.dirty.extend(self.present.iter().copied());
                 self.retry = true;
             }
@@ -513,11 +516,11 @@ impl Keeper {
     }
 
     async fn ensure(&mut self, id: NetworkId) -> Result<(), String> {
-        let network = self.network(id).ok_or("the managers have not told this node of it")?;
+        let network = self.network(id).ok_or("this node has not received the network from the managers")?;
         let attachment = self.facts.as_ref().and_then(|facts| facts.attachments.get(&id));
         let overlay = plan::overlay(&network, attachment).map_err(|error| error.to_string())?;
         let driver =
-            self.driver.as_mut().ok_or("there are no overlay networks on this machine: see `swarmlab doctor`")?;
+            self.driver.as_mut().ok_or("overlay networks are unavailable on this machine; run `swarmlab doctor`")?;
         driver.ensure(&overlay).await.map_err(|error| error.to_string())?;
         self.present.insert(id);
         Ok(())
@@ -549,7 +552,7 @@ impl Keeper {
     }
 }
 
-/// The next event, or never while there is no gossip.
+/// Waits for the next gossip event. Never completes if gossip isn't running.
 async fn next(events: &mut Option<mpsc::UnboundedReceiver<Event>>) -> Option<Event> {
     match events {
         Some(events) => events.recv().await,

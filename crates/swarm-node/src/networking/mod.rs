@@ -1,10 +1,10 @@
-//! The swarm's networks on this node: joins what the managers decided (addresses, subnets), what the other nodes say
-//! (gossip) and the data plane (overlays, load balancing, names) for the containers that run here.
+//! The swarm's networks on this node. This module combines the managers' allocations (addresses and subnets) with
+//! gossip from the other nodes to configure overlays, load balancing and DNS for local containers.
 //!
-//! One task, the [`keeper`], owns all of it and takes commands in order; [`Networking`] is the handle. `facts` is what
-//! the managers said, kept on disk so that a restarted node has its networks also while no manager answers; `plan`
-//! translates between the swarm's types and the data plane's. Local networks (`bridge`, docker_gwbridge) are the
-//! container engine's; what this module needs of them is the [`Gateway`].
+//! One task (`reconciler`) owns all the state and handles commands in order. [`Networking`] is its handle. `facts`
+//! persists the managers' allocations, so that a restarted node has its networks even if no manager is reachable.
+//! `plan` converts swarm types to data plane types. Local networks (`bridge`, `docker_gwbridge`) belong to the
+//! container engine, and this module accesses them through [`Gateway`].
 
 mod attachments;
 mod facts;
@@ -29,77 +29,81 @@ pub use attachments::{TaskNetworks, task_networks};
 pub use facts::NetworkFacts;
 use keeper::{Command, Keeper};
 
-/// What the swarm's networks need of the node's local ones.
+/// The operations that swarm networks need from the node's local networks.
 pub trait Gateway: Send + Sync + 'static {
-    /// The cable from the ingress network's namespace to docker_gwbridge, which is made on demand.
+    /// Returns the veth link between the ingress namespace and `docker_gwbridge`, creating the bridge on demand.
     fn ingress_link(&self) -> GatewayFuture<'_, IngressLink>;
 
-    /// The node has left the swarm, and with it the ingress network.
+    /// Releases the ingress link after the node has left the swarm.
     fn release_ingress(&self);
 
-    /// Redirects the node's published ports to the ingress network; `None`: none.
+    /// Redirects the node's published ports to the ingress network. `None` removes all redirects.
     fn hand_over(&self, rules: Option<IngressRules>) -> GatewayFuture<'_, ()>;
 }
 
-/// A future of a gateway; the error is for people.
+/// The future returned by [`Gateway`] methods. The error is a human-readable message.
 pub type GatewayFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
 
-/// The handle on a node's networks. Clones share them.
+/// A handle to a node's swarm networks. Clones share the same networks.
 #[derive(Clone)]
 pub struct Networking {
     commands: mpsc::UnboundedSender<Command>,
 }
 
-/// Where the node's networks keep what they need.
+/// The paths that the node's networks use.
 #[derive(Debug, Clone)]
 pub struct Folders {
-    /// For the facts.
+    /// The directory that stores the network configuration.
     pub state_dir: PathBuf,
-    /// Where network namespaces are pinned.
+    /// The directory in which network namespaces are pinned.
     pub netns_dir: PathBuf,
-    /// The user namespace that they are to belong to, by its file; without it the daemon's own.
+    /// The path of the user namespace that should own the network namespaces. Defaults to the daemon's.
     pub users: Option<PathBuf>,
 }
 
 impl Networking {
-    /// Starts the keeper. Networks that the node had before its restart are there again at once. `dns`: the name servers of the
-    /// node's containers, which the keeper tells what names mean on the swarm's networks.
-    /// Must be called within a tokio runtime.
+    /// Starts the reconciler and restores the networks that the node had before a restart.
+    ///
+    /// The reconciler publishes swarm DNS records to `dns`, the DNS servers of the node's containers. This must be
+    /// called within a Tokio runtime.
     pub fn start(folders: Folders, gateway: Arc<dyn Gateway>, dns: DnsServers) -> Self {
         let (commands, inbox) = mpsc::unbounded_channel();
         tokio::spawn(Keeper::new(folders, gateway, dns).run(inbox));
         Self { commands }
     }
 
-    /// Takes the managers' new facts; `None` when the node has left the swarm.
+    /// Applies new facts from the managers. `None` means that the node has left the swarm.
     pub fn facts(&self, facts: Option<NetworkFacts>) {
-        // The keeper ends only with the process.
+        // The reconciler runs until the process exits.
         let _ = self.commands.send(Command::Facts(facts.map(Box::new)));
     }
 
-    /// Plugs a container in. Idempotent: also for one that is found running after a restart.
+    /// Attaches a container to its networks. This is idempotent, so it also works for a container recovered after a
+    /// restart.
     pub async fn join(&self, joining: JoiningContainer) -> Result<(), String> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Join(Box::new(joining), reply));
-        answer.await.unwrap_or_else(|_| Err("the node is ending".to_owned()))
+        answer.await.unwrap_or_else(|_| Err("the node is shutting down".to_owned()))
     }
 
-    /// Whether the container takes connections to its service, in the order of the calls. What is returned ends once that is so;
-    /// with `false`, once all live nodes know, or after a moment.
+    /// Adds a container to its service's load balancer, or removes it. Calls take effect in order.
+    ///
+    /// The future completes once the change is recorded. For a removal, it also waits briefly for all live nodes to
+    /// acknowledge it.
     pub fn serve(&self, container: &str, serving: bool) -> impl Future<Output = ()> + Send + use<> {
         let (done, known) = oneshot::channel();
         let _ = self.commands.send(Command::Serve { container: container.to_owned(), serving, done });
         async move { drop(known.await) }
     }
 
-    /// Takes a container from all its networks; nothing when it is on none.
+    /// Detaches a container from all its networks, if it has any.
     pub async fn leave(&self, container: &str) {
         let (done, left) = oneshot::channel();
         let _ = self.commands.send(Command::Leave { container: container.to_owned(), network: None, done });
         let _ = left.await;
     }
 
-    /// Takes a container from one of its networks.
+    /// Detaches a container from one network.
     pub async fn leave_network(&self, container: &str, network: NetworkId) {
         let (done, left) = oneshot::channel();
         let network = Some(network);
@@ -107,14 +111,14 @@ impl Networking {
         let _ = left.await;
     }
 
-    /// What this node knows of a network; `None` when it knows nothing of it.
+    /// Returns this node's view of a network, or `None` if the network is unknown here.
     pub async fn status(&self, network: NetworkId) -> Option<NetworkStatus> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Status(network, reply));
         answer.await.ok().flatten()
     }
 
-    /// The networks of the swarm that this node was told of.
+    /// Returns the swarm networks that the managers have sent to this node.
     pub async fn known(&self) -> Vec<Arc<Network>> {
         let (reply, answer) = oneshot::channel();
         let _ = self.commands.send(Command::Known(reply));

@@ -1,11 +1,12 @@
-//! From the swarm's types to the data plane's: names. The rest is `network-plan`'s, and goes by the name of this module.
+//! Converts swarm types to data plane types. DNS names are handled here, and the rest is re-exported from
+//! `network-plan`.
 
 use overlay_network::dns::NameEntry;
 use swarm_gossip::view::NetworkView;
 
 pub(crate) use network_plan::wishes::*;
 
-/// The names for the name servers; reverse names are qualified by the network's.
+/// Returns a network's DNS entries. Reverse names are qualified with the network's name.
 pub(super) fn names(view: &NetworkView, network: &str) -> Vec<NameEntry> {
     let entry = |one: &swarm_gossip::view::NameView| NameEntry {
         names: one.names.clone(),

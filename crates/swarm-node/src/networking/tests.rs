@@ -1,4 +1,4 @@
-//! The pure parts: what becomes of the managers' words and the others' records.
+//! Tests of the conversions from manager allocations and gossip records to data plane types.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,7 +57,7 @@ fn the_largest_packet_leaves_room_for_what_is_put_around_it() {
     };
     let underlay = |mtu| ("com.docker.network.driver.mtu", mtu);
     assert_eq!(sizes(&[underlay("1400")]), (1350, false));
-    // whatever the option's value, as with Docker
+    // As in Docker, the option's value is ignored.
     assert_eq!(sizes(&[("encrypted", "")]), (1416, true));
     assert_eq!(sizes(&[("encrypted", "false"), underlay("1450")]), (1364, true));
     assert_eq!(sizes(&[("encrypted", ""), underlay("9")]), (0, true));
@@ -117,7 +117,7 @@ fn a_task_is_known_on_each_network_by_the_virtual_address_of_that_network() {
     let bound = |one: &SwarmAttachment| one.service.clone().unwrap();
     assert_eq!(bound(shop).virtual_ips, ["10.0.1.2".parse::<std::net::IpAddr>().unwrap()]);
     assert_eq!((bound(shop).aliases, bound(shop).ports), (vec!["store".to_owned()], vec![]));
-    assert_eq!(bound(ingress).ports.len(), 1, "ports of the node itself are not the mesh's");
+    assert_eq!(bound(ingress).ports.len(), 1, "host-mode ports bypass the routing mesh");
 }
 
 #[test]

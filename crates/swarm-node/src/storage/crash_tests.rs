@@ -1,4 +1,4 @@
-//! A child process writes and is killed at random moments: what it was told is on disk must be there.
+//! Kills a writing child process at random moments and checks that every acknowledged write survives.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader, Write};
@@ -12,7 +12,7 @@ use swarm_types::IdSource;
 
 const CHILD_DIR: &str = "SWARM_NODE_CRASH_TEST_DIR";
 
-/// Not a test of its own: what the child does. Prints the number of each write once it is acknowledged.
+/// The body of the child process, not a test in itself. It prints the number of each acknowledged write.
 #[test]
 fn child_writes_until_killed() {
     let Some(dir) = std::env::var_os(CHILD_DIR) else { return };
@@ -61,7 +61,7 @@ fn whatever_was_acknowledged_survives_kill_9() {
         let (_, state, repairs) = open(dir.path());
         assert!(repairs.iter().all(|repair| !repair.loss), "{repairs:?}");
         let last = state.entries.last().map_or(0, |last| last.index);
-        assert!(last >= acknowledged, "{acknowledged} was acknowledged, {last} is there");
+        assert!(last >= acknowledged, "{acknowledged} was acknowledged, but the log ends at {last}");
         assert!(state.entries.iter().zip(1..).all(|(found, index)| *found == entry(index)));
     }
     assert!(acknowledged > 0);

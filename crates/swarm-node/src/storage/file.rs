@@ -1,5 +1,6 @@
-//! Files that are replaced as a whole: a line with checksum and length, then the content. Of those that matter most
-//! ([`CheckedFile`]) the previous content stays beside them, for the case that the disk damages the current one.
+//! Files that are replaced atomically. Each has a header line with a checksum and a length, followed by the content.
+//!
+//! For the most important files, [`CheckedFile`] also keeps the previous content in case the current one is corrupted.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -10,26 +11,26 @@ use nix::fcntl::{Flock, FlockArg};
 
 use super::{Repair, StorageError, set_aside};
 
-/// The first word of such a file is this and the number of its format.
+/// The start of the header line, which is followed by the format version.
 const MAGIC: &str = "swarmlab-file-";
 const FORMAT: u32 = 1;
 
-/// Largest content that is read back: identity files have some kilobytes.
+/// The maximum number of bytes read from a file. Identity files are a few kilobytes.
 const MAX_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A small file that survives crashes.
+/// A small, checksummed file that survives crashes.
 #[derive(Debug, Clone)]
 pub struct CheckedFile {
     path: PathBuf,
 }
 
 impl CheckedFile {
-    /// The file at `path`, which may not exist yet. Only its owner may read it.
+    /// Creates a handle for the file at `path`, which doesn't need to exist yet. Only its owner can read the file.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self { path: path.into() }
     }
 
-    /// Replaces the content; on return it is on disk.
+    /// Replaces the content and syncs it to disk.
     pub fn write(&self, content: &[u8]) -> Result<(), StorageError> {
         let io = |action| StorageError::io(action, &self.path);
         let temporary = with_suffix(&self.path, ".new");
@@ -37,15 +38,17 @@ impl CheckedFile {
         if self.path.exists() {
             let previous = with_suffix(&self.path, ".previous");
             match fs::remove_file(&previous) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io("replace backup of")(error)),
-                _ => fs::hard_link(&self.path, &previous).map_err(io("keep backup of"))?,
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(io("replace the backup of")(error));
+                }
+                _ => fs::hard_link(&self.path, &previous).map_err(io("back up"))?,
             }
         }
         fs::rename(&temporary, &self.path).map_err(io("replace"))?;
         sync_dir_of(&self.path)
     }
 
-    /// The content; the previous one if the current one is damaged; `None` if there is no file.
+    /// Returns the content, or `None` if there is no file. Falls back to the previous content if the file is corrupt.
     pub fn read(&self) -> Result<(Option<Vec<u8>>, Vec<Repair>), StorageError> {
         let previous = with_suffix(&self.path, ".previous");
         match self.read_one(&self.path)? {
@@ -53,19 +56,19 @@ impl CheckedFile {
             Err(None) if !previous.exists() => Ok((None, Vec::new())),
             Err(found) => {
                 let reason = found.as_deref().unwrap_or("is missing");
-                // Without the file the next start would find no state at all, and clear away the rest.
+                // Don't move the file aside, or the next start would find no state and delete the other files.
                 let Ok(content) = self.read_one(&previous)? else {
                     let reason = format!(
-                        "{reason}, and there is no usable backup: bring the whole folder back, or leave the swarm"
+                        "{reason}, and there is no usable backup: restore the whole directory, or leave the swarm"
                     );
                     return Err(StorageError::Unusable { path: self.path.clone(), reason });
                 };
                 let aside = match found {
-                    Some(_) => format!(", set aside as {}", set_aside(&self.path)?.display()),
+                    Some(_) => format!(", moved to {}", set_aside(&self.path)?.display()),
                     None => String::new(),
                 };
                 self.write(&content)?;
-                let what = format!("{reason}{aside}; went back to the content before the last change");
+                let what = format!("{reason}{aside}; restored the previous version");
                 Ok((Some(content), vec![Repair { path: self.path.clone(), loss: true, what }]))
             }
         }
@@ -84,7 +87,7 @@ impl CheckedFile {
         sync_dir_of(&self.path)
     }
 
-    /// The inner error says what is wrong with the content; `None`: there is no file.
+    /// Reads and verifies one file. The inner error describes the corruption, or is `None` if the file doesn't exist.
     #[allow(clippy::type_complexity)]
     fn read_one(&self, path: &Path) -> Result<Result<Vec<u8>, Option<String>>, StorageError> {
         let file = match File::open(path) {
@@ -98,7 +101,7 @@ impl CheckedFile {
     }
 }
 
-/// Writes a file with its head line, for its owner's eyes, which the caller then renames into place.
+/// Writes a file with its header, readable only by its owner. The caller then renames it into place.
 pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<File, StorageError> {
     let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     let mut file = open.map_err(StorageError::io("create", path))?;
@@ -112,27 +115,27 @@ fn format_of(first_word: &str) -> Option<u32> {
     first_word.strip_prefix(MAGIC)?.parse().ok()
 }
 
-/// A file of a later format is not damaged: going back to the one before it would lose what it holds.
+/// Rejects a file in a newer format. Treating it as corrupt and falling back to its backup would lose data.
 pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let word = bytes.split(u8::is_ascii_whitespace).next().and_then(|word| std::str::from_utf8(word).ok());
     if word.and_then(format_of) > Some(FORMAT) { Err(StorageError::newer(path)) } else { Ok(()) }
 }
 
-/// The content of such a file; the error says what is wrong with it.
+/// Verifies the header and returns the content, or a description of the corruption.
 pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], &'static str> {
-    let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no head line")?;
+    let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no header line")?;
     let (head, content) = (&bytes[..end], &bytes[end + 1..]);
-    let mut words = std::str::from_utf8(head).map_err(|_| "has no readable head line")?.split(' ');
+    let mut words = std::str::from_utf8(head).map_err(|_| "has an unreadable header line")?.split(' ');
     if words.next().and_then(format_of) != Some(FORMAT) {
         return Err("was not written by this program");
     }
     let sum = words.next().and_then(|word| u32::from_str_radix(word, 16).ok());
     let length = words.next().and_then(|word| word.parse::<usize>().ok());
     if length != Some(content.len()) {
-        return Err("is cut short");
+        return Err("is truncated");
     }
     if sum != Some(crc32fast::hash(content)) {
-        return Err("has a wrong checksum");
+        return Err("has an invalid checksum");
     }
     Ok(content)
 }
@@ -143,25 +146,25 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Makes renames and new files in a file's folder durable.
+/// Syncs the directory that contains `path`, which makes renames and new files durable.
 pub(super) fn sync_dir_of(path: &Path) -> Result<(), StorageError> {
     let dir = path.parent().unwrap_or(Path::new("."));
     File::open(dir).and_then(|dir| dir.sync_all()).map_err(StorageError::io("sync", dir))
 }
 
-/// Makes a folder (and its parents) that only its owner can enter.
+/// Creates a directory and its parents, accessible only to their owner.
 pub fn create_private_dir(path: &Path) -> Result<(), StorageError> {
     DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(StorageError::io("create", path))
 }
 
-/// Held while a daemon uses a state folder, so that a second one does not.
+/// An exclusive lock on a state directory, which keeps a second daemon from using it.
 #[derive(Debug)]
 pub struct DirLock {
     _lock: Flock<File>,
 }
 
 impl DirLock {
-    /// Takes the folder.
+    /// Locks the directory. Fails immediately if another daemon holds the lock.
     pub fn take(dir: &Path) -> Result<Self, StorageError> {
         let path = dir.join("lock");
         let file = OpenOptions::new()
@@ -175,7 +178,7 @@ impl DirLock {
             Ok(lock) => Ok(Self { _lock: lock }),
             Err((_, errno)) if errno == nix::errno::Errno::EWOULDBLOCK => Err(StorageError::Unusable {
                 path: dir.to_owned(),
-                reason: "another daemon uses this state folder: stop it, or give this one a folder of its own".into(),
+                reason: "another daemon is using this state directory; stop it, or use a different directory".into(),
             }),
             Err((_, errno)) => Err(StorageError::io("lock", &path)(errno.into())),
         }

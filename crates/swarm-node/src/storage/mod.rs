@@ -1,9 +1,9 @@
-//! What a node keeps on disk for its swarm: identity and keys, and on managers the raft log with its snapshots.
+//! A node's persistent swarm state: its identity and keys and, on managers, the Raft log and snapshots.
 //!
-//! Every file carries checksums. A write counts only after `fsync`; a crash at any moment leaves the old state or the
-//! new one. What is damaged all the same is set aside as `*.corrupt` and reported in a [`Repair`], never dropped in
-//! silence. Raft's files are sealed with a key from the node's key file, because the log holds secrets and the CA key.
-//! What the bytes mean is `swarm_manager::consensus`'s business.
+//! Every file is checksummed, and a write is only acknowledged after `fsync`, so a crash leaves either the old state or
+//! the new one. Corrupt files are renamed to `*.corrupt` and reported as a [`Repair`], never silently dropped. The Raft
+//! files contain secrets and the CA key, so they are encrypted with a key from the node's identity file.
+//! `swarm_manager::consensus` interprets their contents.
 
 pub(crate) mod file;
 mod raft_log;
@@ -25,32 +25,32 @@ pub use raft_log::RaftLog;
 pub use seal::SealKey;
 pub use writer::{RaftWriter, Written};
 
-/// The disk failed, or gave back what cannot be used.
+/// An I/O error, or stored data that can't be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// A system call failed.
-    #[error("{action} {}: {source}", path.display())]
+    #[error("failed to {action} {}: {source}", path.display())]
     Io {
         /// The operation that failed.
         action: &'static str,
-        /// On which file.
+        /// The file or directory.
         path: PathBuf,
-        /// Why it failed.
+        /// The underlying error.
         source: io::Error,
     },
-    /// Nothing usable is left.
+    /// The data is unusable and can't be repaired.
     #[error("{}: {reason}", path.display())]
     Unusable {
-        /// Which file.
+        /// The file or directory.
         path: PathBuf,
-        /// Why, and what to do.
+        /// What is wrong and how to fix it.
         reason: String,
     },
 }
 
 impl StorageError {
     fn newer(path: &Path) -> Self {
-        let reason = "was written by a newer version of this program: use that one".to_owned();
+        let reason = "was written by a newer version of this program; upgrade to use it".to_owned();
         Self::Unusable { path: path.to_owned(), reason }
     }
 
@@ -60,14 +60,14 @@ impl StorageError {
     }
 }
 
-/// Damage that was found and what was done about it, for the daemon's log.
+/// A report of corruption and its repair, for the daemon's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repair {
-    /// The damaged file.
+    /// The corrupt file.
     pub path: PathBuf,
-    /// Whether more was lost than a write that never counted.
+    /// Whether acknowledged data may have been lost.
     pub loss: bool,
-    /// The damage, and how it was repaired.
+    /// A description of the corruption and the repair.
     pub what: String,
 }
 

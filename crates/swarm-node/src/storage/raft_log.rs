@@ -1,8 +1,8 @@
-//! A manager's raft state in one folder: segments of the log and the last snapshots.
+//! A manager's Raft state on disk: log segments and recent snapshots in one directory.
 //!
-//! Two at least, with the entries from the older one on, because then no single damaged file costs anything that was
-//! acknowledged. Segments are deleted from the oldest on, once all their entries lie before the last snapshot but one. Snapshots before
-//! that are for the operator (`docker swarm update --max-snapshots`): each is the whole state of its time.
+//! At least two snapshots are kept, along with all entries after the older one, so that one corrupt snapshot loses no
+//! acknowledged data. Segments are deleted oldest first, once all their entries precede the second newest snapshot.
+//! Older snapshots, each a complete state, are only kept for the operator (`docker swarm update --max-snapshots`).
 
 use std::collections::VecDeque;
 use std::fs;
@@ -14,20 +14,20 @@ use super::file::sync_dir_of;
 use super::segment::{self, Damage, Record, Segment};
 use super::{Repair, SealKey, StorageError, create_private_dir, set_aside, snapshot};
 
-/// A segment that has grown beyond this is closed and a new one begun: small enough to free space soon after a
-/// snapshot, large enough that a swarm of a few nodes needs one or two.
+/// The size at which a segment is closed and a new one started. It is small enough to free space soon after a snapshot,
+/// and large enough that a small swarm needs only one or two segments.
 const SEGMENT_BYTES: u64 = 1024 * 1024;
 
-/// Snapshots kept beside the last one, however few the operator wants.
+/// The minimum number of snapshots kept in addition to the newest, regardless of the configuration.
 const OLD_SNAPSHOTS: u64 = 1;
 
-/// The raft state on disk, open for writing.
+/// The Raft state on disk, open for writing.
 #[derive(Debug)]
 pub struct RaftLog {
     dir: PathBuf,
     key: SealKey,
     current: Segment,
-    /// Closed segments: number and highest index of an entry in it.
+    /// The closed segments, each as its number and its highest entry index.
     closed: VecDeque<(u64, u64)>,
     highest_in_current: u64,
     hard_state: PersistedHardState,
@@ -35,7 +35,7 @@ pub struct RaftLog {
 }
 
 impl RaftLog {
-    /// Opens (or makes) the folder and reads what is there. Damage is repaired as far as possible and reported.
+    /// Opens or creates the directory and reads its state. Corruption is repaired where possible and reported.
     pub fn open(dir: &Path, key: SealKey) -> Result<(Self, PersistedState, Vec<Repair>), StorageError> {
         create_private_dir(dir)?;
         let mut repairs = Vec::new();
@@ -63,7 +63,10 @@ impl RaftLog {
                 Some(Damage::TornTail) if last => repairs.push(Repair {
                     path: segment::path_of(dir, *number),
                     loss: false,
-                    what: format!("the last write was cut off at byte {}; it had not been acknowledged", content.good),
+                    what: format!(
+                        "discarded an incomplete write at byte {}; it had not been acknowledged",
+                        content.good
+                    ),
                 }),
                 Some(_) => {
                     replay.damaged();
@@ -76,7 +79,7 @@ impl RaftLog {
         let loss = replay.gap || replay.ended;
         let next = numbers.last().map_or(1, |number| number + 1);
         let mut log = if damaged_from.is_some() || last_good == 0 {
-            // Begin a segment with all that could be saved before anything damaged is set aside.
+            // Write everything that was recovered to a new segment before moving corrupt files aside.
             let mut current = Segment::create(dir, next)?;
             let before = state
                 .entries
@@ -98,21 +101,21 @@ impl RaftLog {
         if let Some(first) = damaged_from {
             log.set_aside_from(first, &state, loss, &mut repairs)?;
         } else if last_good == 0 && log.closed.pop_back().is_some() {
-            // A segment without even a head: made, but nothing was written to it.
+            // The segment was created, but not even its header was written.
             let path = segment::path_of(dir, next - 1);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
         }
         Ok((log, state, repairs))
     }
 
-    /// Whether a folder holds any raft state.
+    /// Returns whether `dir` contains any Raft state.
     pub fn exists(dir: &Path) -> bool {
         dir.is_dir()
             && (segment::list(dir).is_ok_and(|list| !list.is_empty())
                 || snapshot::list(dir).is_ok_and(|list| !list.is_empty()))
     }
 
-    /// Writes a new group's first state.
+    /// Writes the initial state of a new Raft group.
     pub fn write_state(&mut self, state: &PersistedState) -> Result<(), StorageError> {
         self.write(&[Persist {
             number: 0,
@@ -124,8 +127,9 @@ impl RaftLog {
         }])
     }
 
-    /// Writes in order, and once what must be is on disk, returns. After an error nothing more may be written: what
-    /// the disk holds is then known only after reading it anew.
+    /// Writes a batch in order, syncing if any item requires it.
+    ///
+    /// After an error, the state on disk is unknown, and the log must be reopened before it is written again.
     pub fn write(&mut self, batch: &[Persist]) -> Result<(), StorageError> {
         let mut records = Vec::new();
         let mut sync = false;
@@ -190,7 +194,7 @@ impl RaftLog {
     fn rotate(&mut self) -> Result<(), StorageError> {
         self.current.sync()?;
         let mut next = Segment::create(&self.dir, self.current.number + 1)?;
-        // The hard state anew, so that older segments can be deleted.
+        // Repeat the hard state in the new segment, so that older segments can be deleted.
         next.append(&self.key, &[Record::HardState(self.hard_state)])?;
         next.sync()?;
         let old = std::mem::replace(&mut self.current, next);
@@ -219,19 +223,19 @@ impl RaftLog {
             let outcome = if commit > last {
                 format!("committed entries {} to {commit} are lost", last + 1)
             } else if loss {
-                "what came after it is lost".to_owned()
+                "all later entries are lost".to_owned()
             } else {
                 "nothing is lost".to_owned()
             };
             let aside = aside.display();
-            let what = format!("damaged, set aside as {aside}; the log goes on after entry {last}, {outcome}");
+            let what = format!("corrupt, moved to {aside}; the log resumes after entry {last}, and {outcome}");
             repairs.push(Repair { path, loss, what });
         }
         sync_dir_of(&segment::path_of(&self.dir, first))
     }
 }
 
-/// The newest readable snapshot, and the indexes of the readable ones.
+/// Returns the newest readable snapshot and the indexes of all readable ones.
 #[allow(clippy::type_complexity)]
 fn read_snapshots(
     dir: &Path,
@@ -242,7 +246,7 @@ fn read_snapshots(
     let mut readable = VecDeque::new();
     let indexes = snapshot::list(dir)?;
     for index in indexes.iter().rev() {
-        // An older one is looked at just for its checksum; only one is held in memory at a time.
+        // Older snapshots are only read to verify them, and are dropped immediately.
         match snapshot::read(dir, key, *index)? {
             Some(found) => {
                 readable.push_front(*index);
@@ -251,7 +255,7 @@ fn read_snapshots(
             None => {
                 let path = snapshot::path_of(dir, *index);
                 let aside = set_aside(&path)?;
-                let what = format!("damaged, set aside as {}; an older one is used", aside.display());
+                let what = format!("corrupt, moved to {}; using an older snapshot", aside.display());
                 repairs.push(Repair { path, loss: newest.is_none(), what });
             }
         }
@@ -259,15 +263,15 @@ fn read_snapshots(
     Ok((newest, readable))
 }
 
-/// Puts the records of all segments together to the entries that follow the snapshot.
+/// Replays the records of all segments to rebuild the entries that follow the snapshot.
 struct Replay {
     entries: Vec<PersistedEntry>,
     hard_state: PersistedHardState,
-    /// Index and term of the snapshot.
+    /// The index and term of the snapshot.
     snapshot: (u64, u64),
-    /// The index that the next entry may have at most.
+    /// The highest index that the next entry may have.
     next: Option<u64>,
-    /// Records are missing here.
+    /// Whether records are missing at this point.
     gap: bool,
     ended: bool,
 }
@@ -284,8 +288,8 @@ impl Replay {
         }
     }
 
-    /// The entries, unless they belong to another history than the snapshot: one that was received from the leader
-    /// voids the log, which a crash may have left as it was.
+    /// Returns the entries, or none if they conflict with the snapshot. A snapshot from the leader invalidates the log,
+    /// but a crash may have left the old entries in place.
     fn matching_entries(&mut self) -> Vec<PersistedEntry> {
         let (index, term) = self.snapshot;
         let differs = |entry: &PersistedEntry| entry.index == index && entry.term != term;
@@ -301,7 +305,7 @@ impl Replay {
 
     fn record(&mut self, record: Record) {
         match record {
-            // Also behind a gap: a vote that was given must not be given again.
+            // Apply the hard state even after a gap, so that the node never votes twice in a term.
             Record::HardState(hard_state) => self.hard_state = hard_state,
             Record::Reset { index } => {
                 self.entries.clear();
@@ -320,7 +324,7 @@ impl Replay {
                 self.ended = true;
                 return;
             }
-            // Earlier entries are not needed: the snapshot holds them.
+            // The snapshot covers the earlier entries.
             self.entries.clear();
             self.gap = false;
         } else if self.next.is_none() && entry.index > self.snapshot.0 + 1 {

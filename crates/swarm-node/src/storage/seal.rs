@@ -1,14 +1,14 @@
-//! Sealing of records with ChaCha20-Poly1305: what is on disk is neither readable nor passes for another record
-//! without the node's key.
+//! Encrypts records with ChaCha20-Poly1305. Without the node's key, a record on disk can't be read or substituted for
+//! another.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};
 use swarm_types::SecretBytes;
 
-/// Bytes that sealing adds.
+/// The number of bytes that encryption adds.
 pub(super) const OVERHEAD: usize = NONCE_LEN + 16;
 
-/// A key that raft's files are sealed with.
+/// The key that encrypts the Raft files.
 pub struct SealKey {
     key: LessSafeKey,
     random: SystemRandom,
@@ -21,24 +21,26 @@ impl std::fmt::Debug for SealKey {
 }
 
 impl SealKey {
-    /// The key of these 32 bytes; `None` for any other number.
+    /// Creates a key from 32 bytes. Returns `None` for any other length.
     pub fn new(bytes: &SecretBytes) -> Option<Self> {
         let key = UnboundKey::new(&CHACHA20_POLY1305, &bytes.0).ok()?;
         Some(Self { key: LessSafeKey::new(key), random: SystemRandom::new() })
     }
 
-    /// 32 new random bytes for a key.
+    /// Generates 32 random bytes for a new key.
     pub fn draw() -> std::io::Result<SecretBytes> {
         let mut bytes = vec![0; 32];
-        let failed = |_| std::io::Error::other("the system gives no random numbers");
+        let failed = |_| std::io::Error::other("the system's random number generator failed");
         SystemRandom::new().fill(&mut bytes).map_err(failed)?;
         Ok(SecretBytes(bytes))
     }
 
-    /// Seals `content`, bound to `label`, onto `out`. A fresh random nonce (96 bits) each time: with
-    /// the at most 2^32 records of a node's life a repetition is as likely as 2^-33.
+    /// Encrypts `content` with `label` as associated data, and appends the result to `out`.
+    ///
+    /// Each call uses a random 96-bit nonce. With at most 2^32 records in a node's lifetime, the chance of a collision
+    /// is 2^-33.
     pub fn seal(&self, label: &[u8], content: &[u8], out: &mut Vec<u8>) -> std::io::Result<()> {
-        let failed = |_| std::io::Error::other("sealing failed: no random numbers, or more than 256 GiB");
+        let failed = |_| std::io::Error::other("encryption failed: no random numbers available, or input over 256 GiB");
         let mut nonce = [0; NONCE_LEN];
         self.random.fill(&mut nonce).map_err(failed)?;
         out.extend_from_slice(&nonce);
@@ -50,7 +52,7 @@ impl SealKey {
         Ok(())
     }
 
-    /// The content that was sealed with this label; `None`: another key, label or content.
+    /// Decrypts a record. Returns `None` if the key or label is wrong, or if the data was modified.
     pub fn open(&self, label: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         let (nonce, rest) = sealed.split_at_checked(NONCE_LEN)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;

@@ -1,5 +1,7 @@
-//! One file of the log: a head, then records. A record is its length, the CRC-32 of length and payload, and the
-//! payload, sealed together with segment number and offset, so that no record can be taken for another.
+//! One file of the Raft log: a header followed by records.
+//!
+//! A record consists of its length, a CRC-32 of the length and payload, and the encrypted payload. The segment number
+//! and offset are authenticated with the payload, so a record can't be substituted for another.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
@@ -18,21 +20,21 @@ const FORMAT: u32 = 1;
 const HEAD: usize = 24;
 const RECORD_HEAD: usize = 8;
 
-/// Largest record: an entry is at most one proposal, which the transport limits to a few megabytes.
+/// The maximum size of a record. An entry holds at most one proposal, which the transport limits to a few megabytes.
 const MAX_RECORD: usize = 64 * 1024 * 1024;
 
-/// A record of the log.
+/// A record in the log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Record {
-    /// An entry; voids all with the same or a later index.
+    /// A log entry, which replaces all entries with the same or a later index.
     Entry(PersistedEntry),
-    /// Term, vote, commit.
+    /// The term, vote and commit index.
     HardState(PersistedHardState),
-    /// All entries so far are void; the next one follows this index.
+    /// Discards all previous entries. The next entry follows `index`.
     Reset { index: u64 },
 }
 
-/// A segment that is written to.
+/// A segment that is open for appending.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub number: u64,
@@ -42,7 +44,7 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// A new, empty segment.
+    /// Creates an empty segment.
     pub fn create(dir: &Path, number: u64) -> Result<Self, StorageError> {
         let path = path_of(dir, number);
         let io = |action| StorageError::io(action, &path);
@@ -60,12 +62,12 @@ impl Segment {
         Ok(Self { number, path, file, length: HEAD as u64 })
     }
 
-    /// Goes on with a segment of which `good` bytes are good; anything behind them is cut off.
+    /// Reopens a segment for appending, truncating it to its first `good` bytes.
     pub fn reopen(dir: &Path, number: u64, good: u64) -> Result<Self, StorageError> {
         let path = path_of(dir, number);
         let io = |action| StorageError::io(action, &path);
         let mut file = OpenOptions::new().read(true).write(true).open(&path).map_err(io("open"))?;
-        if file.metadata().map_err(io("examine"))?.len() != good {
+        if file.metadata().map_err(io("stat"))?.len() != good {
             file.set_len(good).map_err(io("truncate"))?;
             file.sync_all().map_err(io("sync"))?;
         }
@@ -73,12 +75,13 @@ impl Segment {
         Ok(Self { number, path, file, length: good })
     }
 
-    /// How long it is.
+    /// Returns the segment's length in bytes.
     pub fn len(&self) -> u64 {
         self.length
     }
 
-    /// Appends records by one write. After an error the segment is as before, or says so by a second error.
+    /// Appends records in a single write. A failed write is rolled back, and if the rollback fails too, that error is
+    /// returned.
     pub fn append(&mut self, key: &SealKey, records: &[Record]) -> Result<(), StorageError> {
         let io = |action| StorageError::io(action, &self.path);
         let mut bytes = Vec::new();
@@ -86,12 +89,12 @@ impl Segment {
             let start = bytes.len();
             let label = label(self.number, self.length + start as u64);
             let content =
-                rmp_serde::to_vec(record).map_err(|error| io("encode record for")(std::io::Error::other(error)))?;
+                rmp_serde::to_vec(record).map_err(|error| io("encode a record for")(std::io::Error::other(error)))?;
             if content.len() > MAX_RECORD {
-                return Err(io("write")(std::io::Error::other("a raft entry is larger than 64 MiB")));
+                return Err(io("write")(std::io::Error::other("a Raft entry is larger than 64 MiB")));
             }
             bytes.extend_from_slice(&[0; RECORD_HEAD]);
-            key.seal(&label, &content, &mut bytes).map_err(io("seal record for"))?;
+            key.seal(&label, &content, &mut bytes).map_err(io("encrypt a record for"))?;
             let length = u32::try_from(bytes.len() - start - RECORD_HEAD).unwrap_or(u32::MAX).to_le_bytes();
             let crc = checksum(length, &bytes[start + RECORD_HEAD..]).to_le_bytes();
             bytes[start..start + 4].copy_from_slice(&length);
@@ -105,18 +108,18 @@ impl Segment {
         Ok(())
     }
 
-    /// Syncs what was appended to the disk.
+    /// Syncs the appended records to disk.
     pub fn sync(&self) -> Result<(), StorageError> {
         self.file.sync_data().map_err(StorageError::io("sync", &self.path))
     }
 }
 
-/// Damage of a segment.
+/// The kind of damage found in a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// The last write did not get through: its record is cut short.
+    /// The last write didn't complete, so its record is truncated.
     TornTail,
-    /// A record in the middle, or the head, is not what was written.
+    /// The header or a record in the middle is corrupt.
     Corrupt,
 }
 
@@ -124,12 +127,12 @@ pub(super) enum Damage {
 #[derive(Debug)]
 pub(super) struct Content {
     pub records: Vec<Record>,
-    /// How many bytes from the start are good; 0: not even the head.
+    /// The length of the valid prefix, in bytes. It is 0 if the header is invalid.
     pub good: u64,
     pub damage: Option<Damage>,
 }
 
-/// Reads a segment up to the first damage.
+/// Reads a segment up to the first damaged record.
 pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, StorageError> {
     let path = path_of(dir, number);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
@@ -149,9 +152,10 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
             break;
         };
         let Some(opened) = key.open(&label(number, at as u64), sealed) else {
-            let reason = "was sealed with another key than the one in the node's key file: put that file back, or \
+            let reason =
+                "was encrypted with a different key than the one in the node's identity file; restore that file, or \
                           leave the swarm with --force"
-                .to_owned();
+                    .to_owned();
             return Err(StorageError::Unusable { path, reason });
         };
         let record = rmp_serde::from_slice(&opened).map_err(|error| {
@@ -165,7 +169,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     Ok(content)
 }
 
-/// The numbers of the segments in a folder, in order.
+/// Returns the numbers of the segments in `dir`, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
     let mut numbers = Vec::new();
     for entry in fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
@@ -177,7 +181,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
     Ok(numbers)
 }
 
-/// Where a segment lies.
+/// Returns the path of a segment.
 pub(super) fn path_of(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("log-{number:016x}"))
 }
@@ -191,7 +195,7 @@ fn record_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
     (sealed.len() >= OVERHEAD && checksum(length, sealed) == crc).then_some(sealed)
 }
 
-/// Whether a bad record is the last thing in the file, as a write that was cut off leaves it.
+/// Returns whether an invalid record extends to the end of the file, as it does after an interrupted write.
 fn reaches_end(bytes: &[u8], at: usize) -> bool {
     let Some(length) = bytes.get(at..at + 4).and_then(|length| length.try_into().ok()) else { return true };
     let length = u32::from_le_bytes(length) as usize;

@@ -1,4 +1,5 @@
-//! Snapshot files: written beside, synced and renamed into place, so that one under its name is complete.
+//! Snapshot files. Each is written to a temporary file, synced and renamed, so a file with its final name is always
+//! complete.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,23 +9,23 @@ use swarm_manager::consensus::PersistedSnapshot;
 use super::file::{check, refuse_newer, sync_dir_of, write_new};
 use super::{SealKey, StorageError};
 
-/// What snapshots of before begin with, in place of the head line; the CRC-32 of the rest follows.
+/// The magic bytes that older releases wrote instead of the header line. A CRC-32 of the rest follows them.
 const EARLIER: &[u8; 8] = b"SWLABSN1";
 
-/// Writes a snapshot; on return it is on disk.
+/// Writes a snapshot and syncs it to disk.
 pub(super) fn write(dir: &Path, key: &SealKey, snapshot: &PersistedSnapshot) -> Result<(), StorageError> {
     let path = path_of(dir, snapshot.index);
     let io = |action| StorageError::io(action, &path);
     let content = rmp_serde::to_vec(snapshot).map_err(|error| io("encode")(std::io::Error::other(error)))?;
     let mut sealed = Vec::new();
-    key.seal(&label(snapshot.index), &content, &mut sealed).map_err(io("seal"))?;
+    key.seal(&label(snapshot.index), &content, &mut sealed).map_err(io("encrypt"))?;
     let temporary = dir.join("snapshot.new");
     write_new(&temporary, &sealed)?.sync_all().map_err(io("sync"))?;
     fs::rename(&temporary, &path).map_err(io("rename"))?;
     sync_dir_of(&path)
 }
 
-/// Reads a snapshot; `None`: damaged.
+/// Reads a snapshot. Returns `None` if it is corrupt.
 pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<PersistedSnapshot>, StorageError> {
     let path = path_of(dir, index);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
@@ -35,7 +36,7 @@ pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<Persi
     };
     let Some(sealed) = sealed else { return Ok(None) };
     let Some(content) = key.open(&label(index), sealed) else {
-        let reason = "was sealed with another key than the one in the node's key file: put that file back, or leave \
+        let reason = "was encrypted with a different key than the one in the node's identity file; restore that file, or leave \
                       the swarm with --force";
         return Err(StorageError::Unusable { path, reason: reason.to_owned() });
     };
@@ -45,7 +46,7 @@ pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<Persi
     })
 }
 
-/// The indexes of the snapshots in a folder, in order.
+/// Returns the indexes of the snapshots in `dir`, in ascending order.
 pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
     let mut indexes = Vec::new();
     for entry in fs::read_dir(dir).map_err(StorageError::io("list", dir))? {
@@ -57,12 +58,12 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, StorageError> {
     Ok(indexes)
 }
 
-/// Where a snapshot lies.
+/// Returns the path of a snapshot.
 pub(super) fn path_of(dir: &Path, index: u64) -> PathBuf {
     dir.join(format!("snapshot-{index:016x}"))
 }
 
-/// What a snapshot is sealed with beside the key, so that none passes for another.
+/// Returns a snapshot's associated data, which prevents it from being substituted for another.
 fn label(index: u64) -> [u8; 16] {
     let mut label = *b"snapshot\0\0\0\0\0\0\0\0";
     label[8..].copy_from_slice(&index.to_le_bytes());

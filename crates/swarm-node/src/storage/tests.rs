@@ -1,3 +1,5 @@
+//! Tests of the Raft log and checked files, including recovery from corruption.
+
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -104,7 +106,7 @@ fn a_wrong_key_is_named_and_destroys_nothing() {
     written(dir.path());
     let other = SealKey::new(&SecretBytes(vec![8; 32])).unwrap();
     let error = RaftLog::open(dir.path(), other).unwrap_err().to_string();
-    assert!(error.contains("another key"), "{error}");
+    assert!(error.contains("a different key"), "{error}");
     assert_eq!(open(dir.path()).1.entries.len(), 9);
 }
 
@@ -154,7 +156,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(200))]
     #[test]
     fn any_damage_leaves_a_prefix_that_can_be_written_to(offset in 0usize..2000, flip in 1u8.., cut: bool) {
-        // The damage is made here: in memory nobody waits for a disk to sync.
+        // The test injects the damage itself, so use tmpfs to avoid waiting for disk syncs.
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         written(dir.path());
         let path = &files(dir.path(), "log-")[0];

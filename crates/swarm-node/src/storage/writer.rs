@@ -1,5 +1,5 @@
-//! The thread that writes the raft log, so that the event loop never waits for the disk. What piles up while one
-//! `fsync` runs goes out together with the next.
+//! The thread that writes the Raft log, so that the event loop never waits for the disk. Writes queued during one
+//! `fsync` are batched into the next.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
@@ -9,22 +9,22 @@ use tokio::sync::mpsc;
 
 use super::{RaftLog, StorageError};
 
-/// At most so many writes share one `fsync`.
+/// The maximum number of writes that share one `fsync`.
 const BATCH: usize = 64;
 
-/// Stack of the thread: it only encodes and writes.
+/// The thread's stack size. It only encodes and writes, so a small stack is enough.
 const STACK_BYTES: usize = 256 * 1024;
 
 /// The result of a write.
 #[derive(Debug)]
 pub enum Written {
-    /// Everything up to this number is on disk.
+    /// All writes up to this number are on disk.
     Through(u64),
-    /// The disk failed. Nothing more is written.
+    /// A write failed, and the thread has stopped.
     Failed(StorageError),
 }
 
-/// Hands writes to the thread. Dropping it ends the thread after what is queued.
+/// A handle to the writer thread. Dropping it flushes the queue and stops the thread.
 #[derive(Debug)]
 pub struct RaftWriter {
     queue: Option<Sender<Persist>>,
@@ -32,7 +32,7 @@ pub struct RaftWriter {
 }
 
 impl RaftWriter {
-    /// Starts the thread. Results come in the order of the writes, marked with `epoch`.
+    /// Starts the thread. Results are sent in write order, tagged with `epoch`.
     pub fn start(log: RaftLog, epoch: u64, results: mpsc::UnboundedSender<(u64, Written)>) -> std::io::Result<Self> {
         let (queue, writes) = channel();
         let thread = std::thread::Builder::new()
@@ -44,7 +44,7 @@ impl RaftWriter {
 
     /// Queues a write.
     pub fn write(&self, persist: Persist) {
-        // The thread ends early only after a failure, which it has reported.
+        // The thread only exits early after a failure, which it has already reported.
         if let Some(queue) = &self.queue {
             let _ = queue.send(persist);
         }

@@ -1,4 +1,4 @@
-//! One TLS connection with framed messages.
+//! A TLS connection that carries length-prefixed messages.
 
 use std::net::SocketAddr;
 use std::os::fd::AsFd;
@@ -19,25 +19,25 @@ use super::TransportError;
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
 use crate::ca::MANAGER_NAME;
 
-/// Bytes of a length prefix.
+/// The size of the length prefix, in bytes.
 const PREFIX: usize = 4;
 
-/// Read ahead of a frame's bytes by so much at most: a claimed length costs memory only as bytes arrive.
+/// The maximum initial allocation for a frame. Beyond this, a declared length uses no memory until the bytes arrive.
 const CHUNK: usize = 64 * 1024;
 
-/// A dead peer is noticed after this long without an acknowledgement.
+/// How long a peer may go without acknowledging before it is considered dead.
 const DEAD_AFTER: Duration = Duration::from_secs(10);
 
-/// Connecting and shaking hands may take so long.
+/// The timeout for connecting and completing the TLS handshake.
 pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
 
-/// An answer of a manager may take so long: a write waits for a quorum, at worst for an election.
+/// The timeout for a manager's response. A write waits for a quorum, and at worst for an election.
 const ANSWER: Duration = Duration::from_secs(30);
 
-/// Largest frame between nodes that know each other: a raft snapshot of a large swarm.
+/// The maximum frame size between authenticated nodes, which fits the Raft snapshot of a large swarm.
 pub(super) const LARGE: usize = 256 * 1024 * 1024;
 
-/// A connection on which requests and answers go back and forth.
+/// A connection that carries requests and responses.
 #[derive(Debug)]
 pub struct Connection {
     sending: Sending,
@@ -45,13 +45,13 @@ pub struct Connection {
     name: String,
 }
 
-/// Where messages go out.
+/// The sending half of a connection.
 #[derive(Debug)]
 pub struct Sending {
     half: WriteHalf<TlsStream<TcpStream>>,
 }
 
-/// Where messages come in.
+/// The receiving half of a connection.
 #[derive(Debug)]
 pub struct Receiving {
     half: ReadHalf<TlsStream<TcpStream>>,
@@ -64,7 +64,7 @@ impl Connection {
         Self { sending: Sending { half: write }, receiving: Receiving { half: read, limit }, name }
     }
 
-    /// Frames up to this size are taken from now on.
+    /// Sets the maximum size of incoming frames.
     pub(super) fn set_limit(&mut self, limit: usize) {
         self.receiving.limit = limit;
     }
@@ -79,13 +79,13 @@ impl Connection {
         self.receiving.receive().await
     }
 
-    /// Says what the connection is for.
+    /// Sends the request that states the connection's purpose.
     pub async fn hello(&mut self, request: Request, hops: u8) -> Result<(), TransportError> {
         debug_assert!(hops <= MAX_HOPS);
         self.send(&Hello { version: VERSION, hops, request }).await
     }
 
-    /// Says what the connection is for and waits for the answer.
+    /// Sends a request and waits for the response.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: Request, hops: u8) -> Result<Answer<T>, TransportError> {
         let asked = async {
             self.hello(request, hops).await?;
@@ -97,7 +97,7 @@ impl Connection {
         }
     }
 
-    /// The two directions, to be used at the same time.
+    /// Splits the connection into halves that can be used concurrently.
     pub fn split(self) -> (Sending, Receiving) {
         (self.sending, self.receiving)
     }
@@ -116,7 +116,7 @@ impl Sending {
         self.send_frame(&frame).await
     }
 
-    /// Says good-bye, so that the other side sees an orderly end.
+    /// Shuts down TLS, so that the peer sees a clean close.
     pub async fn close(mut self) {
         let _ = timeout(Duration::from_secs(1), self.half.shutdown()).await;
     }
@@ -135,7 +135,7 @@ impl Receiving {
         rmp_serde::from_slice(&bytes).map_err(|error| TransportError::Malformed(error.to_string()))
     }
 
-    /// Receives one frame; `None`: the other side is done.
+    /// Receives one frame. Returns `None` if the peer has closed the connection.
     pub async fn receive_bytes(&mut self) -> Result<Option<Vec<u8>>, TransportError> {
         let mut prefix = [0; PREFIX];
         let mut got = 0;
@@ -156,7 +156,8 @@ impl Receiving {
     }
 }
 
-/// Connects to a manager. The certificate must be a manager's of the swarm, unless the configuration says otherwise.
+/// Connects to a manager. With a node's normal `config`, the peer must present a manager certificate from the same
+/// swarm.
 pub async fn dial(addr: &str, config: Arc<ClientConfig>) -> Result<Connection, TransportError> {
     let refused = |source| TransportError::Connect { addr: addr.to_owned(), source };
     let connecting = async {
@@ -175,7 +176,7 @@ pub async fn dial(addr: &str, config: Arc<ClientConfig>) -> Result<Connection, T
     }
 }
 
-/// The address that this node has on the way to `addr`.
+/// Connects to `addr` and returns the local address of that connection.
 pub async fn dial_local_addr(addr: &str) -> Result<SocketAddr, TransportError> {
     let refused = |source| TransportError::Connect { addr: addr.to_owned(), source };
     match timeout(HANDSHAKE, TcpStream::connect(addr)).await {
@@ -184,12 +185,12 @@ pub async fn dial_local_addr(addr: &str) -> Result<SocketAddr, TransportError> {
     }
 }
 
-/// Small messages go out at once, and a peer that vanished is noticed.
+/// Disables Nagle's algorithm and enables dead peer detection.
 pub(super) fn tune(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     let fd = stream.as_fd();
     let seconds = u32::try_from(DEAD_AFTER.as_secs()).unwrap_or(10);
-    // All best effort: without these a dead peer is noticed later.
+    // These are best effort. Without them, a dead peer is only detected later.
     let _ = setsockopt(&fd, sockopt::KeepAlive, &true);
     let _ = setsockopt(&fd, sockopt::TcpKeepIdle, &(seconds / 2));
     let _ = setsockopt(&fd, sockopt::TcpKeepInterval, &(seconds / 5));
@@ -199,7 +200,7 @@ pub(super) fn tune(stream: &TcpStream) {
 
 fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TransportError> {
     let mut frame = vec![0; PREFIX];
-    // Field names are written because fields that are absent by default are left out.
+    // Encode field names, because fields with default values may be omitted.
     rmp_serde::encode::write_named(&mut frame, message)
         .map_err(|error| TransportError::Malformed(error.to_string()))?;
     let prefix = prefix(frame.len() - PREFIX)?;

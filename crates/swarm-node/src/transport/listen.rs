@@ -1,5 +1,5 @@
-//! The listener of a manager: accepts, shakes hands, reads the hello, refuses what the certificate does not allow, and
-//! hands the rest to the event loop.
+//! A manager's listener. It accepts TLS connections, reads the first request, authorizes it against the peer's
+//! certificate, and passes it to the event loop.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,40 +18,42 @@ use super::connection::{Connection, HANDSHAKE, LARGE, tune};
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
 use crate::ca::{CertificateFacts, Credentials, Peer};
 
-/// Connections that have not said yet what they are for. A stranger who opens more makes others wait, at most for the
-/// handshake's time limit.
+/// The maximum number of connections that haven't sent their first request yet. A client that opens more can only delay
+/// others until its handshakes time out.
 const GREETING: usize = 128;
 
-/// Largest hello of a stranger: a token and a certificate request have about one kilobyte.
+/// The maximum request size from an unauthenticated client. A token and a CSR take about one kilobyte.
 const SMALL: usize = 16 * 1024;
 
-/// Largest hello of a node: a forwarded request with a config of 1000 KiB, whose bytes take up to two each.
+/// The maximum request size from a node. It fits a forwarded 1000 KiB config, whose encoding takes up to two bytes per
+/// byte.
 const MEDIUM: usize = 8 * 1024 * 1024;
 
-/// For so long after its handshake a connection may ask again; then its certificate is checked anew, on another.
+/// How long a connection can be reused after its handshake. The peer must then reconnect, which verifies its
+/// certificate again.
 const ASKS_AGAIN: Duration = Duration::from_secs(60);
 
-/// A connection whose client may ask what it asks.
+/// An authorized request and its connection.
 #[derive(Debug)]
 pub struct Incoming {
-    /// The peer by its certificate; `None` without one.
+    /// The peer's identity, or `None` if it presented no certificate.
     pub peer: Option<Peer>,
-    /// From where.
+    /// The peer's address.
     pub addr: SocketAddr,
-    /// How often the request was passed on.
+    /// The number of times that the request has been forwarded.
     pub hops: u8,
-    /// The purpose that it states.
+    /// The request.
     pub request: Request,
-    /// The connection.
+    /// The connection on which to respond.
     pub connection: Connection,
-    /// Takes the connection back after the answer, to hear a further request on it.
+    /// Returns the connection to the listener after the response, so that it can serve another request.
     pub again: oneshot::Sender<Connection>,
 }
 
-/// A listener; closed when dropped. Connections that it accepted go on.
+/// A listener on the swarm port. Dropping it closes the socket, but not the accepted connections.
 #[derive(Debug)]
 pub struct Listener {
-    /// Where it listens.
+    /// The bound address.
     pub addr: SocketAddr,
     accepting: JoinHandle<()>,
 }
@@ -63,7 +65,7 @@ impl Drop for Listener {
 }
 
 impl Listener {
-    /// Listens. `convert` makes of an incoming connection what the event loop's mailbox takes.
+    /// Starts listening. Each authorized request is converted with `convert` and sent to `mailbox`.
     pub fn bind<M: Send + 'static>(
         addr: SocketAddr,
         credentials: watch::Receiver<Arc<Credentials>>,
@@ -79,7 +81,7 @@ impl Listener {
 
 fn bind(addr: SocketAddr) -> std::io::Result<TcpListener> {
     let socket = if addr.is_ipv4() { tokio::net::TcpSocket::new_v4()? } else { tokio::net::TcpSocket::new_v6()? };
-    // A daemon that was killed and starts again must get its port although old connections linger.
+    // Let a restarted daemon bind the port while old connections are still in `TIME_WAIT`.
     socket.set_reuseaddr(true)?;
     socket.bind(addr)?;
     socket.listen(1024)
@@ -97,8 +99,8 @@ async fn accept<M: Send + 'static>(
         let (stream, addr) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of descriptors, most likely: others may close some.
-                warn!("accept on the swarm port: {error}");
+                // The process is probably out of file descriptors, so wait for some to be closed.
+                warn!("failed to accept a connection on the swarm port: {error}");
                 tokio::time::sleep(Duration::from_millis(100)).await;
                 continue;
             }
@@ -114,13 +116,13 @@ async fn accept<M: Send + 'static>(
                     Ok(Ok(Some(allowed))) => allowed,
                     Ok(Ok(None)) => return,
                     Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
-                    Err(_) => return debug!("connection from {addr}: no hello in time"),
+                    Err(_) => return debug!("connection from {addr}: timed out waiting for a request"),
                 };
                 let (again, answered) = oneshot::channel();
                 let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
                 let Ok(connection) = answered.await else { return };
                 heard = timeout_at(end, hear(connection, peer, addr, &own)).await;
-                // with new credentials, the root that vouched for the peer may be trusted no longer
+                // After a credentials change, the root that signed the peer's certificate may no longer be trusted.
                 if Instant::now() >= end || !Arc::ptr_eq(&own, &credentials.borrow()) {
                     return;
                 }
@@ -129,10 +131,10 @@ async fn accept<M: Send + 'static>(
     }
 }
 
-/// Who asks, what, and where. `None`: refused, and told so.
+/// A peer, its request and its connection. `None` means that the request was refused and the peer has been told.
 type Heard = Result<Option<(Option<Peer>, Hello, Connection)>, TransportError>;
 
-/// Shakes hands and hears the first request.
+/// Performs the TLS handshake and reads the first request.
 async fn greet(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -> Heard {
     tune(&stream);
     let tls = |source| TransportError::Tls { addr: addr.to_string(), source };
@@ -146,16 +148,16 @@ async fn greet(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -
     hear(Connection::new(TlsStream::Server(stream), addr.to_string(), SMALL), peer, addr, credentials).await
 }
 
-/// Reads a request, and refuses what the peer may not ask.
+/// Reads a request and refuses it if the peer isn't authorized.
 async fn hear(mut connection: Connection, peer: Option<Peer>, addr: SocketAddr, credentials: &Credentials) -> Heard {
     connection.set_limit(if peer.is_some() { MEDIUM } else { SMALL });
     let hello: Hello = connection.receive().await?;
     let refusal = if hello.version != VERSION {
-        Some(format!("this manager speaks version {VERSION} of the protocol between nodes, not {}", hello.version))
+        Some(format!("this manager uses version {VERSION} of the node protocol, not {}", hello.version))
     } else if hello.hops > MAX_HOPS {
-        Some("the managers do not agree on who leads; try again".to_owned())
+        Some("the managers disagree about which one is the leader; try again".to_owned())
     } else if peer.is_some_and(|peer| peer.cluster != credentials.facts.peer.cluster) {
-        Some("the certificate is of another swarm".to_owned())
+        Some("the certificate belongs to a different swarm".to_owned())
     } else if !hello.request.allowed(peer.as_ref()) {
         let role = if peer.is_some() { "a worker's certificate" } else { "no certificate" };
         Some(format!("rpc error: code = PermissionDenied desc = {} requested with {role}", hello.request.name()))

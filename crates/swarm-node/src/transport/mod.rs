@@ -1,10 +1,9 @@
-//! Everything between nodes: one TLS listener on each manager, and connections to it.
+//! The protocol between nodes: a TLS listener on each manager, and the connections to it.
 //!
-//! A connection begins with a [`wire::Hello`] that says what it is for. What may follow depends on the certificate that
-//! the client presented ([`wire::Request::allowed`]): without one it may fetch the root certificate and ask for a
-//! certificate of its own, as a worker open an agent's session, as a manager also exchange raft messages and forward
-//! requests. Messages are length-prefixed MessagePack, bounded in size before they are read. What the messages mean is
-//! decided in `core`.
+//! A connection starts with a [`wire::Hello`] that states its purpose. The client's certificate determines what is
+//! allowed ([`wire::Request::allowed`]). A client without one can fetch the root certificate and request its own. A
+//! worker can also open an agent session, and a manager can also exchange Raft messages and forward requests. Messages
+//! are length-prefixed MessagePack, and their size is checked before they are read. `core` handles the messages.
 
 mod connection;
 mod listen;
@@ -23,48 +22,48 @@ pub use spare::Spare;
 /// The port that managers listen on.
 pub const SWARM_PORT: u16 = 2377;
 
-/// Why a connection does not work.
+/// An error on a connection between nodes.
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
-    /// No connection.
+    /// The TCP connection couldn't be established.
     #[error("Error while dialing: dial tcp {addr}: connect: {}", as_go_says(source))]
     Connect {
-        /// To where.
+        /// The peer's address.
         addr: String,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// No TLS with who answered.
-    #[error("tls with {addr}: {source}")]
+    /// The TLS handshake failed.
+    #[error("TLS handshake with {addr} failed: {source}")]
     Tls {
-        /// With whom.
+        /// The peer's address.
         addr: String,
-        /// Why.
+        /// The underlying error.
         source: std::io::Error,
     },
-    /// It ended, or the network failed.
+    /// An established connection failed.
     #[error("connection lost: {0}")]
     Lost(#[from] std::io::Error),
-    /// It was closed where more was expected.
-    #[error("the other side closed the connection")]
+    /// The peer closed the connection while more data was expected.
+    #[error("the peer closed the connection")]
     Closed,
-    /// Not what this program speaks.
-    #[error("unreadable message from the other side: {0}")]
+    /// A message couldn't be encoded or decoded.
+    #[error("invalid message from the peer: {0}")]
     Malformed(String),
-    /// More than is allowed.
-    #[error("a message of {length} bytes is larger than the {limit} allowed here")]
+    /// A message exceeded the size limit.
+    #[error("a message of {length} bytes exceeds the limit of {limit} bytes")]
     TooLarge {
-        /// Its length.
+        /// The message's length in bytes.
         length: usize,
-        /// The limit.
+        /// The limit in bytes.
         limit: usize,
     },
-    /// No answer in time.
-    #[error("no answer from {0} in time")]
+    /// The peer didn't respond in time.
+    #[error("timed out waiting for a response from {0}")]
     Timeout(String),
 }
 
-/// An error of the system in small letters and without its number.
+/// Formats an OS error as Go does: in lowercase and without the error number.
 fn as_go_says(error: &std::io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split(" (os error").next().unwrap_or_default().to_owned()

@@ -1,4 +1,4 @@
-//! Raft messages to one other manager, over a connection that is made anew whenever it breaks.
+//! Sends Raft messages to one other manager, reconnecting whenever the connection breaks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,33 +14,34 @@ use super::wire::{Answer, Request};
 use super::{Sending, TransportError};
 use crate::ca::Credentials;
 
-/// Messages that wait for one peer. Raft repeats what is lost, so a slow peer costs no more memory than this.
+/// The maximum number of messages queued for one peer. Raft retransmits dropped messages, so this safely bounds the
+/// memory used by a slow peer.
 const QUEUE: usize = 256;
 
-/// Waits between attempts to connect.
+/// The initial delay between connection attempts.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
-/// Sending one message (a snapshot at most) may take so long.
+/// The timeout for sending one message, which may be a snapshot.
 const SEND: Duration = Duration::from_secs(60);
 
-/// A raft message that was not delivered.
+/// A report that a Raft message wasn't delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Loss {
-    /// The sender's raft id.
+    /// The sender's Raft ID.
     pub from: u64,
-    /// The receiver's raft id.
+    /// The receiver's Raft ID.
     pub to: u64,
-    /// Where the receiver listens.
+    /// The receiver's address.
     pub addr: String,
-    /// The receiver's refusal; `None`: it was not reached.
+    /// The receiver's error, or `None` if it was unreachable.
     pub refusal: Option<ControlError>,
 }
 
-/// A link to a manager; ends when dropped.
+/// A link to another manager. Dropping it closes the connection.
 #[derive(Debug)]
 pub struct RaftLink {
-    /// Where the manager listens.
+    /// The manager's address.
     pub addr: String,
     queue: mpsc::Sender<Vec<u8>>,
     sending: JoinHandle<()>,
@@ -53,8 +54,7 @@ impl Drop for RaftLink {
 }
 
 impl RaftLink {
-    /// A link to the manager at `addr`, between members with the raft ids `from` and `to`. `lost` is told whenever
-    /// messages did not get there.
+    /// Creates a link from Raft member `from` to member `to` at `addr`. Delivery failures are reported to `lost`.
     pub fn new(
         addr: String,
         (from, to): (u64, u64),
@@ -67,7 +67,7 @@ impl RaftLink {
         Self { addr, queue, sending }
     }
 
-    /// Queues a message; false: too many wait already, it is dropped.
+    /// Queues a message. Returns `false` and drops the message if the queue is full.
     pub fn send(&self, message: Vec<u8>) -> bool {
         self.queue.try_send(message).is_ok()
     }
@@ -90,7 +90,7 @@ async fn send(
                     backoff = FIRST_BACKOFF;
                 }
                 Err(error) => {
-                    debug!("raft connection to {}: {error}", loss.addr);
+                    debug!("Raft connection to {} failed: {error}", loss.addr);
                     retry = Instant::now() + backoff;
                     backoff = (backoff * 2).min(MAX_BACKOFF);
                 }
@@ -102,7 +102,7 @@ async fn send(
         };
         if !sent {
             link = None;
-            // Queued messages were for the broken connection; raft sends again what is still needed.
+            // Discard the messages queued for the broken connection. Raft resends those that are still needed.
             while messages.try_recv().is_ok() {}
             if lost.send(loss.clone()).await.is_err() {
                 return;
@@ -121,10 +121,10 @@ async fn connect(
     connection.hello(Request::Raft { from: loss.from }, 0).await?;
     let (sending, mut receiving) = connection.split();
     let (loss, lost) = (loss.clone(), lost.clone());
-    // Nothing but a refusal comes back; reading also notices the end, and when TLS wants to say something.
+    // The peer only ever sends a refusal. Reading also detects a close and processes TLS messages.
     tokio::spawn(async move {
         if let Ok(Err(refusal)) = receiving.receive::<Answer<()>>().await {
-            debug!("raft connection to {} refused: {refusal}", loss.addr);
+            debug!("Raft connection to {} refused: {refusal}", loss.addr);
             let _ = lost.send(Loss { refusal: Some(refusal), ..loss }).await;
         }
     });

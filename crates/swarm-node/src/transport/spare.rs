@@ -1,7 +1,7 @@
-//! A connection to the leader that is kept for the next read: a handshake costs many times what a read does.
+//! Keeps an idle connection to the leader for the next read, because a handshake costs many times as much as a read.
 //!
-//! Only reads may use it. Whether a request arrived on a connection that turns out to be dead nobody knows, and only a read
-//! can be asked again without harm.
+//! Only reads may use it. If the connection turns out to be dead, the request may or may not have arrived, and only a
+//! read is safe to retry.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,30 +13,32 @@ use tokio::time::timeout;
 use super::Connection;
 use super::wire::{Answer, Request};
 
-/// After so long without an answer a new connection is the better try.
+/// How long to wait for a response before falling back to a new connection.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Holds one connection at most; clones share it.
+/// A pool of at most one idle connection, shared by all clones.
 #[derive(Debug, Clone, Default)]
 pub struct Spare(Arc<Mutex<Option<Kept>>>);
 
 #[derive(Debug)]
 struct Kept {
     addr: String,
-    /// With the certificate that was presented.
+    /// The TLS configuration that the connection was opened with, including the client certificate.
     config: Arc<ClientConfig>,
     connection: Connection,
 }
 
 impl Spare {
-    /// Keeps a connection that was dialed so, and whose request is answered.
+    /// Stores an idle connection that was opened to `addr` with `config`.
     pub fn keep(&self, addr: &str, config: &Arc<ClientConfig>, connection: Connection) {
         let kept = Kept { addr: addr.to_owned(), config: config.clone(), connection };
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(kept);
     }
 
-    /// Asks over the connection, if there is one that was dialed so. `None` without an answer: the caller then dials, and
-    /// learns what is wrong.
+    /// Sends a read over the idle connection, if there is one for `addr` and `config`.
+    ///
+    /// Returns `None` if there is none or it fails. The caller should then open a new connection, which reveals any
+    /// real error.
     pub async fn ask<T: DeserializeOwned>(
         &self,
         addr: &str,

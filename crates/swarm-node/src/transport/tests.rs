@@ -1,3 +1,5 @@
+//! Tests of the listener, its authorization rules and Raft links.
+
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -73,7 +75,7 @@ async fn a_kept_connection_is_heard_again_by_the_same_rules_until_the_credential
     connect().await;
     let port = ask(Request::Root).await.unwrap().unwrap();
     assert_eq!(ask(Request::Root).await, Some(Ok(port)));
-    assert!(ask(control()).await.unwrap().is_err(), "no worker may ask that");
+    assert!(ask(control()).await.unwrap().is_err(), "workers cannot send control requests");
     connect().await;
     ask(Request::Root).await.unwrap().unwrap();
     own.send_replace(credentials(&root, 1, NodeRole::Manager));
@@ -144,7 +146,7 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     let mut server = server().await;
     let (_, watched) = watch::channel(credentials(&server.root, 2, NodeRole::Manager));
     let (lost, mut losses) = mpsc::channel(4);
-    // taken, and nobody listens there
+    // This port is bound but has no listener, so it refuses connections.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let nobody = closed.local_addr().unwrap().to_string();

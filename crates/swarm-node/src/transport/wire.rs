@@ -1,4 +1,4 @@
-//! The messages between nodes.
+//! The messages that nodes exchange.
 
 use std::collections::BTreeMap;
 
@@ -9,116 +9,118 @@ use swarm_types::{DispatcherMessage, LogRequest, ManagerPeer, NodeAvailability, 
 use crate::ca::Peer;
 use crate::runner::TaskLogRequest;
 
-/// The protocol's version; both sides must speak the same.
+/// The protocol version, which must match on both sides.
 pub const VERSION: u32 = 4;
 
-/// Requests are passed on to the leader at most so often: more means that two managers take each other for it.
+/// The maximum number of times that a request is forwarded. More hops mean that two managers each think the other is
+/// the leader.
 pub const MAX_HOPS: u8 = 2;
 
-/// The first message of a connection.
+/// The first message on a connection.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Hello {
-    /// [`VERSION`].
+    /// The sender's [`VERSION`].
     pub version: u32,
-    /// How often the request was passed on.
+    /// The number of times that the request has been forwarded.
     pub hops: u8,
-    /// What the connection is for.
+    /// The purpose of the connection.
     pub request: Request,
 }
 
-/// What a connection is for, and so what follows.
+/// The purpose of a connection, which determines the messages that follow.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
-    /// The root certificate in PEM. Answer: `Answer<String>`.
+    /// Fetches the root certificate in PEM format. The response is an `Answer<String>`.
     Root,
-    /// A certificate. Answer: `Answer<Issued>`.
+    /// Requests a node certificate. The response is an `Answer<Issued>`.
     Issue(Box<IssueRequest>),
-    /// Asks to become a member of the raft group, for a manager that listens already. Answer: `Answer<Joined>`.
+    /// Asks to add a manager, which must already be listening, to the Raft group. The response is an `Answer<Joined>`.
     JoinGroup {
-        /// Where it listens.
+        /// The new manager's address.
         addr: String,
-        /// The node for which a manager forwards the request; `None`: for itself.
+        /// The node on whose behalf a manager forwards the request, or `None` for the sender itself.
         node: Option<NodeId>,
     },
-    /// Raft messages from here on, one frame each. The only answer is a refusal: `Answer<()>`.
+    /// Opens a stream of Raft messages, one per frame. There is no response unless it is refused with an `Answer<()>`.
     Raft {
-        /// The sender's id in the group.
+        /// The sender's Raft ID.
         from: u64,
     },
-    /// A user's request. Answer: `Answer<ControlResponse>`.
+    /// A control API request. The response is an `Answer<ControlResponse>`.
     Control(Box<ControlRequest>),
-    /// An agent's session. Answer: `Answer<()>`, then `AgentMessage`s there, [`ManagerFrame`]s back.
+    /// Opens an agent session. After an `Answer<()>`, the agent sends `AgentMessage`s and the manager sends
+    /// [`ManagerFrame`]s.
     Session,
-    /// Output of tasks. Answer: `Answer<()>`, then `Vec<LogMessage>`s until the end.
+    /// Requests task logs. The response is an `Answer<()>`, followed by `Vec<LogMessage>` frames until the logs end.
     Logs(Box<LogRequest>),
-    /// The output that [`ManagerFrame::LogOpen`] asked for: `Vec<LogMessage>`s from the agent; no answer.
+    /// Delivers the log that [`ManagerFrame::LogOpen`] requested, as `Vec<LogMessage>` frames. There is no response.
     LogStream {
-        /// The stream's name.
+        /// The stream ID from the request.
         stream: u64,
     },
 }
 
-/// The answer to a request.
+/// The response to a request.
 pub type Answer<T> = Result<T, ControlError>;
-/// The answer to [`Request::Control`].
+/// The response to [`Request::Control`].
 pub type ControlAnswer = Answer<ControlResponse>;
 
 /// A request for a certificate.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct IssueRequest {
-    /// PKCS#10 in DER.
+    /// The PKCS #10 certificate signing request, in DER format.
     pub request: Vec<u8>,
-    /// The join token of a new node; without one a node of the swarm renews its certificate.
+    /// The join token of a new node. Without one, the request renews an existing node's certificate.
     pub token: Option<SecretString>,
-    /// For a new node: whether tasks may run there.
+    /// The initial availability of a new node.
     pub availability: NodeAvailability,
-    /// The node for which a manager forwards the renewal; `None`: for itself.
+    /// The node on whose behalf a manager forwards the renewal, or `None` for the sender itself.
     pub node: Option<NodeId>,
 }
 
-/// A certificate.
+/// An issued node certificate.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Issued {
-    /// The node that it is for.
+    /// The node that it was issued to.
     pub node: NodeId,
-    /// The role that it is for.
+    /// The role that it grants.
     pub role: NodeRole,
-    /// The certificate in PEM.
+    /// The certificate, in PEM format.
     pub certificate: String,
-    /// The root in PEM.
+    /// The root certificate, in PEM format.
     pub root: String,
-    /// The managers.
+    /// The swarm's current managers.
     pub managers: Vec<ManagerPeer>,
 }
 
-/// A membership of the raft group.
+/// The response to a successful request to join the Raft group.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Joined {
-    /// The new member's raft id.
+    /// The new member's Raft ID.
     pub raft_id: u64,
-    /// All members.
+    /// All members, by Raft ID.
     pub members: BTreeMap<u64, ManagerPeer>,
-    /// The swarm's raft settings.
+    /// The swarm's Raft settings.
     pub raft: swarm_types::RaftSpec,
 }
 
-/// To an agent within a session.
+/// A message from a manager to an agent within a session.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum ManagerFrame {
-    /// From the dispatcher.
+    /// A message from the dispatcher.
     Dispatcher(DispatcherMessage),
-    /// Send a task's output over a connection of its own ([`Request::LogStream`]), so that a slow reader holds up
-    /// nothing else.
+    /// Asks the agent to send a task's log over a separate connection ([`Request::LogStream`]), so that a slow reader
+    /// blocks nothing else.
     LogOpen {
-        /// The stream's name.
+        /// The stream ID.
         stream: u64,
-        /// Which output.
+        /// The log to send.
         request: TaskLogRequest,
     },
 }
 
 impl Request {
-    /// Whether a client with this certificate may ask this.
+    /// Returns whether `peer` is authorized to make this request. `None` is a client without a certificate.
     pub fn allowed(&self, peer: Option<&Peer>) -> bool {
         let manager = peer.is_some_and(|peer| peer.role == NodeRole::Manager);
         match self {
@@ -130,7 +132,7 @@ impl Request {
                 (None, Some(_)) => manager,
             },
             Self::Session | Self::LogStream { .. } => peer.is_some(),
-            // Any node for itself; managers for the nodes whose requests they pass on.
+            // Any node may send these for itself, and managers may forward them for other nodes.
             Self::Control(request) if request.own_node().is_some() => {
                 manager || peer.is_some_and(|peer| request.own_node() == Some(peer.node))
             }
@@ -138,7 +140,7 @@ impl Request {
         }
     }
 
-    /// A name for messages and logs; contains nothing secret.
+    /// Returns a name for errors and logs. It contains no secrets.
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Root => "root certificate",

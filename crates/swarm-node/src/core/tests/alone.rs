@@ -1,4 +1,4 @@
-//! `--force-new-cluster`: a manager goes on alone, and the others come back to it.
+//! Tests of `--force-new-cluster`: one manager forms a new cluster and the others rejoin it.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use super::managers::{reachable, three_managers};
 use super::services::{create_service, running};
 use super::*;
 
-/// As `docker swarm init --force-new-cluster` sends it: the present settings, and heartbeats short enough to see who is
-/// gone.
+/// Returns the options that `docker swarm init --force-new-cluster` sends, with a short heartbeat period so that
+/// missing nodes are detected quickly.
 pub(super) fn forced(present: &ClusterSpec) -> InitOptions {
     let spec = ClusterSpec { heartbeat_period: Duration::from_millis(200), ..present.clone() };
     InitOptions { force_new_cluster: true, spec, ..init_options() }
@@ -22,7 +22,7 @@ pub(super) async fn go_on_alone(manager: &TestNode) -> NodeId {
     timeout(PATIENCE, manager.handle.swarm_init(forced(&present))).await.unwrap().unwrap()
 }
 
-/// Creates it, and waits until another manager has it on its own disk.
+/// Creates a secret and waits until `follower` has replicated it.
 pub(super) async fn create_secret(manager: &TestNode, follower: &TestNode) {
     let mut events = follower.handle.subscribe();
     let data = SecretBytes(b"s3cr3t".to_vec());
@@ -61,13 +61,13 @@ async fn a_manager_without_its_quorum_goes_on_alone_and_the_others_come_back_to_
     let cluster = managers[0].cluster().await;
     let survivor = managers.remove(1);
     let id = survivor.handle.swarm_info().await.node_id.unwrap();
-    // Both at once, so that the survivor never leads.
+    // Stop both together, so that the survivor never becomes leader.
     let away: Vec<StoppedNode> = vec![managers.remove(0).stop().await, managers.remove(0).stop().await];
 
     assert_eq!(go_on_alone(&survivor).await, id);
     let nodes = survivor.nodes_become("the others down", one_leads_and_others_are(NodeState::Down)).await;
     assert_eq!(nodes.len(), 3);
-    assert_eq!(survivor.cluster().await.root_ca, cluster.root_ca, "the same join tokens");
+    assert_eq!(survivor.cluster().await.root_ca, cluster.root_ca, "the join tokens are unchanged");
     assert_eq!(survivor.cluster().await.id, cluster.id);
     assert_eq!(service(&survivor).await, created);
     assert!(secret_exists(&survivor).await);
@@ -76,16 +76,16 @@ async fn a_manager_without_its_quorum_goes_on_alone_and_the_others_come_back_to_
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, tasks).await.expect("all tasks run on the one that is left");
+    timeout(PATIENCE, tasks).await.expect("all tasks run on the surviving manager");
 
-    // Together they would have a majority of the old group.
+    // Together, these two would form a majority of the old group.
     let back: Vec<TestNode> = away.into_iter().map(StoppedNode::start).collect();
     survivor.nodes_become("three managers again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     let leaders = |nodes: &[Node]| {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|s| s.leader)).map(|node| node.id).collect()
     };
     for manager in &back {
-        let nodes = manager.nodes_become("the same seen by the others", |nodes| reachable(nodes) == 3).await;
+        let nodes = manager.nodes_become("the others see three managers", |nodes| reachable(nodes) == 3).await;
         assert_eq!(BTreeSet::from([id]), leaders(&nodes));
     }
 }
@@ -96,12 +96,12 @@ async fn managers_that_still_run_come_over_to_one_that_goes_on_alone() {
     create_secret(&managers[0], &managers[2]).await;
     let id = go_on_alone(&managers[2]).await;
     assert!(secret_exists(&managers[2]).await);
-    managers[2].nodes_become("all managers with it", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
+    managers[2].nodes_become("all managers have rejoined", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     for manager in &managers {
         let leads = |nodes: &[Node]| {
             nodes.iter().any(|node| node.id == id && node.manager_status.as_ref().is_some_and(|status| status.leader))
         };
-        manager.nodes_become("one leader for all", leads).await;
+        manager.nodes_become("all agree on the leader", leads).await;
     }
 }
 
@@ -115,7 +115,7 @@ async fn an_only_manager_loses_nothing_by_going_on_alone_and_stays_so_after_a_re
     assert_eq!(go_on_alone(&manager).await, id);
     let after = running(&manager, 2).await;
     let ids = |tasks: &[swarm_types::Task]| tasks.iter().map(|task| task.id).collect::<BTreeSet<_>>();
-    assert_eq!(ids(&before), ids(&after), "the tasks go on");
+    assert_eq!(ids(&before), ids(&after), "the tasks keep running");
     assert_eq!(manager.cluster().await.spec.heartbeat_period, Duration::from_millis(200));
     let manager = manager.restart().await;
     manager.nodes_become("ready again", all_ready(1)).await;

@@ -1,4 +1,4 @@
-//! A small certificate authority that speaks as much of cfssl's protocol as a swarm needs, over a real socket.
+//! A minimal external CA that implements the part of the CFSSL protocol that a swarm uses, over a real socket.
 
 use std::sync::Mutex;
 
@@ -18,22 +18,22 @@ use tokio_rustls::TlsAcceptor;
 use super::*;
 use crate::ca::Root;
 
-/// What the authority does with a request.
+/// How the CA responds to a request.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) enum Manner {
     Honest,
-    /// Signs for somebody else than was asked.
+    /// Signs a certificate with the wrong role.
     Mistaken,
-    /// Refuses.
+    /// Rejects the request.
     Refusing,
-    /// Never answers.
+    /// Never responds.
     Silent,
 }
 
 pub(super) struct Authority {
     pub url: String,
     manner: Arc<Mutex<Manner>>,
-    /// Common names of what it signed.
+    /// The common names of the certificates signed so far.
     signed: Arc<Mutex<Vec<String>>>,
     work: JoinHandle<()>,
 }
@@ -45,7 +45,7 @@ impl Drop for Authority {
 }
 
 impl Authority {
-    /// Has this root; listens to those with a certificate of one of `clients`.
+    /// Starts a CA that signs with `root` and accepts client certificates issued by one of `clients`.
     pub async fn start(root: &Root, clients: &[&str]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://{}/api/v1/cfssl/sign", listener.local_addr().unwrap());
@@ -71,7 +71,7 @@ impl Authority {
                 let (acceptor, root, manner, record) =
                     (acceptor.clone(), root.clone(), manners.clone(), record.clone());
                 tokio::spawn(async move {
-                    // who only looks whether somebody is there sends nothing
+                    // A reachability probe sends no request.
                     let Some((request, mut stream)) = receive(acceptor, socket).await else { return };
                     let manner = *manner.lock().unwrap();
                     let answer = match manner {
@@ -128,7 +128,7 @@ fn issuer(root: &Root) -> Issuer<'static, KeyPair> {
     Issuer::from_ca_cert_pem(&root.certificate, KeyPair::from_pem(&root.key.0).unwrap()).unwrap()
 }
 
-/// As cfssl: the key from the request, the names from what is said beside it.
+/// Signs as CFSSL does, taking the key from the CSR and the names from the other request fields.
 fn sign(root: &Root, request: &Value, mistaken: bool) -> String {
     let mut csr = CertificateSigningRequestParams::from_pem(request["certificate_request"].as_str().unwrap()).unwrap();
     let hosts = request["hosts"].as_array().into_iter().flatten().map(|host| host.as_str().unwrap().to_owned());

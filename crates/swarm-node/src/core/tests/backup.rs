@@ -1,4 +1,5 @@
-//! A copy of a stopped manager's folder `swarm` brings the swarm back; one that is not whole is refused, and left as it is.
+//! Tests of restoring a swarm from a copy of a stopped manager's `swarm` directory. An incomplete copy is rejected and
+//! left untouched.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +11,7 @@ use super::alone::{create_secret, forced, go_on_alone, secret_exists};
 use super::managers::{change_role, reachable, three_managers};
 use super::*;
 
-/// The files below a folder `swarm`, by their paths in it.
+/// The files in a `swarm` directory, keyed by relative path.
 type Backup = BTreeMap<PathBuf, Vec<u8>>;
 
 fn read(state_dir: &Path) -> Backup {
@@ -36,7 +37,7 @@ fn write(backup: &Backup, state_dir: &Path) {
     }
 }
 
-/// A new machine that starts with this on its disk.
+/// Starts a node on a new machine from `backup`.
 fn restored(backup: &Backup) -> TestNode {
     let (dir, ip) = (TempDir::new().unwrap(), own_ip());
     write(backup, dir.path());
@@ -54,7 +55,7 @@ fn only(backup: &Backup, wanted: impl Fn(&str) -> bool) -> Backup {
     backup.clone().into_iter().filter(|(path, _)| wanted(path.to_str().unwrap())).collect()
 }
 
-/// Why `--force-new-cluster` is refused on a machine with this backup, whose raft log must be there afterwards as it was.
+/// Returns the error from `--force-new-cluster` on a machine with this backup, and asserts that the Raft log is intact.
 async fn refusal(backup: &Backup) -> String {
     let node = restored(backup);
     let forcing = node.handle.swarm_init(forced(&init_options().spec));
@@ -91,7 +92,7 @@ async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
     let backup = only(&backup_of_a_new_swarm().await, |path| !path.starts_with("identity"));
     let said = refusal(&backup).await;
     assert!(said.contains("swarm/identity is missing"), "{said}");
-    // a crash in the middle of `swarm init` leaves the same, and must not be in the way of the next
+    // A crash during `swarm init` leaves the same files, and they must not block the next init.
     restored(&backup).init().await;
 }
 

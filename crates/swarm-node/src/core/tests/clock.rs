@@ -1,4 +1,4 @@
-//! Machines whose clocks are set while the swarm works.
+//! Tests of system clock jumps in a running swarm.
 
 use swarm_manager::control_api::ControlRequest;
 use swarm_manager::store::Event;
@@ -9,7 +9,7 @@ use super::*;
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
 
-/// A manager and a worker that are soon missed.
+/// Starts a manager and a worker with a short heartbeat period.
 async fn swarm_of_two() -> [TestNode; 2] {
     let manager = TestNode::start("manager1");
     let mut options = init_options();
@@ -43,7 +43,7 @@ async fn a_clock_that_is_set_costs_no_node_its_place_and_a_dead_one_is_missed_al
     }
     worker.stop().await;
     let lost = |nodes: &[Node]| nodes.iter().any(|node| node.status.state == NodeState::Down);
-    manager.nodes_become("the dead worker is missed", lost).await;
+    manager.nodes_become("the dead worker is down", lost).await;
     running(&manager, replicas as usize + 4).await;
 }
 

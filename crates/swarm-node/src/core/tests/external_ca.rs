@@ -1,4 +1,4 @@
-//! `--external-ca protocol=cfssl,url=...`: certificates that an authority outside the swarm signs.
+//! Tests of `--external-ca protocol=cfssl,url=...`, where a CA outside the swarm signs the certificates.
 
 use swarm_types::ExternalCa;
 
@@ -32,8 +32,9 @@ async fn an_authority_outside_signs_for_a_root_whose_key_the_swarm_never_has() {
     assert!(authority.has_signed_for(&id.to_string()));
     manager.nodes_become("both nodes", all_ready(2)).await;
 
-    // what it signs is looked at, and what it does not sign nobody does
-    for (manner, words) in [(Manner::Mistaken, "for another node, role or swarm"), (Manner::Refusing, "not today")] {
+    // The manager verifies what the CA signs, and doesn't sign on its own if the CA refuses.
+    for (manner, words) in [(Manner::Mistaken, "for a different node, role or swarm"), (Manner::Refusing, "not today")]
+    {
         authority.set(manner);
         let refused = TestNode::start("worker2").join(&manager, &token).await.unwrap_err();
         assert!(refused.message.contains("failed to sign CSR") && refused.message.contains(words), "{refused}");
@@ -42,7 +43,7 @@ async fn an_authority_outside_signs_for_a_root_whose_key_the_swarm_never_has() {
     let needed = give(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
     assert!(needed.message.ends_with("external CA corresponding to the current CA certificate"), "{needed}");
 
-    // away from there: the old root's authority has to vouch for the new root
+    // To rotate away from this root, its external CA must cross-sign the new root.
     give(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
     let next = new_root(&manager, &root.certificate).await;
     assert!(authority.has_signed_for("swarm-ca"));
@@ -65,7 +66,7 @@ async fn an_authority_that_is_silent_or_unknown_is_no_authority() {
     assert!(refused.message.ends_with("external CA corresponding to the desired CA certificate"), "{refused}");
     assert_eq!(manager.cluster().await, before);
 
-    // the managers go on while one waits for an answer that does not come
+    // The manager keeps serving requests while it waits for a CA that never responds.
     let authority = Authority::start(&root, &[&before.root_ca.certificate]).await;
     authority.set(Manner::Silent);
     let external = signs(&authority, &root);
@@ -75,5 +76,5 @@ async fn an_authority_that_is_silent_or_unknown_is_no_authority() {
     let joining = worker.join(&manager, &token);
     let (refused, version) = tokio::join!(joining, async { manager.cluster().await.meta.version });
     assert!(version > before.meta.version);
-    assert!(refused.unwrap_err().message.contains("it took more than 5 s"));
+    assert!(refused.unwrap_err().message.contains("timed out after 5 s"));
 }

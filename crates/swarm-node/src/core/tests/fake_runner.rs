@@ -1,4 +1,4 @@
-//! A runner whose containers are entries of a table. Tests only.
+//! A fake task runner that tracks containers in a map.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -26,7 +26,7 @@ impl FakeRunner {
         Self { name: name.to_owned(), state: Mutex::default() }
     }
 
-    /// The tasks whose containers run.
+    /// Returns the tasks whose containers are running.
     pub fn running(&self) -> Vec<TaskId> {
         let state = self.state.lock().unwrap();
         state.containers.iter().filter(|(_, running)| **running).map(|(task, _)| *task).collect()

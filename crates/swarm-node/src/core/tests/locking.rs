@@ -1,4 +1,4 @@
-//! Autolock: managers that need the unlock key after a restart.
+//! Tests of autolock, where managers need the unlock key after a restart.
 
 use std::path::Path;
 
@@ -9,7 +9,7 @@ use swarm_types::NodeRole;
 use super::managers::{change_role, three_managers};
 use super::*;
 
-/// What a manager's key begins with where it lies open.
+/// Text that only appears in the identity file if the key is unencrypted.
 const OPEN: &str = "PRIVATE KEY";
 
 async fn unlock_key(manager: &TestNode) -> SecretString {
@@ -26,7 +26,7 @@ async fn update(manager: &TestNode, auto_lock: bool, rotate: Rotate) {
     manager.handle.control(request).await.unwrap();
 }
 
-/// The node's identity and the file's backup.
+/// Reads the identity file and its backup.
 fn on_disk(dir: &Path) -> [String; 2] {
     ["identity", "identity.previous"]
         .map(|name| std::fs::read_to_string(dir.join("swarm").join(name)).unwrap_or_default())
@@ -38,7 +38,9 @@ async fn disk_becomes(node: &TestNode, what: &str, wanted: impl Fn(&[String; 2])
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("the disk of {} is never {what}", node.runner.name));
+    timeout(PATIENCE, waiting)
+        .await
+        .unwrap_or_else(|_| panic!("the identity of {} never became {what}", node.runner.name));
 }
 
 fn is_locked(files: &[String; 2]) -> bool {
@@ -99,7 +101,8 @@ async fn every_manager_follows_the_lock_its_rotation_and_its_end() {
     let first = unlock_key(&managers[0]).await;
     let before = on_disk(managers[2].dir.path());
     update(&managers[0], true, Rotate { unlock_key: true, ..Rotate::default() }).await;
-    disk_becomes(&managers[2], "locked anew", |files| files.iter().all(|file| !before.contains(file))).await;
+    disk_becomes(&managers[2], "locked with the new key", |files| files.iter().all(|file| !before.contains(file)))
+        .await;
     let second = unlock_key(&managers[0]).await;
     assert_ne!(first, second);
 
@@ -109,7 +112,7 @@ async fn every_manager_follows_the_lock_its_rotation_and_its_end() {
     third.nodes_become("three ready managers", all_ready(3)).await;
 
     update(&managers[0], false, Rotate::default()).await;
-    disk_becomes(&third, "open", is_open).await;
+    disk_becomes(&third, "unencrypted", is_open).await;
     let third = third.restart().await;
     third.nodes_become("three ready managers, without a key", all_ready(3)).await;
 }
@@ -122,7 +125,7 @@ async fn a_demoted_manager_needs_no_key() {
     disk_becomes(&third, "locked", is_locked).await;
     let id = third.handle.swarm_info().await.node_id.unwrap();
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
-    disk_becomes(&third, "open", is_open).await;
+    disk_becomes(&third, "unencrypted", is_open).await;
     let third = third.restart().await;
     assert_ne!(third.handle.swarm_info().await.state, LocalNodeState::Locked);
     managers[0].nodes_become("three ready nodes", all_ready(3)).await;

@@ -1,4 +1,4 @@
-//! Several managers: forwarding, loss of the leader, promotion and demotion.
+//! Tests with several managers: forwarding, leader failure, promotion and demotion.
 
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
 use swarm_types::{NodeRole, Reachability};
@@ -29,7 +29,7 @@ pub(super) fn reachable(nodes: &[Node]) -> usize {
     nodes.iter().filter(reachable).count()
 }
 
-/// As `docker node promote` and `demote`: reads the node, changes its role, and begins anew if it changed meanwhile.
+/// Changes a node's role like `docker node promote` and `demote`, retrying on a version conflict.
 pub(super) async fn change_role(manager: &TestNode, id: NodeId, role: NodeRole) -> Result<(), NodeError> {
     loop {
         let node = manager.nodes().await?.into_iter().find(|node| node.id == id).unwrap();
@@ -46,7 +46,7 @@ pub(super) async fn change_role(manager: &TestNode, id: NodeId, role: NodeRole) 
 #[tokio::test]
 async fn followers_pass_requests_on_and_another_leads_when_the_leader_dies() {
     let mut managers = three_managers().await;
-    // Asked at a follower, answered by the leader.
+    // A follower forwards the request to the leader.
     let nodes = managers[2].nodes().await.unwrap();
     assert_eq!(reachable(&nodes), 3);
     let dead = managers.remove(0);
@@ -56,7 +56,7 @@ async fn followers_pass_requests_on_and_another_leads_when_the_leader_dies() {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|status| status.leader)).count() == 1
             && reachable(nodes) == 2
     };
-    // Until then users are told that nobody leads, not that something is not reached.
+    // During the election, users must get a "no leader" error, not a connection error.
     loop {
         match managers[0].nodes().await {
             Ok(nodes) if led(&nodes) => break,
@@ -65,14 +65,14 @@ async fn followers_pass_requests_on_and_another_leads_when_the_leader_dies() {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    managers[1].nodes_become("the same seen by the other", led).await;
+    managers[1].nodes_become("the other manager sees the new leader", led).await;
 }
 
 #[tokio::test]
 async fn who_asked_a_leader_without_power_is_answered_by_the_next() {
     let mut managers = three_managers().await;
     let dead = managers.remove(0).stop().await;
-    // takes connections and says nothing, where a machine without power would take none
+    // Simulate a powered-off host with a listener that accepts connections and never responds.
     let _silent = std::net::TcpListener::bind((dead.ip, dead.port)).unwrap();
     let answered = async {
         while let Err(error) = managers[0].nodes().await {
@@ -80,7 +80,7 @@ async fn who_asked_a_leader_without_power_is_answered_by_the_next() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    // before the dead one is given up, after ten seconds
+    // The answer must come before the 10-second connection timeout.
     timeout(Duration::from_secs(8), answered).await.unwrap();
 }
 
@@ -101,7 +101,7 @@ async fn a_worker_is_promoted_and_demoted() {
         let mut connection = dial(&manager.addr().to_string(), stolen.client.clone()).await.unwrap();
         connection.ask::<ControlResponse>(Request::Control(Box::new(ControlRequest::GetCluster)), 0).await.unwrap()
     };
-    assert!(asks().await.is_ok(), "as long as it is a manager");
+    assert!(asks().await.is_ok(), "the certificate works while the node is a manager");
 
     change_role(&manager, id, NodeRole::Worker).await.unwrap();
     manager.nodes_become("one manager", |nodes| reachable(nodes) == 1 && all_ready(2)(nodes)).await;
@@ -127,7 +127,7 @@ async fn a_demoted_manager_of_three_is_a_worker_at_once() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    // not only after its group has missed it for half a minute
+    // The node must not wait for the 30 seconds that it takes the group to miss it.
     timeout(Duration::from_secs(10), is_worker).await.unwrap();
 }
 
@@ -144,5 +144,5 @@ async fn a_manager_that_restarts_comes_back_into_the_group() {
     let mut managers = three_managers().await;
     let last = managers.pop().unwrap().restart().await;
     managers[0].nodes_become("three again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
-    last.nodes_become("seen by itself", |nodes| nodes.len() == 3).await;
+    last.nodes_become("the restarted manager sees three nodes", |nodes| nodes.len() == 3).await;
 }

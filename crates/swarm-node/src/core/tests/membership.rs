@@ -1,4 +1,4 @@
-//! Making, joining and leaving a swarm; tokens; restarts.
+//! Tests of creating, joining and leaving a swarm, of join tokens, and of restarts.
 
 use swarm_manager::control_api::{ControlRequest, Rotate};
 use swarm_types::{NodeRole, NodeState};

@@ -1,4 +1,4 @@
-//! Nodes of one process that talk over loopback addresses, with a runner that pretends.
+//! Multi-node tests. The nodes run in one process, communicate over loopback addresses and use a fake task runner.
 #![allow(clippy::unwrap_used)]
 
 mod alone;
@@ -30,10 +30,10 @@ use super::*;
 use crate::clock::now;
 use fake_runner::FakeRunner;
 
-/// Nothing in these tests takes longer, even on a busy machine.
+/// An upper bound on any step of these tests, even on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Ticks of raft: short, so that nobody waits for elections.
+/// A short Raft tick, to keep elections fast.
 const TICK: Duration = Duration::from_millis(200);
 
 struct TestNode {
@@ -46,7 +46,7 @@ struct TestNode {
     clock: Clock,
 }
 
-/// A node whose daemon has ended.
+/// A node whose daemon has stopped.
 struct StoppedNode {
     ip: IpAddr,
     port: u16,
@@ -61,7 +61,7 @@ impl StoppedNode {
     }
 }
 
-/// A loopback address of this test's own, so that tests (and other test processes) do not meet on the swarm port.
+/// Returns a unique loopback address, so that concurrent tests and test processes don't compete for the swarm port.
 fn own_ip() -> IpAddr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let number = std::process::id().wrapping_mul(97).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));
@@ -69,7 +69,8 @@ fn own_ip() -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(127, digit(62_500), digit(250), digit(1)))
 }
 
-/// The swarm port, unless somebody on this machine (a Docker that is in a swarm) has it for all addresses.
+/// Returns the swarm port, or the next free port if another process (such as Docker in swarm mode) has bound it on all
+/// addresses.
 fn own_port(ip: IpAddr) -> u16 {
     (SWARM_PORT..).find(|port| std::net::TcpListener::bind((ip, *port)).is_ok()).unwrap()
 }
@@ -85,7 +86,7 @@ fn start_at(dir: TempDir, (ip, port): (IpAddr, u16), name: &str) -> TestNode {
     TestNode { handle, ip, port, dir, running, runner, clock }
 }
 
-/// Shows what the nodes log when SWARMLAB_LOG is set.
+/// Enables the nodes' log output if `SWARMLAB_LOG` is set.
 fn show_log() {
     if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_env("SWARMLAB_LOG") {
         let _ = tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init();
@@ -99,7 +100,7 @@ impl TestNode {
         start_at(dir, (ip, own_port(ip)), name)
     }
 
-    /// Where it listens for the swarm.
+    /// Returns the address of the node's swarm port.
     fn addr(&self) -> SocketAddr {
         SocketAddr::new(self.ip, self.port)
     }
@@ -143,7 +144,7 @@ impl TestNode {
         }
     }
 
-    /// Waits until the managers' nodes are as they should be.
+    /// Waits until the node list satisfies `wanted`.
     async fn nodes_become(&self, what: &str, wanted: impl Fn(&[Node]) -> bool) -> Vec<Node> {
         let mut last = Ok(Vec::new());
         let waiting = async {
@@ -156,7 +157,7 @@ impl TestNode {
             }
         };
         if timeout(PATIENCE, waiting).await.is_err() {
-            panic!("{what} did not come about: {last:?}");
+            panic!("timed out waiting for {what:?}: {last:?}");
         }
         last.unwrap()
     }

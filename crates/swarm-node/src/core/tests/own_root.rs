@@ -1,4 +1,4 @@
-//! `docker swarm ca --rotate --ca-cert FILE --ca-key FILE`: a root of the operator's own.
+//! Tests of `docker swarm ca --rotate --ca-cert FILE --ca-key FILE`, which installs a user-supplied root CA.
 
 use swarm_manager::control_api::Rotate;
 use swarm_types::GivenRoot;
@@ -7,7 +7,7 @@ use super::root_rotation::{new_root, trust};
 use super::*;
 use crate::ca::Root;
 
-/// Asks for a root, and changes the settings with it.
+/// Updates the cluster with an optional root certificate and key, applying `change` to the spec.
 pub(super) async fn give(
     manager: &TestNode,
     root: Option<(&str, &str)>,
@@ -33,12 +33,12 @@ async fn a_root_of_ones_own_takes_over_and_its_key_is_not_shown() {
     let worker = TestNode::start("worker1");
     worker.join(&manager, &before.join_tokens.worker).await.unwrap();
 
-    // RSA, in the old form of such keys, and with a name that has two units
+    // This root has an RSA key in PKCS #1 format, and a subject with two organizational units.
     let own = include_str!("../../ca/testdata/rsa-root.pem");
     give(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
     let root = new_root(&manager, &before.certificate).await;
     assert_eq!(root, own);
-    manager.nodes_become("both nodes with the own root", |nodes| all_ready(2)(nodes) && trust(own)(nodes)).await;
+    manager.nodes_become("both nodes trust the supplied root", |nodes| all_ready(2)(nodes) && trust(own)(nodes)).await;
     let shown = manager.cluster().await;
     assert_eq!((shown.root_ca.key, shown.root_ca.rotation), (SecretString::default(), None));
     let late = TestNode::start("worker2");
@@ -46,7 +46,7 @@ async fn a_root_of_ones_own_takes_over_and_its_key_is_not_shown() {
     let manager = manager.restart().await;
     manager.nodes_become("all three nodes", all_ready(3)).await;
 
-    // the same root again is no rotation; back to one of the swarm's making is
+    // Supplying the same root again doesn't start a rotation, but going back to a generated root does.
     give(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
     assert_eq!(manager.cluster().await.root_ca.rotation, None);
     give(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();

@@ -1,4 +1,4 @@
-//! What is refused changes nothing: not the node's folder, not what it does.
+//! Tests that a rejected request changes neither the node's state directory nor its behavior.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use swarm_types::Version;
 
 use super::*;
 
-/// All that is in a folder: files with their content, and folders.
+/// The contents of a directory tree. Directories map to `None`.
 type Content = BTreeMap<PathBuf, Option<Vec<u8>>>;
 
 fn content(dir: &Path) -> Content {
@@ -26,7 +26,7 @@ fn content(dir: &Path) -> Content {
     found
 }
 
-/// Asserts that a folder is as it was. A living manager may have gone on with its raft log meanwhile, at the end.
+/// Asserts that a directory is unchanged, except that a running manager may have appended to its Raft log.
 fn assert_untouched(before: &Content, after: &Content, what: &str) {
     let names = |content: &Content| content.keys().cloned().collect::<Vec<_>>();
     assert_eq!(names(before), names(after), "{what}");
@@ -39,7 +39,7 @@ fn assert_untouched(before: &Content, after: &Content, what: &str) {
     }
 }
 
-/// A port that is taken, and where nobody listens: who connects is refused.
+/// A bound port without a listener, which refuses connections.
 struct ClosedPort {
     addr: SocketAddr,
     _socket: tokio::net::TcpSocket,
@@ -53,11 +53,11 @@ impl ClosedPort {
     }
 }
 
-/// Ways to make a swarm that are refused, and what the refusal says.
+/// Returns invalid init options, each with a fragment of its expected error.
 fn refused_inits(ip: IpAddr) -> Vec<(InitOptions, String)> {
     let taken = std::net::TcpListener::bind((ip, 0)).unwrap();
     let port = taken.local_addr().unwrap().port();
-    // kept open until the test's process ends
+    // Keep the port bound until the test process exits.
     std::mem::forget(taken);
     let with = |change: &dyn Fn(&mut InitOptions)| {
         let mut options = init_options();
@@ -87,7 +87,7 @@ fn refused_inits(ip: IpAddr) -> Vec<(InitOptions, String)> {
     cases.map(|(options, words)| (options, words.to_owned())).into()
 }
 
-/// Joins that are refused before or by the manager.
+/// Returns join options that fail locally or on the manager, each with a fragment of its expected error.
 fn refused_joins(manager: &TestNode, token: &SecretString, closed: SocketAddr) -> Vec<(JoinOptions, &'static str)> {
     let with = |change: &dyn Fn(&mut JoinOptions)| {
         let mut options = join_options(manager, token);
@@ -102,7 +102,7 @@ fn refused_joins(manager: &TestNode, token: &SecretString, closed: SocketAddr) -
         (with(&|o| o.token = other_secret.clone()), "A valid join token is necessary"),
         (with(&|o| o.token = other_swarm.clone()), "remote CA does not match fingerprint"),
         (with(&|o| o.remote_addrs.clear()), "at least 1 RemoteAddr is required"),
-        (with(&|o| o.remote_addrs = vec![":1".into()]), "a host is missing"),
+        (with(&|o| o.remote_addrs = vec![":1".into()]), "the host is missing"),
         (with(&|o| o.remote_addrs = vec![closed.to_string()]), "connection refused"),
         (with(&|o| o.listen_addr = "no-such-interface".into()), "listening address must be"),
         (with(&|o| o.advertise_addr = "0.0.0.0".into()), "advertise address must be"),
@@ -135,7 +135,7 @@ async fn outside_a_swarm_a_refused_init_or_join_leaves_no_trace() {
     assert!(node.handle.swarm_unlock(SecretString::default()).await.is_err());
     assert_eq!(content(node.dir.path()), before);
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Inactive);
-    assert_eq!(manager.nodes().await.unwrap().len(), 1, "nobody was let in");
+    assert_eq!(manager.nodes().await.unwrap().len(), 1, "no node was admitted");
     node.join(&manager, &token).await.unwrap();
 }
 
@@ -213,7 +213,7 @@ async fn a_worker_stays_one_whatever_it_refuses() {
 async fn while_one_join_is_under_way_others_are_refused_and_leaving_ends_it_without_a_trace() {
     let node = TestNode::start("node1");
     let before = content(node.dir.path());
-    // takes connections and says nothing
+    // This listener accepts connections and never responds.
     let silent = std::net::TcpListener::bind((own_ip(), 0)).unwrap();
     let token = SecretString(format!("SWMTKN-1-{}-{}", "0".repeat(50), "1".repeat(25)));
     let mut options = join_options(&node, &token);

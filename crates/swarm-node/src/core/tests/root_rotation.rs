@@ -1,11 +1,11 @@
-//! `docker swarm ca --rotate`: a new root, while nodes come and go.
+//! Tests of `docker swarm ca --rotate` while nodes join, stop and restart.
 
 use swarm_manager::control_api::{ControlRequest, Rotate};
 
 use super::managers::three_managers;
 use super::*;
 
-/// Asks for a new root.
+/// Requests a root rotation.
 async fn rotate(manager: &TestNode) {
     let cluster = manager.cluster().await;
     let mut spec = Box::new(cluster.spec);
@@ -14,7 +14,7 @@ async fn rotate(manager: &TestNode) {
     manager.handle.control(ControlRequest::UpdateCluster { version, spec, rotate, fresh: None }).await.unwrap();
 }
 
-/// Every node trusts this root, and has a certificate of it.
+/// Returns a predicate that checks that every node trusts `root`.
 pub(super) fn trust(root: &str) -> impl Fn(&[Node]) -> bool {
     move |nodes| nodes.iter().all(|node| node.description.as_ref().is_some_and(|found| found.tls.trust_root == root))
 }
@@ -29,7 +29,7 @@ pub(super) async fn new_root(manager: &TestNode, old: &str) -> String {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.expect("the rotation ends")
+    timeout(PATIENCE, waiting).await.expect("the rotation finishes")
 }
 
 #[tokio::test]
@@ -38,7 +38,7 @@ async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
     let before = managers[0].cluster().await.root_ca;
     let worker = TestNode::start("worker1");
     worker.join(&managers[0], &before.join_tokens.worker).await.unwrap();
-    // by a manager that may not lead
+    // Send the request to a manager that is probably a follower.
     rotate(&managers[2]).await;
     let root = new_root(&managers[0], &before.certificate).await;
     managers[0]
@@ -50,7 +50,7 @@ async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
     let late = TestNode::start("worker2");
     let refused = late.join(&managers[0], &before.join_tokens.worker).await.unwrap_err();
     assert!(refused.message.contains("remote CA does not match fingerprint"), "{refused}");
-    // The root's digest is public: who knew an old token can put it in.
+    // The root's digest is public, so anyone with an old token could combine its secret with the new digest.
     let (digest, _) = tokens.worker.0.rsplit_once('-').unwrap();
     for old in [&before.join_tokens.worker, &before.join_tokens.manager] {
         let patched = SecretString(format!("{digest}-{}", old.0.rsplit_once('-').unwrap().1));
@@ -84,7 +84,11 @@ async fn a_node_that_is_away_is_not_locked_out() {
             of("manager1") != of("worker1")
         })
         .await;
-    assert_eq!(manager.cluster().await.root_ca.certificate, before.certificate, "the old root stays for the worker");
+    assert_eq!(
+        manager.cluster().await.root_ca.certificate,
+        before.certificate,
+        "the old root is kept while the worker is offline"
+    );
     let _worker = worker.start();
     let root = new_root(&manager, &before.certificate).await;
     manager.nodes_become("both nodes with the new root", |nodes| all_ready(2)(nodes) && trust(&root)(nodes)).await;

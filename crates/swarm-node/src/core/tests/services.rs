@@ -1,4 +1,4 @@
-//! Services on several nodes: tasks reach the runners, their output the reader, and restarts lose nothing.
+//! Tests of services on several nodes: running tasks, streaming logs, events and network attachments.
 
 use std::collections::BTreeSet;
 
@@ -42,7 +42,7 @@ pub(super) async fn create_service(manager: &TestNode, replicas: u64) -> Service
     }
 }
 
-/// Waits until so many tasks run.
+/// Waits until exactly `count` tasks are running.
 pub(super) async fn running(manager: &TestNode, count: usize) -> Vec<Task> {
     let mut last = Vec::new();
     let waiting = async {
@@ -190,7 +190,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
     };
     assert_eq!(attached.networks[0].addresses, ["10.0.1.2/24".parse().unwrap()]);
 
-    // Another node's are none of its business, whatever it asks.
+    // A node can't remove another node's attachments.
     let other = nodes[2].handle.swarm_info().await.node_id.unwrap();
     let forged = ControlRequest::DetachNetwork { node: other, attachment: task };
     assert!(worker.handle.control(forged).await.is_err());
