@@ -10,13 +10,13 @@ use swarm_manager::manager::{Answer, Manager, RequestId};
 use swarm_manager::store::Store;
 use swarm_types::*;
 
-use crate::history::{Fate, GONE, History};
-use crate::linear::Op;
+use crate::history::{History, REMOVED, WriteOutcome};
+use crate::linear::RegisterOp;
 use crate::runtime::{FINISHING, IMAGES, SLOW, STEADY};
 
 /// A control API request, with a description for the trace.
 #[derive(Debug)]
-pub(crate) struct Ask {
+pub(crate) struct ClientRequest {
     pub what: String,
     pub request: ControlRequest,
     subject: Subject,
@@ -36,13 +36,13 @@ enum Subject {
 
 /// The state of a service according to the responses that the client has received.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Known {
+enum KnownState {
     /// The service has existed since store version `since` and has at least this revision.
-    There { since: Version, revision: u64 },
+    Exists { since: Version, revision: u64 },
     /// Its removal was requested, and the outcome is not known yet.
-    Unsure,
+    Unknown,
     /// The service was removed at store version `since`.
-    Gone { since: Version },
+    Removed { since: Version },
 }
 
 #[derive(Debug)]
@@ -50,17 +50,17 @@ pub(crate) struct Client {
     random: IdSource,
     names: u64,
     revisions: u64,
-    known: BTreeMap<ServiceId, Known>,
+    known: BTreeMap<ServiceId, KnownState>,
     waiting: BTreeMap<(usize, RequestId), Subject>,
     /// When to create the last service. Set once the faults have stopped.
-    winding_up: Option<Timestamp>,
+    final_phase: Option<Timestamp>,
     last_created: bool,
     /// The number of role changes whose outcome is unknown.
     roles: u64,
     pub acknowledged: u64,
     pub history: History,
     /// The restart delay for tasks whose image always fails.
-    pub delay_of_failing: Duration,
+    pub failing_restart_delay: Duration,
 }
 
 /// The default restart delay of simulated services.
@@ -78,19 +78,19 @@ impl Client {
             revisions: 0,
             known: BTreeMap::new(),
             waiting: BTreeMap::new(),
-            winding_up: None,
+            final_phase: None,
             last_created: false,
             roles: 0,
             acknowledged: 0,
             history: History::default(),
-            delay_of_failing: RESTART_DELAY,
+            failing_restart_delay: RESTART_DELAY,
         }
     }
 
     /// Starts the final phase: reactivate all nodes, remove failing services, and create one last service no earlier
     /// than `calm`.
-    pub fn wind_up(&mut self, calm: Timestamp) {
-        self.winding_up = Some(calm);
+    pub fn start_final_phase(&mut self, calm: Timestamp) {
+        self.final_phase = Some(calm);
     }
 
     pub fn has_more(&self) -> bool {
@@ -106,9 +106,9 @@ impl Client {
     ///
     /// `busy` means that the operator is replacing a node. `choice` selects among the possible requests, and is `None`
     /// in the final phase.
-    pub fn next(&mut self, now: Timestamp, store: &Store, busy: bool, choice: Option<u64>) -> Option<Ask> {
-        if let Some(calm) = self.winding_up {
-            return self.next_of_the_last(now >= calm && !busy, store);
+    pub fn next(&mut self, now: Timestamp, store: &Store, busy: bool, choice: Option<u64>) -> Option<ClientRequest> {
+        if let Some(calm) = self.final_phase {
+            return self.next_final_request(now >= calm && !busy, store);
         }
         self.random = IdSource::from_seed(choice?);
         let services = store.services().len() as u64;
@@ -129,7 +129,7 @@ impl Client {
         }
     }
 
-    fn next_of_the_last(&mut self, calm: bool, store: &Store) -> Option<Ask> {
+    fn next_final_request(&mut self, calm: bool, store: &Store) -> Option<ClientRequest> {
         let drained = store.nodes().iter().find(|node| node.spec.availability != NodeAvailability::Active);
         if let Some(node) = drained {
             return Some(availability(node, NodeAvailability::Active));
@@ -144,7 +144,7 @@ impl Client {
             // A service stays pending forever if another request took its port or network in the meantime.
             let waits =
                 store.service_tasks(s.id).any(|t| t.status.state <= TaskState::Pending && !t.status.err.is_empty());
-            (waits || !is_sound(image)) && !self.is_being_removed(s.id)
+            (waits || !is_healthy(image)) && !self.is_being_removed(s.id)
         });
         if let Some(service) = failing {
             return Some(removal(service));
@@ -154,7 +154,7 @@ impl Client {
         (calm && all_ready).then(|| {
             let replicas = store.nodes().len() as u64 + 1 + self.random.below(5);
             let spec = service(LAST, STEADY, ServiceMode::Replicated { replicas });
-            Ask {
+            ClientRequest {
                 what: format!("create {LAST} x{replicas}"),
                 request: ControlRequest::CreateService(Box::new(spec)),
                 subject: Subject::Create,
@@ -175,11 +175,11 @@ impl Client {
 
     fn set_image(&self, task: &mut TaskSpec, image: &str) {
         image.clone_into(&mut task.container.image);
-        let delay = if is_sound(image) { RESTART_DELAY } else { self.delay_of_failing };
+        let delay = if is_healthy(image) { RESTART_DELAY } else { self.failing_restart_delay };
         task.restart = Some(RestartPolicy { delay: Some(delay), ..RestartPolicy::default() });
     }
 
-    fn create(&mut self, store: &Store) -> Ask {
+    fn create(&mut self, store: &Store) -> ClientRequest {
         self.names += 1;
         let (name, image) = (format!("s{}", self.names), self.image());
         let mode = match self.random.below(4) {
@@ -197,11 +197,11 @@ impl Client {
         self.refer(store, task);
         spec.endpoint = self.endpoint();
         let what = format!("create {name} {image} {mode:?}");
-        Ask { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
+        ClientRequest { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
 
     /// Creates a replicated or global job whose tasks exit successfully.
-    fn create_job(&mut self, store: &Store) -> Ask {
+    fn create_job(&mut self, store: &Store) -> ClientRequest {
         self.names += 1;
         let name = format!("j{}", self.names);
         let (max_concurrent, total_completions) = (1 + self.random.below(3), self.random.below(6));
@@ -214,7 +214,7 @@ impl Client {
         task.networks = self.networks(store);
         self.refer(store, task);
         let what = format!("create {name} {mode:?}");
-        Ask { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
+        ClientRequest { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
 
     /// Randomly adds an existing secret and an existing config to the task.
@@ -235,7 +235,7 @@ impl Client {
         }
     }
 
-    fn create_file(&mut self) -> Ask {
+    fn create_file(&mut self) -> ClientRequest {
         self.names += 1;
         let name = format!("f{}", self.names);
         let annotations = Annotations::named(&name);
@@ -246,17 +246,17 @@ impl Client {
             let data = name.clone().into_bytes();
             ControlRequest::CreateConfig(Box::new(ConfigSpec { annotations, data, templating: None }))
         };
-        Ask { what: format!("create secret or config {name}"), request, subject: Subject::Network }
+        ClientRequest { what: format!("create secret or config {name}"), request, subject: Subject::Network }
     }
 
-    fn remove_file(&mut self, store: &Store) -> Option<Ask> {
+    fn remove_file(&mut self, store: &Store) -> Option<ClientRequest> {
         let (secrets, configs): (Vec<_>, Vec<_>) = (store.secrets().iter().collect(), store.configs().iter().collect());
         let request = if self.random.below(2) == 0 {
             ControlRequest::RemoveSecret(self.pick(&secrets)?.id.to_string())
         } else {
             ControlRequest::RemoveConfig(self.pick(&configs)?.id.to_string())
         };
-        Some(Ask { what: "remove a secret or config".to_owned(), request, subject: Subject::Network })
+        Some(ClientRequest { what: "remove a secret or config".to_owned(), request, subject: Subject::Network })
     }
 
     /// Picks up to two networks for a service, often none.
@@ -287,42 +287,46 @@ impl Client {
         Some(EndpointSpec { ports, ..EndpointSpec::default() })
     }
 
-    fn create_network(&mut self) -> Ask {
+    fn create_network(&mut self) -> ClientRequest {
         self.names += 1;
         let name = format!("n{}", self.names);
         let (ipv6, attachable) = (self.random.below(3) == 0, self.random.below(2) == 0);
         let spec = NetworkSpec { annotations: Annotations::named(&name), ipv6, attachable, ..NetworkSpec::default() };
         let request = ControlRequest::CreateNetwork(Box::new(spec));
-        Ask { what: format!("create network {name} ipv6={ipv6}"), request, subject: Subject::Network }
+        ClientRequest { what: format!("create network {name} ipv6={ipv6}"), request, subject: Subject::Network }
     }
 
-    fn remove_network(&mut self, store: &Store) -> Option<Ask> {
+    fn remove_network(&mut self, store: &Store) -> Option<ClientRequest> {
         let network = self.pick(&overlays(store))?;
         let what = format!("remove network {}", network.spec.annotations.name);
         let request = ControlRequest::RemoveNetwork(network.id.to_string());
-        Some(Ask { what, request, subject: Subject::Network })
+        Some(ClientRequest { what, request, subject: Subject::Network })
     }
 
     /// Attaches a standalone container on a random node to a network.
-    fn attach(&mut self, store: &Store) -> Option<Ask> {
+    fn attach(&mut self, store: &Store) -> Option<ClientRequest> {
         let network = self.pick(&overlays(store))?.id.to_string();
         let node = self.pick(&store.nodes().iter().collect::<Vec<_>>())?.id;
         let (container_id, addresses) = (format!("{:0<64}", format!("{:016x}", self.random.next_u64())), Vec::new());
         let what = format!("attach a container of node {node} to network {network}");
         let request = ControlRequest::AttachNetwork { node, network, container_id, addresses };
-        Some(Ask { what, request, subject: Subject::Network })
+        Some(ClientRequest { what, request, subject: Subject::Network })
     }
 
-    fn detach(&mut self, store: &Store) -> Option<Ask> {
+    fn detach(&mut self, store: &Store) -> Option<ClientRequest> {
         let attached: Vec<&Arc<Task>> = store.tasks().iter().filter(|t| t.spec.attachment.is_some()).collect();
         let task = self.pick(&attached)?;
         let (node, attachment) = (task.node_id?, task.id);
         let what = format!("detach {attachment}");
-        Some(Ask { what, request: ControlRequest::DetachNetwork { node, attachment }, subject: Subject::Network })
+        Some(ClientRequest {
+            what,
+            request: ControlRequest::DetachNetwork { node, attachment },
+            subject: Subject::Network,
+        })
     }
 
     /// Promotes or demotes a node, so that there are one to five managers.
-    fn change_role(&mut self, store: &Store) -> Option<Ask> {
+    fn change_role(&mut self, store: &Store) -> Option<ClientRequest> {
         let node = self.pick(&store.nodes().iter().collect::<Vec<_>>())?;
         let managers = store.nodes().iter().filter(|n| n.spec.desired_role == NodeRole::Manager).count();
         let desired_role = match node.spec.desired_role {
@@ -333,7 +337,11 @@ impl Client {
         let spec = NodeSpec { desired_role, ..node.spec.clone() };
         let (name, version) = (node.id.to_string(), node.meta.version);
         let what = format!("set the role of node {name} to {desired_role:?}");
-        Some(Ask { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Role })
+        Some(ClientRequest {
+            what,
+            request: ControlRequest::UpdateNode { node: name, version, spec },
+            subject: Subject::Role,
+        })
     }
 
     fn pick<'a, T>(&mut self, all: &[&'a Arc<T>]) -> Option<&'a Arc<T>> {
@@ -341,7 +349,7 @@ impl Client {
         all.get(index).copied()
     }
 
-    fn update(&mut self, store: &Store) -> Option<Ask> {
+    fn update(&mut self, store: &Store) -> Option<ClientRequest> {
         let service = self.pick(&store.services().iter().collect::<Vec<_>>())?;
         let mut spec = self.revised(service);
         match self.random.below(5) {
@@ -371,17 +379,17 @@ impl Client {
     }
 
     /// Builds an update that changes only the revision label. `service` may be a stale read.
-    pub fn revise(&mut self, service: &Service) -> Ask {
+    pub fn revise(&mut self, service: &Service) -> ClientRequest {
         let spec = self.revised(service);
         update(service, spec)
     }
 
-    fn remove(&mut self, store: &Store) -> Option<Ask> {
+    fn remove(&mut self, store: &Store) -> Option<ClientRequest> {
         let service = self.pick(&store.services().iter().collect::<Vec<_>>())?;
         Some(removal(service))
     }
 
-    fn update_node(&mut self, store: &Store) -> Option<Ask> {
+    fn update_node(&mut self, store: &Store) -> Option<ClientRequest> {
         let node = self.pick(&store.nodes().iter().collect::<Vec<_>>())?;
         let wanted = match self.random.below(5) {
             0 => NodeAvailability::Drain,
@@ -391,19 +399,19 @@ impl Client {
         Some(availability(node, wanted))
     }
 
-    pub fn asked(&mut self, host: usize, request: RequestId, ask: Ask, now: Timestamp) {
-        match ask.subject {
+    pub fn on_request(&mut self, host: usize, request: RequestId, client_request: ClientRequest, now: Timestamp) {
+        match client_request.subject {
             Subject::Remove(service) => {
-                self.known.insert(service, Known::Unsure);
-                self.history.asked((host, request), service, Op::Put(GONE), now);
+                self.known.insert(service, KnownState::Unknown);
+                self.history.on_request((host, request), service, RegisterOp::Put(REMOVED), now);
             }
             Subject::Update(service, from, to) => {
-                self.history.asked((host, request), service, Op::Swap(from, to), now);
+                self.history.on_request((host, request), service, RegisterOp::Swap(from, to), now);
             }
             Subject::Role => self.roles += 1,
             _ => {}
         }
-        self.waiting.insert((host, request), ask.subject);
+        self.waiting.insert((host, request), client_request.subject);
     }
 
     /// Drops the pending requests to a manager whose process has exited.
@@ -415,15 +423,15 @@ impl Client {
     /// Records that the cluster was restored to store version `version`, so later acknowledged changes may be lost.
     pub fn lost_after(&mut self, version: Version) -> Result<(), String> {
         self.known.retain(|_, known| match known {
-            Known::There { since, .. } | Known::Gone { since } => *since <= version,
-            Known::Unsure => true,
+            KnownState::Exists { since, .. } | KnownState::Removed { since } => *since <= version,
+            KnownState::Unknown => true,
         });
-        self.history.begin_anew()
+        self.history.reset()
     }
 
     /// Records a response and returns a line for the trace, if any. `version` is the responding manager's store
     /// version.
-    pub fn answered(
+    pub fn on_response(
         &mut self,
         host: usize,
         request: RequestId,
@@ -433,13 +441,13 @@ impl Client {
     ) -> Option<String> {
         // Reads and immediate rejections may be answered before the request is registered. Neither changes any state.
         let subject = self.waiting.remove(&(host, request))?;
-        let fate = match &answer {
-            Ok(_) => Fate::Done,
+        let outcome = match &answer {
+            Ok(_) => WriteOutcome::Done,
             // The change may or may not be in the Raft log.
-            Err(error) if error.kind == ControlErrorKind::Unavailable => Fate::Unknown,
-            Err(_) => Fate::Refused,
+            Err(error) if error.kind == ControlErrorKind::Unavailable => WriteOutcome::Unknown,
+            Err(_) => WriteOutcome::Refused,
         };
-        self.history.answered((host, request), fate, now);
+        self.history.on_response((host, request), outcome, now);
         let response = match answer {
             Ok(Answer::Control(response)) => response,
             Ok(_) => return None,
@@ -454,28 +462,28 @@ impl Client {
         self.acknowledged += 1;
         match (subject, response) {
             (Subject::Create, ControlResponse::Created { id: ObjectId::Service(id), .. }) => {
-                self.known.insert(id, Known::There { since: version, revision: 0 });
+                self.known.insert(id, KnownState::Exists { since: version, revision: 0 });
             }
             (Subject::Update(id, _, revision), _) => {
-                if let Some(Known::There { since, revision: known }) = self.known.get_mut(&id) {
+                if let Some(KnownState::Exists { since, revision: known }) = self.known.get_mut(&id) {
                     (*since, *known) = (version, revision.max(*known));
                 }
             }
             (Subject::Role, _) => self.roles -= 1,
-            (Subject::Remove(id), _) => drop(self.known.insert(id, Known::Gone { since: version })),
+            (Subject::Remove(id), _) => drop(self.known.insert(id, KnownState::Removed { since: version })),
             _ => {}
         }
         None
     }
 
     /// Checks that a change acknowledged at some version is in every store at that version or later.
-    pub fn check_kept(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
+    pub fn check_durability(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         for (host, manager) in managers {
             let store = manager.store();
             for (id, known) in &self.known {
                 let service = store.services().get(*id);
                 match known {
-                    Known::There { since, revision } if store.version() >= *since => {
+                    KnownState::Exists { since, revision } if store.version() >= *since => {
                         let service =
                             service.ok_or_else(|| format!("host {host} lost service {id}, which was acknowledged"))?;
                         let has = revision_of(&service.spec);
@@ -485,7 +493,7 @@ impl Client {
                             ));
                         }
                     }
-                    Known::Gone { since } if store.version() >= *since && service.is_some() => {
+                    KnownState::Removed { since } if store.version() >= *since && service.is_some() => {
                         return Err(format!("host {host} has service {id}, although its removal was acknowledged"));
                     }
                     _ => {}
@@ -498,8 +506,8 @@ impl Client {
     /// Checks that the leader has applied every acknowledged change. Called at the end of a run.
     pub fn check_reached(&self, leader: &Store) -> Result<(), String> {
         let newest = self.known.values().filter_map(|known| match known {
-            Known::There { since, .. } | Known::Gone { since } => Some(*since),
-            Known::Unsure => None,
+            KnownState::Exists { since, .. } | KnownState::Removed { since } => Some(*since),
+            KnownState::Unknown => None,
         });
         match newest.max() {
             Some(newest) if leader.version() < newest => {
@@ -515,31 +523,31 @@ pub(crate) fn revision_of(spec: &ServiceSpec) -> u64 {
     spec.annotations.labels.get(REVISION).and_then(|revision| revision.parse().ok()).unwrap_or(0)
 }
 
-fn update(service: &Service, spec: ServiceSpec) -> Ask {
+fn update(service: &Service, spec: ServiceSpec) -> ClientRequest {
     let (old, new) = (revision_of(&service.spec), revision_of(&spec));
     let name = &spec.annotations.name;
     let what = format!("update {name} r{old} to {:?} {} r{new}", spec.mode, spec.task.container.image);
     let subject = Subject::Update(service.id, old, new);
     let (service, version) = (service.id.to_string(), service.meta.version);
     let request = ControlRequest::UpdateService { service, version, spec: Box::new(spec), rollback: false };
-    Ask { what, request, subject }
+    ClientRequest { what, request, subject }
 }
 
-fn removal(service: &Service) -> Ask {
+fn removal(service: &Service) -> ClientRequest {
     let what = format!("remove {}", service.spec.annotations.name);
     let request = ControlRequest::RemoveService(service.id.to_string());
-    Ask { what, request, subject: Subject::Remove(service.id) }
+    ClientRequest { what, request, subject: Subject::Remove(service.id) }
 }
 
-fn availability(node: &Node, wanted: NodeAvailability) -> Ask {
+fn availability(node: &Node, wanted: NodeAvailability) -> ClientRequest {
     let spec = NodeSpec { availability: wanted, ..node.spec.clone() };
     let (name, version) = (node.id.to_string(), node.meta.version);
     let what = format!("set node {name} to {wanted:?}");
-    Ask { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Node }
+    ClientRequest { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Node }
 }
 
 /// Returns whether tasks with this image run without failing.
-fn is_sound(image: &str) -> bool {
+fn is_healthy(image: &str) -> bool {
     [STEADY, SLOW, FINISHING].contains(&image)
 }
 

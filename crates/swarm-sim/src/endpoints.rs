@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use swarm_types::*;
 
 use crate::host::Host;
-use crate::runtime::{Plugged, container_id};
+use crate::runtime::{RunningContainer, container_id};
 
 /// Identifies an endpoint by its network and its ID in that network.
 pub(crate) type Key = (NetworkId, String);
@@ -30,7 +30,7 @@ pub(crate) fn of(host: &Host) -> BTreeMap<Key, EndpointRecord> {
         service: None,
         serving: false,
     });
-    let containers = host.runtime.plugged().flat_map(|container| {
+    let containers = host.runtime.running_containers().flat_map(|container| {
         let overlays = container.networks.iter().filter(|network| network.driver_name() == "overlay");
         let attachments = overlays.filter_map(|network| {
             let attachment = container.task.networks.iter().find(|one| one.network_id == network.id)?;
@@ -43,15 +43,15 @@ pub(crate) fn of(host: &Host) -> BTreeMap<Key, EndpointRecord> {
 
 /// Returns the running containers with their overlay network attachments.
 pub(crate) fn local(host: &Host) -> Vec<Local> {
-    let addressed = |container: &Plugged<'_>, attachment: &NetworkAttachment| {
+    let addressed = |container: &RunningContainer<'_>, attachment: &NetworkAttachment| {
         let network = container.networks.iter().find(|network| network.id == attachment.network_id)?;
         (network.driver_name() == "overlay").then(|| (network.id, attachment.addresses.clone()))
     };
-    let local = |container: Plugged<'_>| Local {
+    let local = |container: RunningContainer<'_>| Local {
         container: container_of(container.task),
         attachments: container.task.networks.iter().filter_map(|one| addressed(&container, one)).collect(),
     };
-    host.runtime.plugged().map(local).collect()
+    host.runtime.running_containers().map(local).collect()
 }
 
 /// Returns the ID of a task's container, or of the standalone container for an attachment task.
@@ -59,7 +59,7 @@ fn container_of(task: &Task) -> String {
     task.spec.attachment.as_ref().map_or_else(|| container_id(task.id), |attached| attached.container_id.clone())
 }
 
-fn endpoint(container: &Plugged<'_>, network: &Network, attachment: &NetworkAttachment) -> EndpointRecord {
+fn endpoint(container: &RunningContainer<'_>, network: &Network, attachment: &NetworkAttachment) -> EndpointRecord {
     let task = container.task;
     let by_hand = task.spec.attachment.as_ref();
     EndpointRecord {

@@ -19,13 +19,13 @@ use crate::network::Network;
 
 const PORT: u16 = 7946;
 /// The time within which all hosts converge once nothing changes.
-const QUIET: Duration = Duration::from_secs(10);
+const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// A host that started less than this long ago may not have republished all of its records.
-const YOUNG: Duration = Duration::from_secs(30);
+const REPUBLISH_TIME: Duration = Duration::from_secs(30);
 /// A host that can reach a manager for this long is assumed to have contacted it.
-const MEETING: Duration = Duration::from_secs(5);
+const CONTACT_TIME: Duration = Duration::from_secs(5);
 /// How long superseded records are remembered.
-const PAST: Duration = Duration::from_secs(5);
+const HISTORY_RETENTION: Duration = Duration::from_secs(5);
 
 struct Packet {
     from: usize,
@@ -35,7 +35,7 @@ struct Packet {
 }
 
 /// A published endpoint record and the time of its publication.
-pub(crate) struct Told {
+pub(crate) struct Published {
     pub record: EndpointRecord,
     pub since: Timestamp,
 }
@@ -50,17 +50,17 @@ pub(crate) struct HostGossip {
     /// When the host's processes last started or stopped.
     pub since: Timestamp,
     /// The currently published endpoints.
-    pub told: BTreeMap<Key, Told>,
+    pub published: BTreeMap<Key, Published>,
     /// Recently withdrawn or replaced records, with the time at which each was superseded.
     pub past: VecDeque<(Timestamp, EndpointRecord)>,
     /// The endpoints that this host has published and then withdrawn.
-    ended: BTreeSet<Key>,
+    withdrawn: BTreeSet<Key>,
     /// Other nodes' endpoints whose withdrawal this host has seen.
-    buried: BTreeSet<(NodeId, Key)>,
+    seen_withdrawn: BTreeSet<(NodeId, Key)>,
     /// Whether the host has yet to publish anything since it started.
-    anew: bool,
+    restarted: bool,
     /// The number of gossip events received from other hosts.
-    pub heard: u64,
+    pub events_received: u64,
     /// The host's change counters at the time it last published.
     seen: (u64, u64),
     managers: Vec<ManagerPeer>,
@@ -68,14 +68,14 @@ pub(crate) struct HostGossip {
     /// Docker, the peer list is not stored on disk.
     introduced: Option<Timestamp>,
     /// For each other host, the last time the link to it was partitioned or degraded.
-    apart: BTreeMap<usize, Timestamp>,
+    last_disrupted: BTreeMap<usize, Timestamp>,
 }
 
 /// All hosts' gossip, and the packets between them.
-pub(crate) struct Talk {
+pub(crate) struct GossipSim {
     pub now: Timestamp,
     pub members: Vec<HostGossip>,
-    flying: BTreeMap<(Timestamp, u64), Packet>,
+    in_flight: BTreeMap<(Timestamp, u64), Packet>,
     serial: u64,
     random: IdSource,
     digest: Digest,
@@ -89,28 +89,28 @@ pub(crate) fn address(host: usize) -> SocketAddr {
     SocketAddr::from(([10, 77, 0, u8::try_from(11 + host).unwrap_or(u8::MAX)], PORT))
 }
 
-impl Talk {
+impl GossipSim {
     pub fn new(seed: u64, hosts: usize, now: Timestamp) -> Self {
         let member = || HostGossip {
             node: None,
             gossip: None,
             timeout: None,
             since: now,
-            told: BTreeMap::new(),
+            published: BTreeMap::new(),
             past: VecDeque::new(),
-            ended: BTreeSet::new(),
-            buried: BTreeSet::new(),
-            anew: false,
-            heard: 0,
+            withdrawn: BTreeSet::new(),
+            seen_withdrawn: BTreeSet::new(),
+            restarted: false,
+            events_received: 0,
             seen: (0, 0),
             managers: Vec::new(),
             introduced: None,
-            apart: BTreeMap::new(),
+            last_disrupted: BTreeMap::new(),
         };
         Self {
             now,
             members: (0..hosts).map(|_| member()).collect(),
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             serial: 0,
             // Keep this random stream independent of the one that the world derives from the same seed.
             random: IdSource::from_seed(seed ^ 0x6055_1900_6055_1900),
@@ -128,16 +128,16 @@ impl Talk {
     ///
     /// Each of `n` peers is probed within `2n - 1` periods (Das, Gupta and Motivala, "SWIM", section 4.3). The probe
     /// takes one more period. The peer is then suspected and has time to refute the suspicion.
-    pub fn longest_detection(&self) -> Duration {
+    pub fn max_detection_time(&self) -> Duration {
         let peers = u32::try_from(self.members.len().saturating_sub(1)).unwrap_or(0);
         let Timings { suspicion, objection, .. } = Timings::default();
         self.probe_period() * 2 * peers + suspicion + objection
     }
 
     /// Starts gossip on a host whose processes have started.
-    pub fn start(&mut self, host: usize, as_it_is: &Host, now: Timestamp, network: &Network) {
+    pub fn start(&mut self, host: usize, state: &Host, now: Timestamp, network: &Network) {
         let now = self.now.max(now);
-        let (addr, id) = (address(host), as_it_is.node);
+        let (addr, id) = (address(host), state.node);
         let me = NetworkPeer { id, name: format!("host-{host}"), addr, data_path: addr.ip() };
         // Probe less often than a real node, because gossip packets dominate the cost of a run.
         let period = self.probe_period();
@@ -150,14 +150,14 @@ impl Talk {
         let config = Config { me, seed: self.random.next_u64(), timings };
         if let Some(member) = self.members.get_mut(host) {
             if member.node.replace(id) != Some(id) {
-                member.ended.clear();
+                member.withdrawn.clear();
             }
-            (member.anew, member.managers, member.introduced) = (true, Vec::new(), None);
+            (member.restarted, member.managers, member.introduced) = (true, Vec::new(), None);
             member.gossip = Some(Gossip::new(now, config));
             member.since = now;
-            member.buried.clear();
+            member.seen_withdrawn.clear();
         }
-        self.tell(host, as_it_is, now, network);
+        self.sync_host(host, state, now, network);
     }
 
     /// Stops gossip on a host whose processes have exited.
@@ -178,13 +178,13 @@ impl Talk {
     pub fn forget(&mut self, host: usize, now: Timestamp) {
         self.stop(host, now);
         if let Some(member) = self.members.get_mut(host) {
-            member.told.clear();
+            member.published.clear();
             member.past.clear();
         }
     }
 
     /// Passes the current managers and endpoints to a host's gossip.
-    pub fn tell(&mut self, number: usize, host: &Host, now: Timestamp, network: &Network) {
+    pub fn sync_host(&mut self, number: usize, host: &Host, now: Timestamp, network: &Network) {
         // The gossip clock may be ahead of the world's. In that case, send at the later time.
         let now = self.now.max(now);
         let Some(member) = self.members.get_mut(number).filter(|member| member.gossip.is_some()) else { return };
@@ -196,9 +196,9 @@ impl Talk {
             inputs.push(Input::Seeds(seeds.collect()));
         }
         // This runs after every event and usually nothing has changed, so compare the counters first.
-        let (seen, anew) = ((host.runtime.changes(), host.facts.changes), std::mem::take(&mut member.anew));
-        if anew || std::mem::replace(&mut member.seen, seen) != seen {
-            member.say(endpoints::of(host), anew, now, &mut inputs);
+        let (seen, restarted) = ((host.runtime.changes(), host.facts.changes), std::mem::take(&mut member.restarted));
+        if restarted || std::mem::replace(&mut member.seen, seen) != seen {
+            member.publish_changes(endpoints::of(host), restarted, now, &mut inputs);
         }
         for input in inputs {
             self.input(number, now, input, network);
@@ -207,19 +207,20 @@ impl Talk {
 
     /// Records which hosts have been partitioned or degraded until now and need time to resync. Call this before
     /// changing the network.
-    pub fn disturbed(&mut self, network: &Network, now: Timestamp) {
+    pub fn record_disruption(&mut self, network: &Network, now: Timestamp) {
         let now = self.now.max(now);
         let count = self.members.len();
         for (host, member) in self.members.iter_mut().enumerate() {
-            let apart = (0..count).filter(|other| !network.is_calm() || !network.reaches(host, *other));
-            member.apart.extend(apart.map(|other| (other, now)));
+            let last_disrupted = (0..count).filter(|other| !network.is_calm() || !network.reaches(host, *other));
+            member.last_disrupted.extend(last_disrupted.map(|other| (other, now)));
         }
     }
 
     /// Records which hosts have contacted a manager.
     pub fn introduce(&mut self, network: &Network, now: Timestamp) {
         for host in 0..self.members.len() {
-            let met = |other: usize| self.together(host, other, network).is_some_and(|at| now.since(at) >= MEETING);
+            let met =
+                |other: usize| self.linked_since(host, other, network).is_some_and(|at| now.since(at) >= CONTACT_TIME);
             let Some(member) = self.members.get(host).filter(|member| member.introduced.is_none()) else { continue };
             let ip = |peer: &ManagerPeer| peer.addr.rsplit_once(':').and_then(|(ip, _)| ip.parse().ok());
             let seeds: BTreeSet<IpAddr> = member.managers.iter().filter_map(ip).collect();
@@ -235,13 +236,13 @@ impl Talk {
 
     /// Returns since when two hosts have been able to know each other, or `None` if they can't. They need a healthy
     /// link, and both must have contacted a manager.
-    pub fn in_touch(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
+    pub fn connected_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         let introduced = |host: usize| self.members.get(host).and_then(|member| member.introduced);
-        Some(self.together(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
+        Some(self.linked_since(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
     }
 
     /// Returns since when two hosts have both been gossiping over a healthy link, or `None` if they aren't.
-    fn together(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
+    fn linked_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         if !network.is_calm() || !network.reaches(one, other) {
             return None;
         }
@@ -249,8 +250,8 @@ impl Talk {
         if member.gossip.is_none() || peer.gossip.is_none() {
             return None;
         }
-        let apart = member.apart.get(&other).copied().unwrap_or_default();
-        Some(apart.max(member.since).max(peer.since))
+        let last_disrupted = member.last_disrupted.get(&other).copied().unwrap_or_default();
+        Some(last_disrupted.max(member.since).max(peer.since))
     }
 
     fn input(&mut self, host: usize, now: Timestamp, input: Input, network: &Network) {
@@ -265,12 +266,12 @@ impl Talk {
     /// Processes all packets and timeouts up to `end`.
     pub fn run_until(&mut self, end: Timestamp, network: &Network) -> Result<(), String> {
         loop {
-            let packet = self.flying.first_key_value().map(|((at, _), _)| *at);
+            let packet = self.in_flight.first_key_value().map(|((at, _), _)| *at);
             let timeouts = self.members.iter().enumerate().filter_map(|(host, member)| Some((member.timeout?, host)));
             let timeout = timeouts.min();
             if let Some(at) = packet.filter(|at| *at <= end && timeout.is_none_or(|(first, _)| *at <= first)) {
                 self.now = self.now.max(at);
-                if let Some((_, Packet { from, to, stream, bytes })) = self.flying.pop_first()
+                if let Some((_, Packet { from, to, stream, bytes })) = self.in_flight.pop_first()
                     && network.reaches(from, to)
                 {
                     let from = address(from);
@@ -295,16 +296,16 @@ impl Talk {
             self.members.get_mut(host).and_then(|member| member.gossip.as_mut()).and_then(Gossip::poll_output)
         {
             match output {
-                Output::Event(event) => self.heard(host, &event),
+                Output::Event(event) => self.on_event(host, &event),
                 Output::Datagram { to, bytes } => {
                     for wait in network.draw_copies_with(&mut self.random) {
-                        self.fly(host, to, wait, false, bytes.clone());
+                        self.send(host, to, wait, false, bytes.clone());
                     }
                 }
                 Output::Stream { to, bytes } => {
                     if !network.breaks_with(&mut self.random) {
                         let wait = network.draw_delay_with(&mut self.random) * 3;
-                        self.fly(host, to, wait, true, bytes);
+                        self.send(host, to, wait, true, bytes);
                     }
                 }
             }
@@ -314,35 +315,36 @@ impl Talk {
         }
     }
 
-    fn fly(&mut self, from: usize, to: SocketAddr, wait: Duration, stream: bool, bytes: Vec<u8>) {
+    fn send(&mut self, from: usize, to: SocketAddr, wait: Duration, stream: bool, bytes: Vec<u8>) {
         let Some(to) = (0..self.members.len()).find(|host| address(*host) == to) else { return };
         self.serial += 1;
-        self.flying.insert((self.now.plus(wait), self.serial), Packet { from, to, stream, bytes });
+        self.in_flight.insert((self.now.plus(wait), self.serial), Packet { from, to, stream, bytes });
     }
 
     /// Records and checks a gossip event that `host` received about another host.
-    fn heard(&mut self, host: usize, event: &Event) {
+    fn on_event(&mut self, host: usize, event: &Event) {
         let owner = match event {
             Event::Up(peer) => peer.id,
             Event::Down(node) => *node,
             Event::Changed { owner, .. } | Event::Removed { owner, .. } => *owner,
         };
         if let Some(member) = self.members.get_mut(host) {
-            member.heard += 1;
+            member.events_received += 1;
         }
         self.digest.add(host as u64);
         self.digest.add(self.now.as_nanos() as u64);
         self.digest.add(owner.bits() as u64);
         let Some(number) = self.members.iter().position(|member| member.node == Some(owner)) else { return };
         let now = self.now;
-        let over = |key: &Key| self.members.get(number).is_some_and(|member| member.ended.contains(key));
-        let old = self.members.get(number).is_some_and(|member| now.since(member.since) > YOUNG);
+        let over = |key: &Key| self.members.get(number).is_some_and(|member| member.withdrawn.contains(key));
+        let old = self.members.get(number).is_some_and(|member| now.since(member.since) > REPUBLISH_TIME);
         match event {
             Event::Changed { record, .. } => {
                 let key = (record.network, record.id.clone());
-                let buried = self.members.get(host).is_some_and(|m| m.buried.contains(&(owner, key.clone())));
+                let seen_withdrawn =
+                    self.members.get(host).is_some_and(|m| m.seen_withdrawn.contains(&(owner, key.clone())));
                 // A load balancer endpoint is republished under the same ID when its node rejoins a network.
-                if buried && over(&key) && record.kind != EndpointKind::LoadBalancer {
+                if seen_withdrawn && over(&key) && record.kind != EndpointKind::LoadBalancer {
                     self.violation = Some(format!("withdrawn endpoint {} reappeared on host {host}", record.name));
                 }
             }
@@ -354,13 +356,13 @@ impl Talk {
                     && over(&key)
                     && let Some(member) = self.members.get_mut(host)
                 {
-                    member.buried.insert((owner, key));
+                    member.seen_withdrawn.insert((owner, key));
                 }
             }
             // A host that declared a peer dead relearns the peer's records from any other host, possibly stale ones.
             Event::Down(_) => {
                 if let Some(member) = self.members.get_mut(host) {
-                    member.buried.retain(|(of, _)| *of != owner);
+                    member.seen_withdrawn.retain(|(of, _)| *of != owner);
                 }
             }
             Event::Up(_) => {}
@@ -373,9 +375,9 @@ impl Talk {
     }
 
     /// Checks that all hosts are able to know each other. The error names a pair that isn't.
-    pub fn all_have_met(&self, network: &Network) -> Result<(), String> {
+    pub fn check_all_connected(&self, network: &Network) -> Result<(), String> {
         let hosts = 0..self.members.len();
-        let strangers = |one: usize| hosts.clone().find(|other| self.in_touch(one, *other, network).is_none());
+        let strangers = |one: usize| hosts.clone().find(|other| self.connected_since(one, *other, network).is_none());
         if let Some((one, other)) = hosts.clone().find_map(|one| Some((one, strangers(one)?))) {
             return Err(format!("hosts {one} and {other} never made contact"));
         }
@@ -383,8 +385,8 @@ impl Talk {
     }
 
     /// Runs gossip with no new input for long enough to converge.
-    pub fn come_to_rest(&mut self, network: &Network) -> Result<(), String> {
-        self.run_until(self.now.plus(QUIET), network)
+    pub fn run_until_converged(&mut self, network: &Network) -> Result<(), String> {
+        self.run_until(self.now.plus(CONVERGENCE_TIME), network)
     }
 
     /// Returns a digest of all gossip events that the hosts received.
@@ -395,26 +397,32 @@ impl Talk {
 
 impl HostGossip {
     /// Publishes the changes since the last call, or all records after a restart.
-    fn say(&mut self, wanted: BTreeMap<Key, EndpointRecord>, anew: bool, now: Timestamp, inputs: &mut Vec<Input>) {
-        let gone: Vec<Key> = self.told.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
+    fn publish_changes(
+        &mut self,
+        wanted: BTreeMap<Key, EndpointRecord>,
+        restarted: bool,
+        now: Timestamp,
+        inputs: &mut Vec<Input>,
+    ) {
+        let gone: Vec<Key> = self.published.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
         for key in gone {
-            self.past.extend(self.told.remove(&key).map(|told| (now, told.record)));
+            self.past.extend(self.published.remove(&key).map(|published| (now, published.record)));
             inputs.push(Input::Withdraw { network: key.0, id: key.1.clone() });
-            self.ended.insert(key);
+            self.withdrawn.insert(key);
         }
         for (key, record) in wanted {
-            let same = self.told.get(&key).is_some_and(|told| told.record == record);
-            if same && !anew {
+            let same = self.published.get(&key).is_some_and(|published| published.record == record);
+            if same && !restarted {
                 continue;
             }
             inputs.push(Input::Publish(record.clone()));
             if !same {
-                self.ended.remove(&key);
-                let before = self.told.insert(key, Told { record, since: now });
-                self.past.extend(before.map(|told| (now, told.record)));
+                self.withdrawn.remove(&key);
+                let before = self.published.insert(key, Published { record, since: now });
+                self.past.extend(before.map(|published| (now, published.record)));
             }
         }
-        while self.past.front().is_some_and(|(until, _)| now.since(*until) > PAST) {
+        while self.past.front().is_some_and(|(until, _)| now.since(*until) > HISTORY_RETENTION) {
             self.past.pop_front();
         }
     }

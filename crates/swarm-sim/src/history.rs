@@ -13,17 +13,17 @@ use std::time::Duration;
 use swarm_manager::manager::RequestId;
 use swarm_types::{ServiceId, Timestamp};
 
-use crate::linear::{Call, Op, is_linearizable};
+use crate::linear::{Call, RegisterOp, is_linearizable};
 
 /// How long an isolated manager can believe that it is the leader. It checks its quorum every ten ticks, so it steps
 /// down within two such intervals.
-const BELIEF: Duration = Duration::from_secs(21);
+const MAX_STALE_READ: Duration = Duration::from_secs(21);
 /// The value of a service that was removed.
-pub(crate) const GONE: u64 = u64::MAX;
+pub(crate) const REMOVED: u64 = u64::MAX;
 
 /// The outcome of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     Done,
     Refused,
     Unknown,
@@ -35,26 +35,26 @@ pub(crate) struct History {
     /// Unanswered writes, keyed by host and request ID.
     open: BTreeMap<(usize, RequestId), (ServiceId, Call)>,
     /// Whether the history was reset, so that services may predate it.
-    began_anew: bool,
+    was_reset: bool,
 }
 
 impl History {
     /// Records a read of a service.
     pub fn read(&mut self, service: ServiceId, value: u64, now: Timestamp) {
-        let asked = now.as_nanos().saturating_sub(i64::try_from(BELIEF.as_nanos()).unwrap_or(i64::MAX));
-        let call = Call { op: Op::Read(value), asked, answered: Some(now.as_nanos()) };
+        let invoked = now.as_nanos().saturating_sub(i64::try_from(MAX_STALE_READ.as_nanos()).unwrap_or(i64::MAX));
+        let call = Call { op: RegisterOp::Read(value), invoked, completed: Some(now.as_nanos()) };
         self.services.entry(service).or_default().push(call);
     }
 
     /// Records a write request sent to a host's manager.
-    pub fn asked(&mut self, of: (usize, RequestId), service: ServiceId, op: Op, now: Timestamp) {
-        self.open.insert(of, (service, Call { op, asked: now.as_nanos(), answered: None }));
+    pub fn on_request(&mut self, of: (usize, RequestId), service: ServiceId, op: RegisterOp, now: Timestamp) {
+        self.open.insert(of, (service, Call { op, invoked: now.as_nanos(), completed: None }));
     }
 
-    pub fn answered(&mut self, of: (usize, RequestId), fate: Fate, now: Timestamp) {
-        let Some((service, call)) = self.open.remove(&of).filter(|_| fate != Fate::Refused) else { return };
-        let answered = (fate == Fate::Done).then_some(now.as_nanos());
-        self.services.entry(service).or_default().push(Call { answered, ..call });
+    pub fn on_response(&mut self, of: (usize, RequestId), outcome: WriteOutcome, now: Timestamp) {
+        let Some((service, call)) = self.open.remove(&of).filter(|_| outcome != WriteOutcome::Refused) else { return };
+        let completed = (outcome == WriteOutcome::Done).then_some(now.as_nanos());
+        self.services.entry(service).or_default().push(Call { completed, ..call });
     }
 
     /// Marks the pending writes to a manager whose process has exited as never answered.
@@ -69,9 +69,9 @@ impl History {
     }
 
     /// Checks the history so far and then resets it. Called when the cluster is restored to an earlier state.
-    pub fn begin_anew(&mut self) -> Result<(), String> {
+    pub fn reset(&mut self) -> Result<(), String> {
         self.check()?;
-        *self = Self { began_anew: true, ..Self::default() };
+        *self = Self { was_reset: true, ..Self::default() };
         Ok(())
     }
 
@@ -79,18 +79,18 @@ impl History {
         for (service, calls) in &self.services {
             let open = self.open.values().filter(|(of, _)| of == service).map(|(_, call)| *call);
             let mut calls: Vec<Call> = calls.iter().copied().chain(open).collect();
-            calls.sort_by_key(|call| call.asked);
-            if !is_linearizable((!self.began_anew).then_some(0), &calls) {
-                let told: Vec<String> = calls.iter().map(tell).collect();
-                return Err(format!("the history of service {service} is not linearizable: {}", told.join(", ")));
+            calls.sort_by_key(|call| call.invoked);
+            if !is_linearizable((!self.was_reset).then_some(0), &calls) {
+                let described: Vec<String> = calls.iter().map(describe).collect();
+                return Err(format!("the history of service {service} is not linearizable: {}", described.join(", ")));
             }
         }
         Ok(())
     }
 }
 
-fn tell(call: &Call) -> String {
-    let seconds = |at: i64| Timestamp::from_nanos(at).since(crate::story::START).as_secs_f64();
-    let end = call.answered.map_or_else(|| "never answered".to_owned(), |at| format!("{:.3}", seconds(at)));
-    format!("{:?} ({:.3} to {end})", call.op, seconds(call.asked))
+fn describe(call: &Call) -> String {
+    let seconds = |at: i64| Timestamp::from_nanos(at).since(crate::scenario::START).as_secs_f64();
+    let end = call.completed.map_or_else(|| "never answered".to_owned(), |at| format!("{:.3}", seconds(at)));
+    format!("{:?} ({:.3} to {end})", call.op, seconds(call.invoked))
 }

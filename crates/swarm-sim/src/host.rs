@@ -7,13 +7,13 @@ use swarm_agent::{Agent, Config, Input};
 use swarm_manager::manager::{Manager, ManagerConfig};
 use swarm_types::*;
 
+use crate::credentials::Credentials;
 use crate::disk::{AgentDisk, ManagerDisk};
-use crate::papers::Papers;
 use crate::runtime::Runtime;
 
 /// The network assignments that a node received from the managers. They survive process restarts.
 #[derive(Debug, Default)]
-pub(crate) struct Facts {
+pub(crate) struct NetworkAssignments {
     pub networks: BTreeMap<NetworkId, Arc<Network>>,
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
     /// Incremented on every change.
@@ -32,7 +32,7 @@ pub(crate) struct Host {
     pub group: u64,
     pub runtime: Runtime,
     /// Incremented on every start and kill, so that events for an earlier process don't reach its successor.
-    pub life: u64,
+    pub incarnation: u64,
     /// Incremented on every power failure.
     pub boots: u64,
     /// Incremented for every manager process, so that disk completions don't reach a later one.
@@ -48,21 +48,21 @@ pub(crate) struct Host {
     /// The role in the node's certificate.
     pub role: NodeRole,
     /// The role assigned in the latest session message.
-    pub role_told: NodeRole,
+    pub assigned_role: NodeRole,
     /// The Raft ID assigned in the latest session message.
-    pub raft_id_told: Option<u64>,
+    pub assigned_raft_id: Option<u64>,
     /// The networks most recently assigned to the agent.
     pub networks: BTreeSet<NetworkId>,
     /// The node's own addresses from the latest session message.
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
     /// The network assignments stored on disk.
-    pub facts: Facts,
+    pub facts: NetworkAssignments,
     /// The Lamport time of the newest network key received.
     pub newest_key: u64,
     /// The node's certificate and trusted root.
-    pub papers: Papers,
+    pub credentials: Credentials,
     /// The issuer that the node's certificate should have, according to the latest session message.
-    pub issuer_told: Option<Vec<u8>>,
+    pub expected_issuer: Option<Vec<u8>>,
     /// The unlock key that encrypts the manager's disk.
     pub lock: Option<SecretBytes>,
     /// How far the host's clock is ahead of the world's, in nanoseconds.
@@ -82,7 +82,7 @@ impl Host {
             manager_disk: None,
             group: 0,
             runtime: Runtime::new(seed),
-            life: 0,
+            incarnation: 0,
             boots: 0,
             manager_generation: 0,
             connection: None,
@@ -90,14 +90,14 @@ impl Host {
             arrival: BTreeMap::new(),
             managers: Vec::new(),
             role: NodeRole::Worker,
-            role_told: NodeRole::Worker,
-            raft_id_told: None,
+            assigned_role: NodeRole::Worker,
+            assigned_raft_id: None,
             networks: BTreeSet::new(),
             attachments: BTreeMap::new(),
-            facts: Facts::default(),
+            facts: NetworkAssignments::default(),
             newest_key: 0,
-            papers: Papers::default(),
-            issuer_told: None,
+            credentials: Credentials::default(),
+            expected_issuer: None,
             lock: None,
             clock: 0,
             out: false,
@@ -121,8 +121,8 @@ impl Host {
 
     /// Returns whether the cluster has a different Raft ID for this manager, or none. This happens if it was demoted
     /// and promoted again while it was down.
-    pub fn is_misplaced(&self) -> bool {
-        self.manager_disk.as_ref().is_some_and(|(config, _)| self.raft_id_told != Some(config.raft_id))
+    pub fn has_stale_raft_id(&self) -> bool {
+        self.manager_disk.as_ref().is_some_and(|(config, _)| self.assigned_raft_id != Some(config.raft_id))
     }
 
     /// Erases the host's swarm state, including its identity.
@@ -131,7 +131,7 @@ impl Host {
         self.lose_disk();
         self.manager_disk = None;
         self.role = NodeRole::Worker;
-        self.role_told = NodeRole::Worker;
+        self.assigned_role = NodeRole::Worker;
         self.out = true;
     }
 
@@ -139,11 +139,11 @@ impl Host {
     pub fn lose_disk(&mut self) {
         self.disk.lose_all();
         self.runtime.lose_all();
-        self.facts = Facts { changes: self.facts.changes + 1, ..Facts::default() };
+        self.facts = NetworkAssignments { changes: self.facts.changes + 1, ..NetworkAssignments::default() };
     }
 
     /// Records the networks assigned to the agent.
-    pub fn told_networks(&mut self, networks: &[Arc<Network>]) {
+    pub fn set_networks(&mut self, networks: &[Arc<Network>]) {
         self.networks = networks.iter().map(|network| network.id).collect();
         let known = networks.iter().map(|network| (network.id, Arc::clone(network))).collect();
         if self.facts.networks != known {
@@ -153,7 +153,7 @@ impl Host {
     }
 
     /// Records the node's own addresses.
-    pub fn told_attachments(&mut self, attachments: &BTreeMap<NetworkId, NetworkAttachment>) {
+    pub fn set_attachments(&mut self, attachments: &BTreeMap<NetworkId, NetworkAttachment>) {
         if self.facts.attachments != *attachments {
             self.facts.attachments.clone_from(attachments);
             self.facts.changes += 1;
@@ -188,7 +188,7 @@ impl Host {
 
     /// Starts the agent and, if there is one, the manager from their state on disk.
     pub fn start(&mut self, now: Timestamp, seed: u64) -> Result<(), String> {
-        self.life += 1;
+        self.incarnation += 1;
         self.connection = None;
         let mut agent = Agent::new(Config { description: self.description(), managers: self.managers.clone(), seed });
         agent.handle(now, Input::Restored(self.disk.read()));
@@ -212,7 +212,7 @@ impl Host {
 
     /// Kills the processes. Disks and containers are unaffected.
     pub fn kill(&mut self) {
-        self.life += 1;
+        self.incarnation += 1;
         self.agent = None;
         self.manager = None;
         self.connection = None;
@@ -239,7 +239,7 @@ impl Host {
             os: "linux".to_owned(),
             architecture: "x86_64".to_owned(),
             resources: Resources { nano_cpus: 4_000_000_000, memory_bytes: 8 << 30, ..Resources::default() },
-            tls: NodeTlsInfo { cert_issuer_public_key: self.papers.issuer.clone(), ..NodeTlsInfo::default() },
+            tls: NodeTlsInfo { cert_issuer_public_key: self.credentials.issuer.clone(), ..NodeTlsInfo::default() },
             ..NodeDescription::default()
         }
     }

@@ -26,6 +26,7 @@
 
 mod addresses;
 mod client;
+mod credentials;
 mod data_plane;
 mod digest;
 mod disk;
@@ -35,12 +36,23 @@ mod history;
 mod host;
 mod linear;
 mod network;
-mod papers;
 mod runtime;
+mod scenario;
 mod shrink;
-mod story;
 mod world;
 
+pub use scenario::{Op, Reproducer, Scenario, Violation};
 pub use shrink::shrink;
-pub use story::{Act, Story, Told, Violation};
 pub use world::{Report, run};
+
+/// The former name of [`Scenario`].
+#[deprecated(since = "0.2.0", note = "renamed to `Scenario`")]
+pub type Story = Scenario;
+
+/// The former name of [`Op`].
+#[deprecated(since = "0.2.0", note = "renamed to `Op`")]
+pub type Act = Op;
+
+// This is a re-export because a type alias can't be used as a tuple constructor.
+#[doc(hidden)]
+pub use scenario::Reproducer as Told;

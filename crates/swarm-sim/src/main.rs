@@ -2,13 +2,13 @@
 //!
 //! Exits with 0 if all seeds pass, 1 if a seed violates an invariant, and 2 on a usage error.
 
-mod many;
+mod parallel;
 
 use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use swarm_sim::{Story, run};
+use swarm_sim::{Scenario, run};
 
 const USAGE: &str = "usage: cargo sim -- --hours N [--seed N] [--time SECONDS]
        cargo sim -- --seed N [--count N] [--time SECONDS] [--day] [--trace]
@@ -28,26 +28,26 @@ fn main() -> ExitCode {
         }
     };
     if let Some(hours) = arguments.hours {
-        return many::run_for(hours, arguments.seed, arguments.time);
+        return parallel::run_for(hours, arguments.seed, arguments.time);
     }
     // Write errors are ignored because a closed pipe (`| head`) is not a failure.
     let mut out = std::io::stdout().lock();
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.count) {
-        let story = Story::of(seed, arguments.time);
-        let story = if arguments.day { story.in_a_day() } else { story };
+        let scenario = Scenario::of(seed, arguments.time);
+        let scenario = if arguments.day { scenario.in_a_day() } else { scenario };
         let mut trace = |line: &str| {
             if arguments.trace {
                 let _ = writeln!(out, "{line}");
             }
         };
-        match run(&story, &mut trace) {
+        match run(&scenario, &mut trace) {
             Ok(report) => {
                 let _ = writeln!(
                     out,
                     "seed {seed}: ok, {} managers, {} workers, {} operations, {} events in {:.1} s, {} requests, digest {:016x}, gossip {:016x}, data planes {:016x}",
-                    story.managers,
-                    story.workers,
-                    story.acts.len(),
+                    scenario.managers,
+                    scenario.workers,
+                    scenario.acts.len(),
                     report.steps,
                     report.time.as_secs_f64(),
                     report.acknowledged,
@@ -98,7 +98,7 @@ impl Arguments {
         }
         arguments.seed = match seed {
             Some(seed) => seed,
-            None if arguments.hours.is_some() => many::new_seed(),
+            None if arguments.hours.is_some() => parallel::new_seed(),
             None => return Err("either --seed or --hours is required".to_owned()),
         };
         Ok(arguments)

@@ -9,7 +9,7 @@ use std::time::Duration;
 use swarm_types::IdSource;
 
 /// The maximum typical delay on a healthy network.
-const CALM_DELAY: Duration = Duration::from_millis(5);
+const NORMAL_DELAY: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
 pub(crate) struct Network {
@@ -25,7 +25,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub fn new(seed: u64) -> Self {
-        Self { random: IdSource::from_seed(seed), cut_off: BTreeSet::new(), loss: 0, doubled: 0, delay: CALM_DELAY }
+        Self { random: IdSource::from_seed(seed), cut_off: BTreeSet::new(), loss: 0, doubled: 0, delay: NORMAL_DELAY }
     }
 
     pub fn partition(&mut self, hosts: BTreeSet<usize>) {
@@ -36,12 +36,12 @@ impl Network {
         self.cut_off.clear();
         self.loss = 0;
         self.doubled = 0;
-        self.delay = CALM_DELAY;
+        self.delay = NORMAL_DELAY;
     }
 
     /// Returns whether the network is free of loss, duplication and extra delay. It may still be partitioned.
     pub fn is_calm(&self) -> bool {
-        self.loss == 0 && self.doubled == 0 && self.delay <= CALM_DELAY
+        self.loss == 0 && self.doubled == 0 && self.delay <= NORMAL_DELAY
     }
 
     pub fn reaches(&self, from: usize, to: usize) -> bool {

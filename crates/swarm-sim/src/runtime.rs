@@ -46,7 +46,7 @@ impl Container {
 }
 
 /// A running container, as seen by the node's networking.
-pub(crate) struct Plugged<'a> {
+pub(crate) struct RunningContainer<'a> {
     pub task: &'a Task,
     pub networks: &'a [Arc<Network>],
     pub serving: bool,
@@ -63,14 +63,14 @@ enum State {
 
 /// A scheduled state change of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Due {
+pub(crate) struct Timer {
     pub task: TaskId,
     nonce: u64,
-    what: What,
+    what: TimerKind,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum What {
+enum TimerKind {
     PrepareDone,
     StartDone,
     Health,
@@ -85,7 +85,7 @@ pub(crate) struct Outcome {
     /// Events for the agent, delivered only if it is running.
     pub events: Vec<(TaskId, RuntimeEvent)>,
     /// Timers to pass to [`Runtime::due`] after the given delay.
-    pub due: Vec<(Duration, Due)>,
+    pub due: Vec<(Duration, Timer)>,
 }
 
 /// One host's containers. They survive an agent crash but not a power failure.
@@ -109,9 +109,9 @@ impl Runtime {
     }
 
     /// Returns the running containers with their networks.
-    pub fn plugged(&self) -> impl Iterator<Item = Plugged<'_>> {
+    pub fn running_containers(&self) -> impl Iterator<Item = RunningContainer<'_>> {
         let up = self.containers.values().filter(|container| container.is_up());
-        up.map(|one| Plugged { task: &one.task, networks: &one.networks, serving: one.serving })
+        up.map(|one| RunningContainer { task: &one.task, networks: &one.networks, serving: one.serving })
     }
 
     /// Returns the change counter. If it is unchanged, so are the running containers.
@@ -148,17 +148,17 @@ impl Runtime {
         let mut outcome = Outcome::default();
         match command {
             RuntimeCommand::Prepare { task, networks, .. } => {
-                let most = if task.spec.container.image == SLOW { 8_000 } else { 200 };
+                let max_ms = if task.spec.container.image == SLOW { 8_000 } else { 200 };
                 let (task_of, networks) = (Arc::clone(task), networks.clone());
                 let state = State::Preparing;
                 let container = Container { task: task_of, networks, state, serving: false, nonce: 0 };
                 self.containers.insert(task.id, container);
-                self.later(task.id, What::PrepareDone, 10, most, &mut outcome);
+                self.later(task.id, TimerKind::PrepareDone, 10, max_ms, &mut outcome);
             }
             RuntimeCommand::Start { task } => match self.containers.get_mut(task) {
                 Some(container) if container.state == State::Prepared => {
                     container.state = State::Running;
-                    self.later(*task, What::StartDone, 5, 50, &mut outcome);
+                    self.later(*task, TimerKind::StartDone, 5, 50, &mut outcome);
                 }
                 _ => {
                     let reason = "no such container".to_owned();
@@ -182,8 +182,8 @@ impl Runtime {
                     container.state = State::Stopping;
                     container.serving = false;
                 }
-                let most = u64::try_from(grace.as_millis()).unwrap_or(10_000).max(11);
-                self.later(task, What::StopDone, 10, most, outcome);
+                let max_ms = u64::try_from(grace.as_millis()).unwrap_or(10_000).max(11);
+                self.later(task, TimerKind::StopDone, 10, max_ms, outcome);
             }
             Some(State::Exited(code)) => outcome.events.push((task, exited(code))),
             Some(State::Preparing) => {
@@ -213,47 +213,47 @@ impl Runtime {
             container.serving |= !health_check && container.state == State::Running;
         }
         if crashes {
-            self.later(task, What::Crash, 100, 4_000, outcome);
+            self.later(task, TimerKind::Crash, 100, 4_000, outcome);
         } else if finishes {
-            self.later(task, What::Finish, 100, 6_000, outcome);
+            self.later(task, TimerKind::Finish, 100, 6_000, outcome);
         } else if health_check {
-            self.later(task, What::Health, 500, 3_000, outcome);
+            self.later(task, TimerKind::Health, 500, 3_000, outcome);
         }
         RuntimeEvent::Started { container_id: container_id(task), pid: 7, host_ports: Vec::new(), health_check }
     }
 
     /// Fires a timer, unless the container has changed state since it was set.
-    pub fn due(&mut self, due: Due) -> Outcome {
+    pub fn due(&mut self, due: Timer) -> Outcome {
         let mut outcome = Outcome::default();
         let Some(container) = self.containers.get_mut(&due.task).filter(|c| c.nonce == due.nonce) else {
             return outcome;
         };
         self.changes += 1;
         let event = match due.what {
-            What::PrepareDone if container.image() == MISSING => {
+            TimerKind::PrepareDone if container.image() == MISSING => {
                 self.containers.remove(&due.task);
                 RuntimeEvent::PrepareFailed { reason: "No such image: missing".to_owned() }
             }
-            What::PrepareDone => {
+            TimerKind::PrepareDone => {
                 container.state = State::Prepared;
                 RuntimeEvent::Prepared { container_id: container_id(due.task) }
             }
-            What::StartDone => self.started(due.task, &mut outcome),
-            What::Health if container.image() == UNHEALTHY => RuntimeEvent::Unhealthy,
-            What::Health => {
+            TimerKind::StartDone => self.started(due.task, &mut outcome),
+            TimerKind::Health if container.image() == UNHEALTHY => RuntimeEvent::Unhealthy,
+            TimerKind::Health => {
                 container.serving = container.state == State::Running;
                 RuntimeEvent::Healthy
             }
-            What::Crash => {
+            TimerKind::Crash => {
                 container.state = State::Exited(1);
                 container.serving = false;
                 exited(1)
             }
-            What::Finish => {
+            TimerKind::Finish => {
                 container.state = State::Exited(0);
                 exited(0)
             }
-            What::StopDone => {
+            TimerKind::StopDone => {
                 let code = if self.random.below(4) == 0 { 137 } else { 143 };
                 container.state = State::Exited(code);
                 exited(code)
@@ -263,14 +263,14 @@ impl Runtime {
         outcome
     }
 
-    fn later(&mut self, task: TaskId, what: What, least: u64, most: u64, outcome: &mut Outcome) {
+    fn later(&mut self, task: TaskId, what: TimerKind, min_ms: u64, max_ms: u64, outcome: &mut Outcome) {
         self.nonces += 1;
         let nonce = self.nonces;
         if let Some(container) = self.containers.get_mut(&task) {
             container.nonce = nonce;
         }
-        let wait = Duration::from_millis(least + self.random.below(most.saturating_sub(least)));
-        outcome.due.push((wait, Due { task, nonce, what }));
+        let wait = Duration::from_millis(min_ms + self.random.below(max_ms.saturating_sub(min_ms)));
+        outcome.due.push((wait, Timer { task, nonce, what }));
     }
 }
 

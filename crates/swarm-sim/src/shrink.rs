@@ -5,18 +5,18 @@
 //! timing of everything after it, and a failure may depend on exact timing. So each candidate is tried with several
 //! seeds before it is rejected.
 
-use crate::story::Story;
+use crate::scenario::Scenario;
 
 /// The number of seeds tried for each candidate.
 const SEEDS: u64 = 6;
 
 /// Returns the shortest failing scenario found. Calls `fails` at most `tries` times.
-pub fn shrink(story: &Story, mut tries: usize, fails: &mut dyn FnMut(&Story) -> bool) -> Story {
-    let mut best = story.clone();
-    let mut fails_with_some_seed = |shorter: Story| {
-        (0..SEEDS).map(|more| Story { seed: shorter.seed.wrapping_add(more), ..shorter.clone() }).find(|story| {
+pub fn shrink(scenario: &Scenario, mut tries: usize, fails: &mut dyn FnMut(&Scenario) -> bool) -> Scenario {
+    let mut best = scenario.clone();
+    let mut fails_with_some_seed = |shorter: Scenario| {
+        (0..SEEDS).map(|more| Scenario { seed: shorter.seed.wrapping_add(more), ..shorter.clone() }).find(|scenario| {
             tries = tries.saturating_sub(1);
-            tries > 0 && fails(story)
+            tries > 0 && fails(scenario)
         })
     };
     let mut size = best.acts.len().div_ceil(2).max(1);
@@ -37,7 +37,7 @@ pub fn shrink(story: &Story, mut tries: usize, fails: &mut dyn FnMut(&Story) -> 
     }
     // Drop workers that the failure doesn't need, to make the result easier to read.
     while best.workers > 0
-        && let Some(smaller) = fails_with_some_seed(Story { workers: best.workers - 1, ..best.clone() })
+        && let Some(smaller) = fails_with_some_seed(Scenario { workers: best.workers - 1, ..best.clone() })
     {
         best = smaller;
     }
@@ -53,31 +53,31 @@ mod tests {
     use swarm_types::IdSource;
 
     use super::*;
-    use crate::story::Violation;
-    use crate::story::{Act, Told};
+    use crate::scenario::Violation;
+    use crate::scenario::{Op, Reproducer};
     use crate::world::{World, run_in};
 
     /// Runs a scenario with disks that acknowledge syncs without persisting anything.
-    fn with_lying_disks(story: &Story) -> Result<(), Violation> {
+    fn with_lying_disks(scenario: &Scenario) -> Result<(), Violation> {
         let mut silent = |_: &str| {};
-        let mut world = World::of(IdSource::from_seed(story.seed), story.managers, story.workers, &mut silent);
+        let mut world = World::of(IdSource::from_seed(scenario.seed), scenario.managers, scenario.workers, &mut silent);
         world.disks_lie = true;
         // The Raft library panics on some gaps in its log.
         let panicked = |_| Err(Violation { reason: "the simulation panicked".to_owned(), ..Violation::default() });
-        catch_unwind(AssertUnwindSafe(|| run_in(&mut world, story).map(drop))).unwrap_or_else(panicked)
+        catch_unwind(AssertUnwindSafe(|| run_in(&mut world, scenario).map(drop))).unwrap_or_else(panicked)
     }
 
     #[test]
     #[ignore = "takes a minute; `.ci/run deep` runs it"]
-    fn what_lying_disks_lead_to_is_told_in_a_few_acts() {
-        let fails = |story: &Story| with_lying_disks(story).is_err();
-        let story = (0..).map(|seed| Story::of(seed, Duration::from_secs(10))).find(fails).unwrap();
-        let short = shrink(&story, 100, &mut |story| fails(story));
+    fn a_failure_caused_by_lying_disks_shrinks_to_a_few_operations() {
+        let fails = |scenario: &Scenario| with_lying_disks(scenario).is_err();
+        let scenario = (0..).map(|seed| Scenario::of(seed, Duration::from_secs(10))).find(fails).unwrap();
+        let short = shrink(&scenario, 100, &mut |scenario| fails(scenario));
         let violation = with_lying_disks(&short).unwrap_err();
-        let told = Told(&short, &violation).to_string();
-        assert!(short.acts.len() <= 5 && short.acts.len() < story.acts.len(), "{told}");
-        let loses_power = |(_, act): &(u64, Act)| matches!(act, Act::PowerFailure { .. });
-        assert!(short.acts.iter().any(loses_power), "{told}");
+        let reproducer = Reproducer(&short, &violation).to_string();
+        assert!(short.acts.len() <= 5 && short.acts.len() < scenario.acts.len(), "{reproducer}");
+        let loses_power = |(_, op): &(u64, Op)| matches!(op, Op::PowerFailure { .. });
+        assert!(short.acts.iter().any(loses_power), "{reproducer}");
         assert_eq!(crate::run(&short, &mut |_| {}).map(drop), Ok(()), "the scenario should pass with working disks");
     }
 }

@@ -4,16 +4,16 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use swarm_sim::{Story, run};
+use swarm_sim::{Scenario, run};
 
 /// How long faults are injected for each seed, in seconds of virtual time.
 const TIME: u64 = 30;
 
 fn run_all(seeds: std::ops::Range<u64>) {
     for seed in seeds {
-        let story = Story::of(seed, Duration::from_secs(TIME));
+        let scenario = Scenario::of(seed, Duration::from_secs(TIME));
         let replay = format!("replay it: cargo sim -- --seed {seed} --time {TIME} --trace");
-        match catch_unwind(AssertUnwindSafe(|| run(&story, &mut |_| {}))) {
+        match catch_unwind(AssertUnwindSafe(|| run(&scenario, &mut |_| {}))) {
             Ok(Ok(_)) => {}
             Ok(Err(violation)) => panic!("{violation}\n{replay}"),
             Err(_) => panic!("seed {seed} panicked\n{replay}"),
@@ -46,10 +46,10 @@ fn seeds_82_to_149_keep_the_invariants() {
 #[test]
 fn a_seed_gives_the_same_run_twice() {
     for seed in [3, 7] {
-        let story = Story::of(seed, Duration::from_secs(TIME));
+        let scenario = Scenario::of(seed, Duration::from_secs(TIME));
         let mut traces = [Vec::new(), Vec::new()];
         let reports: Vec<_> =
-            traces.iter_mut().map(|lines| run(&story, &mut |line| lines.push(line.to_owned())).unwrap()).collect();
+            traces.iter_mut().map(|lines| run(&scenario, &mut |line| lines.push(line.to_owned())).unwrap()).collect();
         assert_eq!(reports[0], reports[1]);
         assert_eq!(traces[0], traces[1]);
     }

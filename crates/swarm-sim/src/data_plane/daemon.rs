@@ -14,22 +14,22 @@ use network_plan::{NetPlan, OverlayWish, Step, Underlay, diff, wishes};
 use swarm_gossip::view::NetworkView;
 use swarm_types::*;
 
-use super::kernel::{Kernel, Refusal};
+use super::kernel::{Kernel, StepError};
 use crate::endpoints::Local;
 
 /// The reason why the daemon stopped working on a network.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
     /// The daemon crashed.
-    Died,
+    Crashed,
     /// The network is not available yet and will be retried.
-    Later,
+    Retry,
     /// The kernel rejected a step that no plan should contain.
-    Wrong(String),
+    Invalid(String),
 }
 
 /// The inputs to one reconciliation pass.
-pub(crate) struct Knowledge<'a> {
+pub(crate) struct Inputs<'a> {
     pub underlay: Underlay,
     pub networks: &'a BTreeMap<NetworkId, std::sync::Arc<Network>>,
     pub attachments: &'a BTreeMap<NetworkId, NetworkAttachment>,
@@ -40,77 +40,77 @@ pub(crate) struct Knowledge<'a> {
 #[derive(Default)]
 pub(crate) struct Daemon {
     /// The desired state of each network that has a namespace on this host.
-    pub wishes: BTreeMap<NetworkId, OverlayWish>,
+    pub desired: BTreeMap<NetworkId, OverlayWish>,
     /// The networks of each attached container, in interface order.
     joined: BTreeMap<String, Vec<NetworkId>>,
 }
 
 /// One reconciliation pass of a daemon against its host's kernel.
-pub(crate) struct Work<'a> {
+pub(crate) struct Reconciler<'a> {
     pub daemon: &'a mut Daemon,
     pub kernel: &'a mut Kernel,
-    pub knowledge: &'a Knowledge<'a>,
+    pub inputs: &'a Inputs<'a>,
     /// The number of steps left before the daemon crashes, or `None` if it doesn't crash.
-    pub left: Option<u64>,
+    pub steps_left: Option<u64>,
     /// The number of steps executed.
-    pub made: u64,
+    pub executed: u64,
 }
 
-impl Work<'_> {
+impl Reconciler<'_> {
     /// Attaches and detaches containers, then reconciles every network. Returns the networks that need a retry.
-    pub fn turn(&mut self, holds: bool, audit: bool) -> Result<BTreeSet<NetworkId>, Stop> {
-        let mut again = BTreeSet::new();
+    pub fn reconcile(&mut self, on_hold: bool, audit: bool) -> Result<BTreeSet<NetworkId>, Stop> {
+        let mut retry = BTreeSet::new();
         self.leave()?;
-        for local in self.knowledge.local {
+        for local in self.inputs.local {
             match self.join(local) {
-                Err(Stop::Later) => again.extend(local.attachments.iter().map(|(network, _)| *network)),
+                Err(Stop::Retry) => retry.extend(local.attachments.iter().map(|(network, _)| *network)),
                 other => other?,
             }
         }
-        if holds {
-            return Ok(again);
+        if on_hold {
+            return Ok(retry);
         }
         let known: BTreeSet<NetworkId> =
-            self.knowledge.networks.keys().chain(self.daemon.wishes.keys()).copied().collect();
+            self.inputs.networks.keys().chain(self.daemon.desired.keys()).copied().collect();
         for network in known {
-            match self.follow(network) {
-                Err(Stop::Later) => drop(again.insert(network)),
+            match self.reconcile_network(network) {
+                Err(Stop::Retry) => drop(retry.insert(network)),
                 other => {
                     other?;
-                    again.remove(&network);
+                    retry.remove(&network);
                 }
             }
         }
         if audit {
             self.retain()?;
         }
-        Ok(again)
+        Ok(retry)
     }
 
     /// Counts a step, or crashes the daemon if it has no steps left.
     fn step(&mut self) -> Result<(), Stop> {
-        match &mut self.left {
-            Some(0) => return Err(Stop::Died),
+        match &mut self.steps_left {
+            Some(0) => return Err(Stop::Crashed),
             Some(left) => *left -= 1,
             None => {}
         }
-        self.made += 1;
+        self.executed += 1;
         Ok(())
     }
 
     fn leave(&mut self) -> Result<(), Stop> {
-        let there: BTreeSet<&String> = self.knowledge.local.iter().map(|one| &one.container).collect();
+        let there: BTreeSet<&String> = self.inputs.local.iter().map(|one| &one.container).collect();
         let gone = |container: &&String| !there.contains(container);
         let left: Vec<String> = self.daemon.joined.keys().filter(gone).cloned().collect();
         for container in left {
             for network in self.daemon.joined.remove(&container).unwrap_or_default() {
                 self.step()?;
                 self.kernel.delete_link(network, &cable_name(&container));
-                let Some(wish) = self.daemon.wishes.get_mut(&network) else { continue };
-                if let Some(port) = wish.ports.remove(&container)
-                    && wish.is_claimed(&port)
+                let Some(desired) = self.daemon.desired.get_mut(&network) else { continue };
+                if let Some(port) = desired.ports.remove(&container)
+                    && desired.is_claimed(&port)
                 {
-                    self.settle(network)?;
+                    self.apply_plan(network)?;
                 }
             }
         }
@@ -121,11 +121,12 @@ impl Work<'_> {
         if self.daemon.joined.get(&local.container).map_or(0, Vec::len) == local.attachments.len() {
             return Ok(());
         }
-        let Some(pid) = self.kernel.pid_of(&local.container) else { return Err(Stop::Later) };
+        let Some(pid) = self.kernel.pid_of(&local.container) else { return Err(Stop::Retry) };
         for (number, (network, addresses)) in local.attachments.iter().enumerate() {
             self.ensure(*network)?;
             let hosts: Vec<_> = addresses.iter().map(|cidr| cidr.address).collect();
-            let mac = wishes::mac(&hosts).ok_or_else(|| Stop::Wrong(format!("{} has no address", local.container)))?;
+            let mac =
+                wishes::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
             // Record this immediately: the next network may be unavailable, and the container must still leave this one
@@ -138,59 +139,59 @@ impl Work<'_> {
         Ok(())
     }
 
-    fn follow(&mut self, id: NetworkId) -> Result<(), Stop> {
-        if !self.knowledge.networks.get(&id).is_some_and(|network| wishes::is_overlay(network)) {
+    fn reconcile_network(&mut self, id: NetworkId) -> Result<(), Stop> {
+        if !self.inputs.networks.get(&id).is_some_and(|network| wishes::is_overlay(network)) {
             let used = self.daemon.joined.values().any(|networks| networks.contains(&id));
-            if !used && self.daemon.wishes.remove(&id).is_some() {
+            if !used && self.daemon.desired.remove(&id).is_some() {
                 self.remove(id)?;
             }
             return Ok(());
         }
         self.ensure(id)?;
-        let view = (self.knowledge.view)(id);
+        let view = (self.inputs.view)(id);
         let (peers, services) = (wishes::peers(&view), wishes::services(&view));
-        let Some(wish) = self.daemon.wishes.get_mut(&id) else { return Ok(()) };
+        let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
         // The previous desired state was just applied, so only changes need more work.
-        if wish.peers.replace(peers) != wish.peers {
-            self.settle_tables(id)?;
+        if desired.peers.replace(peers) != desired.peers {
+            self.apply_tables(id)?;
         }
-        let Some(wish) = self.daemon.wishes.get_mut(&id) else { return Ok(()) };
-        if wish.services.replace(services) != wish.services {
+        let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
+        if desired.services.replace(services) != desired.services {
             self.apply_rules(id)?;
-            self.settle_tables(id)?;
+            self.apply_tables(id)?;
         }
         Ok(())
     }
 
     fn ensure(&mut self, id: NetworkId) -> Result<(), Stop> {
-        let network = self.knowledge.networks.get(&id).ok_or(Stop::Later)?;
-        let network = wishes::overlay(network, self.knowledge.attachments.get(&id)).map_err(|_| Stop::Later)?;
-        network.check().map_err(Stop::Wrong)?;
+        let network = self.inputs.networks.get(&id).ok_or(Stop::Retry)?;
+        let network = wishes::overlay(network, self.inputs.attachments.get(&id)).map_err(|_| Stop::Retry)?;
+        network.check().map_err(Stop::Invalid)?;
         self.kernel.overlays.entry(id).or_default();
-        let wish = self.daemon.wishes.entry(id).or_insert_with(|| OverlayWish::new(network.clone()));
-        wish.network = network;
-        self.settle(id)?;
+        let desired = self.daemon.desired.entry(id).or_insert_with(|| OverlayWish::new(network.clone()));
+        desired.network = network;
+        self.apply_plan(id)?;
         self.repair(id)
     }
 
-    fn settle(&mut self, id: NetworkId) -> Result<(), Stop> {
-        let Some(wish) = self.daemon.wishes.get(&id) else { return Ok(()) };
-        let plan = wish.plan(self.knowledge.underlay);
-        self.make(id, plan)
+    fn apply_plan(&mut self, id: NetworkId) -> Result<(), Stop> {
+        let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
+        let plan = desired.plan(self.inputs.underlay);
+        self.apply(id, plan)
     }
 
-    fn settle_tables(&mut self, id: NetworkId) -> Result<(), Stop> {
-        let Some(wish) = self.daemon.wishes.get(&id) else { return Ok(()) };
-        let plan = wish.tables(self.knowledge.underlay);
-        self.make(id, plan)
+    fn apply_tables(&mut self, id: NetworkId) -> Result<(), Stop> {
+        let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
+        let plan = desired.tables(self.inputs.underlay);
+        self.apply(id, plan)
     }
 
-    fn make(&mut self, id: NetworkId, plan: NetPlan) -> Result<(), Stop> {
-        let (Some(wish), Some(overlay)) = (self.daemon.wishes.get(&id), self.kernel.overlays.get(&id)) else {
+    fn apply(&mut self, id: NetworkId, plan: NetPlan) -> Result<(), Stop> {
+        let (Some(desired), Some(overlay)) = (self.daemon.desired.get(&id), self.kernel.overlays.get(&id)) else {
             return Ok(());
         };
         let observed = overlay.namespace.observe(&plan);
-        let plan = wish.without_missing_cables(plan, &observed);
+        let plan = desired.without_missing_cables(plan, &observed);
         self.execute(id, &diff(&observed, &plan))
     }
 
@@ -198,9 +199,9 @@ impl Work<'_> {
         for step in steps {
             self.step()?;
             let mut done = self.kernel.execute(id, step);
-            if let Err(Refusal::VniTaken(by)) = done {
-                if self.daemon.wishes.contains_key(&by) {
-                    return Err(Stop::Later);
+            if let Err(StepError::VniTaken(by)) = done {
+                if self.daemon.desired.contains_key(&by) {
+                    return Err(Stop::Retry);
                 }
                 // The VNI belongs to a network left over from an earlier run, which this daemon was never told to
                 // remove.
@@ -209,8 +210,8 @@ impl Work<'_> {
             }
             match done {
                 Ok(()) => {}
-                Err(Refusal::VniTaken(_)) => return Err(Stop::Later),
-                Err(Refusal::Wrong(why)) => return Err(Stop::Wrong(why)),
+                Err(StepError::VniTaken(_)) => return Err(Stop::Retry),
+                Err(StepError::Invalid(why)) => return Err(Stop::Invalid(why)),
             }
         }
         Ok(())
@@ -218,15 +219,15 @@ impl Work<'_> {
 
     fn repair(&mut self, id: NetworkId) -> Result<(), Stop> {
         self.apply_rules(id)?;
-        let Some(wish) = self.daemon.wishes.get(&id) else { return Ok(()) };
-        let broken = wish.ports.values().filter(|port| !self.kernel.carries(id, &cable_name(&port.endpoint)));
+        let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
+        let broken = desired.ports.values().filter(|port| !self.kernel.carries(id, &cable_name(&port.endpoint)));
         let alive = |port: &&OverlayPort| self.kernel.pid_of(&port.endpoint) == Some(port.pid);
         let broken: Vec<OverlayPort> = broken.filter(alive).cloned().collect();
         broken.iter().try_for_each(|port| self.attach(id, port))
     }
 
     fn apply_rules(&mut self, id: NetworkId) -> Result<(), Stop> {
-        let Some(rules) = self.daemon.wishes.get(&id).and_then(OverlayWish::rules) else { return Ok(()) };
+        let Some(rules) = self.daemon.desired.get(&id).and_then(OverlayWish::rules) else { return Ok(()) };
         let table = overlay_table(&rules);
         if self.kernel.overlays.get(&id).is_some_and(|overlay| overlay.table != table) {
             self.step()?;
@@ -242,7 +243,7 @@ impl Work<'_> {
         if !self.kernel.is_pair(id, &name, port.pid, &port.interface) {
             let inside = self.kernel.containers.get(&port.pid);
             if inside.is_some_and(|inside| inside.namespace.links().any(|link| link == port.interface)) {
-                return Err(Stop::Wrong(format!(
+                return Err(Stop::Invalid(format!(
                     "{} already has a different interface named {}",
                     port.endpoint, port.interface
                 )));
@@ -250,20 +251,20 @@ impl Work<'_> {
             self.step()?;
             self.kernel.delete_link(id, &name);
         }
-        let Some(wish) = self.daemon.wishes.get(&id) else { return Ok(()) };
-        let (cable, interface) = (overlay::cable(&wish.network, port), overlay::interface(&wish.network, port));
+        let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
+        let (cable, interface) = (overlay::cable(&desired.network, port), overlay::interface(&desired.network, port));
         let Some(overlay) = self.kernel.overlays.get(&id) else { return Ok(()) };
         self.execute(id, &diff(&overlay.namespace.observe(&cable), &cable))?;
         let Some(inside) = self.kernel.containers.get(&port.pid) else { return Ok(()) };
         for step in diff(&inside.namespace.observe(&interface), &interface) {
             self.step()?;
-            self.kernel.execute_inside(port.pid, &step).map_err(|refusal| Stop::Wrong(format!("{refusal:?}")))?;
+            self.kernel.execute_inside(port.pid, &step).map_err(|error| Stop::Invalid(format!("{error:?}")))?;
         }
-        let Some(wish) = self.daemon.wishes.get_mut(&id) else { return Ok(()) };
-        let before = wish.ports.insert(port.endpoint.clone(), port.clone());
+        let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
+        let before = desired.ports.insert(port.endpoint.clone(), port.clone());
         let was_there = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
-        if !was_there && wish.is_claimed(port) {
-            self.settle(id)?;
+        if !was_there && desired.is_claimed(port) {
+            self.apply_plan(id)?;
         }
         Ok(())
     }
@@ -283,9 +284,9 @@ impl Work<'_> {
     /// cleaning up.
     fn retain(&mut self) -> Result<(), Stop> {
         let kept = |id: &NetworkId| {
-            self.daemon.wishes.contains_key(id)
-                || self.knowledge.networks.contains_key(id)
-                || self.knowledge.local.iter().any(|one| one.attachments.iter().any(|(network, _)| network == id))
+            self.daemon.desired.contains_key(id)
+                || self.inputs.networks.contains_key(id)
+                || self.inputs.local.iter().any(|one| one.attachments.iter().any(|(network, _)| network == id))
         };
         let left: Vec<NetworkId> = self.kernel.overlays.keys().copied().filter(|id| !kept(id)).collect();
         left.into_iter().try_for_each(|id| self.remove(id))
@@ -293,10 +294,10 @@ impl Work<'_> {
 
     /// Returns the steps still needed for a network. The list is empty after a successful pass.
     pub fn due(&self, id: NetworkId) -> Vec<Step> {
-        let (Some(wish), Some(overlay)) = (self.daemon.wishes.get(&id), self.kernel.overlays.get(&id)) else {
+        let (Some(desired), Some(overlay)) = (self.daemon.desired.get(&id), self.kernel.overlays.get(&id)) else {
             return Vec::new();
         };
-        let plan = wish.plan(self.knowledge.underlay);
+        let plan = desired.plan(self.inputs.underlay);
         diff(&overlay.namespace.observe(&plan), &plan)
     }
 }

@@ -16,11 +16,11 @@ pub(crate) struct Overlay {
     /// Our nftables table in this namespace.
     pub table: Option<Table>,
     /// Maps the name of each veth in this namespace to its peer: the container's PID and the interface name.
-    pub cables: BTreeMap<String, (u32, String)>,
+    pub veths: BTreeMap<String, (u32, String)>,
 }
 
 /// A container's namespace.
-pub(crate) struct Inside {
+pub(crate) struct ContainerNamespace {
     /// The container's ID.
     pub container: String,
     pub namespace: ModelNamespace,
@@ -30,17 +30,17 @@ pub(crate) struct Inside {
 pub(crate) struct Kernel {
     pub overlays: BTreeMap<NetworkId, Overlay>,
     /// The container namespaces, keyed by PID.
-    pub containers: BTreeMap<u32, Inside>,
+    pub containers: BTreeMap<u32, ContainerNamespace>,
     started: u32,
 }
 
 /// The reason why the kernel rejected a step.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum StepError {
     /// The VNI is in use in another network's namespace.
     VniTaken(NetworkId),
     /// The step is invalid, so the plan has a bug.
-    Wrong(String),
+    Invalid(String),
 }
 
 impl Kernel {
@@ -59,7 +59,7 @@ impl Kernel {
         let new: Vec<String> = running.iter().filter(|one| !there.contains(one)).cloned().collect();
         for container in new {
             self.started += 1;
-            let inside = Inside { container, namespace: ModelNamespace::default() };
+            let inside = ContainerNamespace { container, namespace: ModelNamespace::default() };
             self.containers.insert(self.started, inside);
         }
     }
@@ -71,19 +71,19 @@ impl Kernel {
 
     /// Returns whether the veth `near` is paired with `interface` in the container with this PID.
     pub fn is_pair(&self, network: NetworkId, near: &str, pid: u32, interface: &str) -> bool {
-        let far = self.overlays.get(&network).and_then(|overlay| overlay.cables.get(near));
+        let far = self.overlays.get(&network).and_then(|overlay| overlay.veths.get(near));
         far.is_some_and(|(at, name)| *at == pid && name == interface)
     }
 
     /// Returns whether both ends of a veth pair are up.
     pub fn carries(&self, network: NetworkId, near: &str) -> bool {
         let Some(overlay) = self.overlays.get(&network) else { return false };
-        let far = overlay.cables.get(near).and_then(|(pid, name)| Some((self.containers.get(pid)?, name)));
+        let far = overlay.veths.get(near).and_then(|(pid, name)| Some((self.containers.get(pid)?, name)));
         overlay.namespace.is_up(near) && far.is_some_and(|(inside, name)| inside.namespace.is_up(name))
     }
 
     /// Executes a step in a network's namespace.
-    pub fn execute(&mut self, network: NetworkId, step: &Step) -> Result<(), Refusal> {
+    pub fn execute(&mut self, network: NetworkId, step: &Step) -> Result<(), StepError> {
         if let Step::Create(link) = step
             && let LinkKind::Vxlan(wanted) = &link.kind
         {
@@ -91,10 +91,10 @@ impl Kernel {
                 |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).is_some_and(|vxlan| vxlan.vni == wanted.vni);
             let holder = self.overlays.iter().find(|(id, overlay)| **id != network && same(overlay));
             if let Some((holder, _)) = holder {
-                return Err(Refusal::VniTaken(*holder));
+                return Err(StepError::VniTaken(*holder));
             }
         }
-        let wrong = |why: String| Refusal::Wrong(format!("network {network}: {why}: {step:?}"));
+        let wrong = |why: String| StepError::Invalid(format!("network {network}: {why}: {step:?}"));
         let overlay = self.overlays.get_mut(&network).ok_or_else(|| wrong("the namespace does not exist".into()))?;
         if let Step::Create(link) = step
             && let LinkKind::Veth { peer, peer_mac, peer_namespace: Namespace::Pid(pid) } = &link.kind
@@ -102,15 +102,15 @@ impl Kernel {
             let inside = self.containers.get_mut(pid).ok_or_else(|| wrong("the container has exited".into()))?;
             overlay.namespace.execute(step).map_err(wrong)?;
             inside.namespace.appear_far_end(peer, *peer_mac, link.mtu.unwrap_or(1500)).map_err(wrong)?;
-            overlay.cables.insert(link.name.clone(), (*pid, peer.clone()));
+            overlay.veths.insert(link.name.clone(), (*pid, peer.clone()));
             return Ok(());
         }
         overlay.namespace.execute(step).map_err(wrong)
     }
 
     /// Executes a step in a container's namespace.
-    pub fn execute_inside(&mut self, pid: u32, step: &Step) -> Result<(), Refusal> {
-        let wrong = |why: String| Refusal::Wrong(format!("process {pid}: {why}: {step:?}"));
+    pub fn execute_inside(&mut self, pid: u32, step: &Step) -> Result<(), StepError> {
+        let wrong = |why: String| StepError::Invalid(format!("process {pid}: {why}: {step:?}"));
         let inside = self.containers.get_mut(&pid).ok_or_else(|| wrong("the container has exited".into()))?;
         inside.namespace.execute(step).map_err(wrong)
     }
@@ -118,7 +118,7 @@ impl Kernel {
     /// Deletes a link in a network's namespace, along with its veth peer. Returns whether the link existed.
     pub fn delete_link(&mut self, network: NetworkId, name: &str) -> bool {
         let Some(overlay) = self.overlays.get_mut(&network) else { return false };
-        if let Some((pid, far)) = overlay.cables.remove(name)
+        if let Some((pid, far)) = overlay.veths.remove(name)
             && let Some(inside) = self.containers.get_mut(&pid)
         {
             inside.namespace.delete_link(&far);
@@ -136,17 +136,17 @@ impl Kernel {
 
 impl Overlay {
     fn unplug_all(&mut self, of: impl Fn(&(u32, String)) -> bool) {
-        let gone: Vec<String> = self.cables.iter().filter(|(_, far)| of(far)).map(|(near, _)| near.clone()).collect();
+        let gone: Vec<String> = self.veths.iter().filter(|(_, far)| of(far)).map(|(near, _)| near.clone()).collect();
         for near in gone {
-            self.cables.remove(&near);
+            self.veths.remove(&near);
             self.namespace.delete_link(&near);
         }
     }
 
     /// Returns the container and interface behind a bridge port, if the link is up and the interface has this MAC
     /// address.
-    pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a Inside, &str)> {
-        let (pid, interface) = self.cables.get(port)?;
+    pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a ContainerNamespace, &str)> {
+        let (pid, interface) = self.veths.get(port)?;
         let inside = kernel.containers.get(pid)?;
         let takes_it = inside.namespace.mac_of(interface) == Some(mac) && inside.namespace.is_up(interface);
         (takes_it && self.namespace.is_up(port)).then_some((inside, interface.as_str()))

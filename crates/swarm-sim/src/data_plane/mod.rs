@@ -21,21 +21,21 @@ use swarm_types::*;
 
 use crate::digest::Digest;
 use crate::endpoints::{self, Local};
-use crate::gossip::{HostGossip, Talk, address};
+use crate::gossip::{GossipSim, HostGossip, address};
 use crate::host::Host;
-use daemon::{Daemon, Knowledge, Stop, Work};
+use daemon::{Daemon, Inputs, Reconciler, Stop};
 use kernel::Kernel;
 
 const PORT: u16 = 4789;
 /// How long a newly started daemon leaves the existing state untouched, as on a real node.
-const HOLD: Duration = Duration::from_secs(2);
+const STARTUP_HOLD: Duration = Duration::from_secs(2);
 /// How often the daemon compares the kernel with the desired state, as on a real node.
-const AUDIT: Duration = Duration::from_secs(30);
+const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 /// On average, one pass in `CRASH_ONE_IN` ends in a crash, and one check in `DRIFT_ONE_IN` injects a manual change.
-const DEATHS: u64 = 6;
-const DRIFTS: u64 = 12;
+const CRASH_ONE_IN: u64 = 6;
+const DRIFT_ONE_IN: u64 = 12;
 /// A crashing daemon executes fewer steps than this.
-const LONGEST: u64 = 60;
+const MAX_STEPS_BEFORE_CRASH: u64 = 60;
 
 /// One host's data plane.
 #[derive(Default)]
@@ -44,18 +44,18 @@ pub(crate) struct Plane {
     daemon: Daemon,
     /// The node, process incarnation and boot that this state belongs to.
     node: Option<NodeId>,
-    life: u64,
+    incarnation: u64,
     boots: u64,
     since: Timestamp,
     audited: Timestamp,
     /// The change counters of the inputs to the last pass.
     seen: Option<(u64, u64, u64)>,
     /// The networks that were unavailable in the last pass.
-    again: BTreeSet<NetworkId>,
+    retry: BTreeSet<NetworkId>,
     /// The networks that were changed manually since the last audit.
     drifted: BTreeSet<NetworkId>,
     /// Whether the daemon has applied everything that the host knows.
-    pub follows: bool,
+    pub reconciled: bool,
 }
 
 pub(crate) struct Planes {
@@ -75,21 +75,23 @@ impl Planes {
     }
 
     /// Runs a pass on every daemon. `faults` enables fault injection, and `at_rest` forces a full audit.
-    pub fn follow(
+    pub fn reconcile_all(
         &mut self,
-        talk: &Talk,
+        gossip_sim: &GossipSim,
         hosts: &[Host],
         now: Timestamp,
         faults: bool,
         at_rest: bool,
     ) -> Result<(), String> {
         for (number, host) in hosts.iter().enumerate() {
-            let (Some(plane), Some(member)) = (self.hosts.get_mut(number), talk.members.get(number)) else { continue };
-            let mut fate = Fate { random: &mut self.random, faults, made: 0 };
+            let (Some(plane), Some(member)) = (self.hosts.get_mut(number), gossip_sim.members.get(number)) else {
+                continue;
+            };
+            let mut injector = FaultInjector { random: &mut self.random, faults, executed: 0 };
             plane
-                .turn(&Turn { number, host, member, now, at_rest }, &mut fate)
+                .run_pass(&Pass { number, host, member, now, at_rest }, &mut injector)
                 .map_err(|reason| format!("host {number}'s data plane: {reason}"))?;
-            self.digest.add(fate.made);
+            self.digest.add(injector.executed);
         }
         Ok(())
     }
@@ -101,7 +103,7 @@ impl Planes {
 }
 
 /// The state of a host at the time of a pass.
-struct Turn<'a> {
+struct Pass<'a> {
     number: usize,
     host: &'a Host,
     member: &'a HostGossip,
@@ -110,73 +112,73 @@ struct Turn<'a> {
 }
 
 /// Decides which faults occur during a pass.
-struct Fate<'a> {
+struct FaultInjector<'a> {
     random: &'a mut IdSource,
     faults: bool,
     /// The number of steps executed.
-    made: u64,
+    executed: u64,
 }
 
-impl Fate<'_> {
+impl FaultInjector<'_> {
     /// Returns `true` once in `times` calls on average, if faults are enabled.
-    fn strikes(&mut self, times: u64) -> bool {
+    fn one_in(&mut self, times: u64) -> bool {
         self.faults && self.random.below(times) == 0
     }
 }
 
 impl Plane {
-    fn turn(&mut self, turn: &Turn<'_>, fate: &mut Fate<'_>) -> Result<(), String> {
-        let Turn { number, host, member, now, at_rest } = *turn;
-        let local = self.world_goes_on(host, member);
+    fn run_pass(&mut self, pass: &Pass<'_>, injector: &mut FaultInjector<'_>) -> Result<(), String> {
+        let Pass { number, host, member, now, at_rest } = *pass;
+        let local = self.sync_with_host(host, member);
         let Some(gossip) = &member.gossip else {
-            self.follows = false;
+            self.reconciled = false;
             return Ok(());
         };
-        if fate.strikes(DRIFTS) {
-            self.drift(fate.random);
+        if injector.one_in(DRIFT_ONE_IN) {
+            self.drift(injector.random);
         }
-        let holds = now.since(member.since) < HOLD;
-        let audit = !holds && (at_rest || now.since(self.audited) >= AUDIT);
-        let seen = (host.runtime.changes(), host.facts.changes, member.heard);
-        if self.seen == Some(seen) && self.again.is_empty() && !audit {
+        let on_hold = now.since(member.since) < STARTUP_HOLD;
+        let audit = !on_hold && (at_rest || now.since(self.audited) >= AUDIT_INTERVAL);
+        let seen = (host.runtime.changes(), host.facts.changes, member.events_received);
+        if self.seen == Some(seen) && self.retry.is_empty() && !audit {
             return Ok(());
         }
         let (addr, id) = (address(number), host.node);
         let me = NetworkPeer { id, name: String::new(), addr, data_path: addr.ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
         let view = |network| network_view(id, network, gossip.records(), &peers);
-        let knowledge = Knowledge {
+        let inputs = Inputs {
             underlay: Underlay { data_path: addr.ip(), port: PORT },
             networks: &host.facts.networks,
             attachments: &host.facts.attachments,
             local: &local,
             view: &view,
         };
-        if fate.strikes(DEATHS) {
-            let left = Some(fate.random.below(LONGEST));
-            match self.work(&knowledge, left, fate, |work| work.turn(holds, audit)) {
-                Ok(_) | Err(Stop::Died | Stop::Later) => {}
-                Err(Stop::Wrong(why)) => return Err(why),
+        if injector.one_in(CRASH_ONE_IN) {
+            let steps_left = Some(injector.random.below(MAX_STEPS_BEFORE_CRASH));
+            match self.work(&inputs, steps_left, injector, |work| work.reconcile(on_hold, audit)) {
+                Ok(_) | Err(Stop::Crashed | Stop::Retry) => {}
+                Err(Stop::Invalid(why)) => return Err(why),
             }
             self.daemon = Daemon::default();
         }
-        let again = self.work(&knowledge, None, fate, |work| match work.turn(holds, audit) {
+        let retry = self.work(&inputs, None, injector, |work| match work.reconcile(on_hold, audit) {
             // A resource that one network was waiting for may have been released during the pass.
-            Ok(again) if !again.is_empty() => work.turn(holds, audit),
+            Ok(retry) if !retry.is_empty() => work.reconcile(on_hold, audit),
             other => other,
         });
-        self.again = again.map_err(|stop| format!("{stop:?}"))?;
-        if !holds {
+        self.retry = retry.map_err(|stop| format!("{stop:?}"))?;
+        if !on_hold {
             for network in host.facts.networks.keys() {
-                if self.again.contains(network) {
+                if self.retry.contains(network) {
                     continue;
                 }
-                if let Some(step) = self.work(&knowledge, None, fate, |work| work.due(*network)).first() {
+                if let Some(step) = self.work(&inputs, None, injector, |work| work.due(*network)).first() {
                     return Err(format!("network {network}: a step is still pending after a complete pass: {step:?}"));
                 }
             }
         }
-        (self.seen, self.follows) = (Some(seen), !holds);
+        (self.seen, self.reconciled) = (Some(seen), !on_hold);
         if audit {
             self.audited = now;
         }
@@ -188,31 +190,33 @@ impl Plane {
 
     fn work<T>(
         &mut self,
-        knowledge: &Knowledge<'_>,
-        left: Option<u64>,
-        fate: &mut Fate<'_>,
-        what: impl FnOnce(&mut Work<'_>) -> T,
+        inputs: &Inputs<'_>,
+        steps_left: Option<u64>,
+        injector: &mut FaultInjector<'_>,
+        what: impl FnOnce(&mut Reconciler<'_>) -> T,
     ) -> T {
-        let mut work = Work { daemon: &mut self.daemon, kernel: &mut self.kernel, knowledge, left, made: 0 };
+        let mut work =
+            Reconciler { daemon: &mut self.daemon, kernel: &mut self.kernel, inputs, steps_left, executed: 0 };
         let done = what(&mut work);
-        fate.made += work.made;
+        injector.executed += work.executed;
         done
     }
 
     /// Applies the changes that happen outside the daemon: reboots, daemon restarts, and containers starting and
     /// exiting. Returns the running containers.
-    fn world_goes_on(&mut self, host: &Host, member: &HostGossip) -> Vec<Local> {
+    fn sync_with_host(&mut self, host: &Host, member: &HostGossip) -> Vec<Local> {
         if self.boots != host.boots {
             self.kernel = Kernel::default();
         }
-        if self.life != host.life || self.boots != host.boots || self.since != member.since {
+        if self.incarnation != host.incarnation || self.boots != host.boots || self.since != member.since {
             (self.daemon, self.seen, self.drifted) = (Daemon::default(), None, BTreeSet::new());
         }
         if self.node != Some(host.node) {
             // A node tears down its networks when it leaves the swarm.
             self.kernel = Kernel::default();
         }
-        (self.node, self.life, self.boots, self.since) = (Some(host.node), host.life, host.boots, member.since);
+        (self.node, self.incarnation, self.boots, self.since) =
+            (Some(host.node), host.incarnation, host.boots, member.since);
         let local: Vec<Local> = endpoints::local(host);
         self.kernel.run(&local.iter().map(|one| one.container.clone()).collect());
         local
@@ -225,16 +229,16 @@ impl Plane {
         let Some((id, overlay)) = self.kernel.overlays.iter_mut().nth(index) else { return };
         let id = *id;
         self.drifted.insert(id);
-        let cables: Vec<String> = overlay.cables.keys().cloned().collect();
-        let cable = usize::try_from(random.below(cables.len().max(1) as u64)).ok().and_then(|n| cables.get(n)).cloned();
+        let veths: Vec<String> = overlay.veths.keys().cloned().collect();
+        let veth = usize::try_from(random.below(veths.len().max(1) as u64)).ok().and_then(|n| veths.get(n)).cloned();
         let namespace = &mut overlay.namespace;
         match random.below(9) {
             0 => overlay.table = None,
             1 => drop(self.kernel.delete_link(id, VXLAN)),
             2 => drop(self.kernel.delete_link(id, BRIDGE)),
             3 => drop(namespace.set_down(if random.below(2) == 0 { VXLAN } else { BRIDGE })),
-            4 => drop(cable.map(|cable| self.kernel.delete_link(id, &cable))),
-            5 => drop(namespace.unplug(cable.as_deref().unwrap_or(VXLAN))),
+            4 => drop(veth.map(|veth| self.kernel.delete_link(id, &veth))),
+            5 => drop(namespace.unplug(veth.as_deref().unwrap_or(VXLAN))),
             6 => drop(namespace.execute(&Step::Neighbors(
                 VXLAN.into(),
                 one_of(namespace.neighbors(VXLAN), random),

@@ -15,7 +15,7 @@ use swarm_types::*;
 
 use super::kernel::Overlay;
 use super::{Plane, Planes};
-use crate::gossip::{Talk, address};
+use crate::gossip::{GossipSim, address};
 use crate::host::Host;
 
 /// Where a traced packet ends up.
@@ -24,14 +24,14 @@ pub(crate) enum Arrival {
     /// Delivered to a container, or to the host's own address on the network if `container` is `None`.
     At { host: usize, network: NetworkId, container: Option<String> },
     /// Dropped, for the given reason.
-    Lost(String),
+    Dropped(String),
 }
 
 impl Plane {
     /// Returns whether the kernel should match the host's view of the network: the daemon has reconciled it, and there
     /// has been no drift since.
     pub fn is_steady(&self, network: NetworkId) -> bool {
-        self.follows && !self.again.contains(&network) && !self.drifted.contains(&network)
+        self.reconciled && !self.retry.contains(&network) && !self.drifted.contains(&network)
     }
 
     /// Reads the kernel's state for a network back as a view. `view` supplies what the kernel doesn't store, such as
@@ -116,11 +116,11 @@ fn balanced(table: &Table) -> BTreeMap<IpAddr, Vec<IpAddr>> {
 impl Planes {
     /// Traces a packet that a container on host `from` sends to `to` on the network.
     fn walk(&self, from: usize, network: NetworkId, to: IpAddr) -> Arrival {
-        let lost = |why: &str| Arrival::Lost(why.to_owned());
-        let Some((host, overlay)) = self.overlay(from, network) else { return lost("there is no namespace") };
+        let dropped = |why: &str| Arrival::Dropped(why.to_owned());
+        let Some((host, overlay)) = self.overlay(from, network) else { return dropped("there is no namespace") };
         let namespace = &overlay.namespace;
         if !namespace.is_up(BRIDGE) {
-            return lost("the bridge is down");
+            return dropped("the bridge is down");
         }
         // ARP requests are answered by the bridge, by local containers, and by the VXLAN device for its neighbour
         // entries.
@@ -128,7 +128,7 @@ impl Planes {
             return Arrival::At { host: from, network, container: None };
         }
         let mut answers: BTreeSet<Mac> = BTreeSet::new();
-        for (near, (pid, interface)) in &overlay.cables {
+        for (near, (pid, interface)) in &overlay.veths {
             let Some(inside) = host.kernel.containers.get(pid) else { continue };
             let has_it = inside.namespace.addresses_of(interface).iter().any(|cidr| cidr.address == to);
             if has_it && host.kernel.carries(network, near) && namespace.master_of(near) == Some(BRIDGE) {
@@ -139,40 +139,40 @@ impl Planes {
         answers.extend(namespace.neighbor_of(VXLAN, to).filter(|_| is_plugged));
         let mac = match answers.pop_first() {
             Some(mac) if answers.is_empty() => mac,
-            Some(_) => return lost("the address resolves to several MAC addresses"),
-            None => return lost("the address does not resolve to a MAC address"),
+            Some(_) => return dropped("the address resolves to several MAC addresses"),
+            None => return dropped("the address does not resolve to a MAC address"),
         };
         match namespace.port_of(BRIDGE, mac) {
             Some(VXLAN) if is_plugged => {}
             Some(port) => return self.arrive(from, network, overlay, port, mac),
-            None => return lost("the bridge has no port for the MAC address"),
+            None => return dropped("the bridge has no port for the MAC address"),
         }
         let vni = namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni);
         let Some(remote) = namespace.remote_of(VXLAN, mac) else {
-            return lost("the VXLAN device has no remote for the MAC address");
+            return dropped("the VXLAN device has no remote for the MAC address");
         };
         let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
-            return lost("no host has the remote's address");
+            return dropped("no host has the remote's address");
         };
         // The receiving kernel selects the network by VNI alone.
         let mut overlays = self.hosts.get(there).into_iter().flat_map(|plane| &plane.kernel.overlays);
         let same = |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni) == vni;
         let Some((network, overlay)) = overlays.find(|(_, overlay)| same(overlay)) else {
-            return lost("the remote host has no network with this VNI");
+            return dropped("the remote host has no network with this VNI");
         };
         let namespace = &overlay.namespace;
         let is_open = [BRIDGE, VXLAN].iter().all(|link| namespace.is_up(link));
         if !is_open || namespace.master_of(VXLAN) != Some(BRIDGE) {
-            return lost("the remote bridge or VXLAN device is down or detached");
+            return dropped("the remote bridge or VXLAN device is down or detached");
         }
         if namespace.mac_of(BRIDGE) == Some(mac) {
             let is_its = namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to);
             let balancer = Arrival::At { host: there, network: *network, container: None };
-            return if is_its { balancer } else { lost("the remote bridge does not have the address") };
+            return if is_its { balancer } else { dropped("the remote bridge does not have the address") };
         }
         match namespace.port_of(BRIDGE, mac) {
             // A bridge never forwards a frame out of the port that it arrived on.
-            Some(VXLAN) | None => lost("the remote bridge has no port for the MAC address"),
+            Some(VXLAN) | None => dropped("the remote bridge has no port for the MAC address"),
             Some(port) => self.arrive(there, *network, overlay, port, mac),
         }
     }
@@ -181,7 +181,7 @@ impl Planes {
         let behind = self.hosts.get(host).and_then(|plane| overlay.behind(&plane.kernel, port, mac));
         match behind.filter(|_| overlay.namespace.master_of(port) == Some(BRIDGE)) {
             Some((inside, _)) => Arrival::At { host, network, container: Some(inside.container.clone()) },
-            None => Arrival::Lost(format!("no container behind port {port} accepts the packet")),
+            None => Arrival::Dropped(format!("no container behind port {port} accepts the packet")),
         }
     }
 
@@ -194,24 +194,26 @@ impl Planes {
     ///
     /// `in_sync` says whether one host must know all of another's endpoints. Endpoints younger than `grace` are skipped
     /// because they may not have propagated yet.
-    pub fn check_ways(
+    pub fn check_paths(
         &self,
-        talk: &Talk,
+        gossip_sim: &GossipSim,
         hosts: &[Host],
         now: Timestamp,
-        news: std::time::Duration,
-        is_near: &dyn Fn(usize, usize) -> bool,
+        grace: std::time::Duration,
+        in_sync: &dyn Fn(usize, usize) -> bool,
     ) -> Result<(), String> {
         for (from, host) in hosts.iter().enumerate() {
-            let Some(plane) = self.hosts.get(from).filter(|plane| plane.follows) else { continue };
+            let Some(plane) = self.hosts.get(from).filter(|plane| plane.reconciled) else { continue };
             for id in host.facts.networks.keys().filter(|id| plane.is_steady(**id)) {
-                self.nothing_goes_astray(from, *id)?;
-                let others = (0..hosts.len()).filter(|to| is_near(from, *to));
+                self.check_no_leaks(from, *id)?;
+                let others = (0..hosts.len()).filter(|to| in_sync(from, *to));
                 let others = others.filter(|to| self.hosts.get(*to).is_some_and(|plane| plane.is_steady(*id)));
                 for to in others {
-                    let told = talk.members.get(to).into_iter().flat_map(|member| member.told.values());
-                    for told in told.filter(|told| told.record.network == *id && now.since(told.since) >= news) {
-                        self.reaches(from, to, &told.record)?;
+                    let published = gossip_sim.members.get(to).into_iter().flat_map(|member| member.published.values());
+                    for published in published
+                        .filter(|published| published.record.network == *id && now.since(published.since) >= grace)
+                    {
+                        self.reaches(from, to, &published.record)?;
                     }
                 }
             }
@@ -235,7 +237,7 @@ impl Planes {
     }
 
     /// Checks that packets to the host's known neighbours either stay in the network or are dropped.
-    fn nothing_goes_astray(&self, from: usize, network: NetworkId) -> Result<(), String> {
+    fn check_no_leaks(&self, from: usize, network: NetworkId) -> Result<(), String> {
         let Some((_, overlay)) = self.overlay(from, network) else { return Ok(()) };
         for known in overlay.namespace.neighbors(VXLAN) {
             match self.walk(from, network, known.ip) {
@@ -253,19 +255,20 @@ impl Planes {
 
     /// Checks the converged state: hosts have namespaces only for their own networks, and no network can reach
     /// another's endpoints.
-    pub fn at_rest(&self, talk: &Talk, hosts: &[Host]) -> Result<(), String> {
+    pub fn at_rest(&self, gossip_sim: &GossipSim, hosts: &[Host]) -> Result<(), String> {
         for (number, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(number) else { continue };
             let left = plane.kernel.overlays.keys().find(|id| !host.facts.networks.contains_key(id));
             if let Some(left) = left {
                 return Err(format!("host {number} has a namespace for network {left}, which it does not use"));
             }
-            let everywhere = talk.members.iter().flat_map(|member| member.told.values());
-            for (id, told) in plane.kernel.overlays.keys().flat_map(|id| everywhere.clone().map(move |told| (id, told)))
+            let everywhere = gossip_sim.members.iter().flat_map(|member| member.published.values());
+            for (id, published) in
+                plane.kernel.overlays.keys().flat_map(|id| everywhere.clone().map(move |published| (id, published)))
             {
-                for ip in told.record.addresses.iter().filter(|_| told.record.network != *id) {
+                for ip in published.record.addresses.iter().filter(|_| published.record.network != *id) {
                     if let at @ Arrival::At { .. } = self.walk(number, *id, *ip) {
-                        let network = told.record.network;
+                        let network = published.record.network;
                         return Err(format!(
                             "packet from host {number} on network {id} reached {ip} on network {network}: {at:?}"
                         ));

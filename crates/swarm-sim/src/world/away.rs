@@ -7,27 +7,27 @@ use swarm_manager::manager::Manager;
 use swarm_types::*;
 
 use crate::world::World;
-use crate::world::invariants::settled_without;
+use crate::world::invariants::converged_without;
 
 /// The time limit for marking a node as down: three missed heartbeat periods, plus one message and one write.
-const DUE: Duration = Duration::from_secs(16);
+const DOWN_TIMEOUT: Duration = Duration::from_secs(16);
 /// The time limit if the host was the leader: an election (10 to 20 s, twice after a split vote), then six heartbeat
 /// periods for nodes to reconnect to the new leader.
-const DUE_OF_LEADER: Duration = Duration::from_secs(16 + 2 * 20 + 30);
+const LEADER_DOWN_TIMEOUT: Duration = Duration::from_secs(16 + 2 * 20 + 30);
 /// The time limit for recreating tasks after their restart delay, scheduling them and starting them.
-const REPLACED: Duration = Duration::from_secs(60);
+const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a returning host to resume its role and remove its old tasks.
-const BACK: Duration = Duration::from_secs(120);
+const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Takes one host down and brings it back. A manager is chosen only if the others keep a quorum.
-pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn take_one_host_down(world: &mut World<'_>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let members = world.hosts[leader].manager.as_ref().map_or(0, |manager| manager.members().len());
     let may_go: Vec<usize> =
         (0..world.hosts.len()).filter(|host| !world.hosts[*host].is_manager() || members >= 3).collect();
     let index = usize::try_from(world.random.below(may_go.len() as u64)).unwrap_or(0);
     let Some(host) = may_go.get(index).copied() else { return Ok(()) };
-    let (node, due) = (world.hosts[host].node, if host == leader { DUE_OF_LEADER } else { DUE });
+    let (node, due) = (world.hosts[host].node, if host == leader { LEADER_DOWN_TIMEOUT } else { DOWN_TIMEOUT });
     world.trace(&format!("host {host} goes down and stays down"));
     if world.random.below(2) == 0 {
         world.hosts[host].kill();
@@ -35,7 +35,7 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
         let mut random = IdSource::from_seed(world.random.next_u64());
         world.hosts[host].power_failure(&mut random);
     }
-    world.talk.stop(host, world.now);
+    world.gossip_sim.stop(host, world.now);
     world.away = Some(host);
     world.break_connections_to(host);
     world.client.manager_lost(host);
@@ -46,17 +46,17 @@ pub(crate) fn one_stays_away(world: &mut World<'_>) -> Result<(), String> {
     let deadline = world.now.plus(due);
     world.until("the stopped host to be marked as down", deadline, is_down)?;
     world.trace(&format!("host {host} is down"));
-    rest(world, Some(node), REPLACED)?;
+    wait_for_convergence(world, Some(node), RESCHEDULE_TIMEOUT)?;
     world.away = None;
     world.start(host)?;
-    rest(world, None, BACK)
+    wait_for_convergence(world, None, RETURN_TIMEOUT)
 }
 
 /// Waits for the swarm to converge, ignoring the node that is `away`.
-fn rest(world: &mut World<'_>, away: Option<NodeId>, patience: Duration) -> Result<(), String> {
-    let deadline = world.now.plus(patience);
+fn wait_for_convergence(world: &mut World<'_>, away: Option<NodeId>, timeout: Duration) -> Result<(), String> {
+    let deadline = world.now.plus(timeout);
     loop {
-        match settled_without(world, away) {
+        match converged_without(world, away) {
             Ok(()) => return Ok(()),
             Err(reason) if world.now > deadline => {
                 let how = if away.is_some() { "went down" } else { "came back" };

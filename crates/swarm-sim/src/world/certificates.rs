@@ -5,7 +5,7 @@ use swarm_manager::ca::SECRET_DIGITS;
 use swarm_manager::control_api::{ControlRequest, FreshSecrets, Rotate};
 use swarm_types::*;
 
-use crate::papers::public_key;
+use crate::credentials::public_key;
 use crate::world::World;
 
 /// Asks the leader to rotate the root CA.
@@ -43,14 +43,14 @@ pub(crate) fn secrets_with(root: RootRotation, number: u64) -> FreshSecrets {
 }
 
 /// Checks that the last rotation has completed on every host.
-pub(crate) fn settled(world: &World<'_>, cluster: &Cluster, away: Option<NodeId>) -> Result<(), String> {
+pub(crate) fn converged(world: &World<'_>, cluster: &Cluster, away: Option<NodeId>) -> Result<(), String> {
     let root = &cluster.root_ca;
     if let Some(new) = root.rotation.as_ref().filter(|_| away.is_none()) {
         return Err(format!("{} has not replaced {}", new.certificate, root.certificate));
     }
-    let behind = |host: &&crate::host::Host| Some(host.node) != away && host.papers.trusts != root.certificate;
+    let behind = |host: &&crate::host::Host| Some(host.node) != away && host.credentials.trusts != root.certificate;
     match world.hosts.iter().find(behind) {
-        Some(host) => Err(format!("{} trusts {}, not {}", host.addr, host.papers.trusts, root.certificate)),
+        Some(host) => Err(format!("{} trusts {}, not {}", host.addr, host.credentials.trusts, root.certificate)),
         None => Ok(()),
     }
 }

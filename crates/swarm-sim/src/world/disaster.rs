@@ -11,23 +11,23 @@ use swarm_manager::control_api::ControlRequest;
 use swarm_manager::manager::{Manager, ManagerConfig};
 use swarm_types::*;
 
+use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
-use crate::papers::Papers;
-use crate::world::acts::kill;
-use crate::world::beginnings::new_cluster;
+use crate::world::bootstrap::new_cluster;
 use crate::world::membership;
+use crate::world::ops::kill;
 use crate::world::{Event, World};
 
 /// How long a manager is stopped for a backup.
-const COPYING: Duration = Duration::from_secs(2);
+const BACKUP_DOWNTIME: Duration = Duration::from_secs(2);
 /// The time between forcing a new cluster and the return of one of the lost managers.
-const TURNS_UP: Duration = Duration::from_secs(10);
+const RETURN_DELAY: Duration = Duration::from_secs(10);
 /// The interval at which the operator checks the node list.
-const LOOK: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Within this time of reconnecting, a node has stopped the tasks that the managers don't know, and lost nodes have
 /// been dropped.
-const CATCHING_UP: Duration = Duration::from_secs(60);
+const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 
 /// Tracks the period after a restore in which duplicate addresses are tolerated.
 ///
@@ -42,14 +42,14 @@ pub(crate) struct Recovery {
 
 impl Recovery {
     /// Records that a host received a session message.
-    pub fn heard(&mut self, host: usize, now: Timestamp) {
+    pub fn session_received(&mut self, host: usize, now: Timestamp) {
         if self.unaware.remove(&host) {
-            self.ends = now.plus(CATCHING_UP);
+            self.ends = now.plus(CATCH_UP_TIME);
         }
     }
 
     /// Returns whether an address may still have two owners.
-    pub fn lasts(&self, now: Timestamp) -> bool {
+    pub fn is_active(&self, now: Timestamp) -> bool {
         !self.unaware.is_empty() || now < self.ends
     }
 }
@@ -62,12 +62,12 @@ pub(crate) struct Backup {
     state: PersistedState,
     /// The store version at the time of the backup.
     version: Version,
-    papers: Papers,
+    credentials: Credentials,
 }
 
 /// Destroys all managers but `survivor`. If there were three or more, one of them returns with its disk after the new
 /// cluster was forced.
-pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, patience: Duration) {
+pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, delay: Duration) {
     let is_fit = world.hosts[survivor].manager_disk.as_ref().is_some_and(|(_, disk)| disk.has_state());
     let others: Vec<usize> =
         (0..world.hosts.len()).filter(|host| *host != survivor && world.hosts[*host].is_manager()).collect();
@@ -77,25 +77,25 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, patience: Du
     world.trace(&format!("managers {others:?} are lost, only host {survivor} survives"));
     let (back, gone) = others.split_at(usize::from(others.len() > 1));
     for host in back {
-        kill(world, *host, patience + TURNS_UP, true);
+        kill(world, *host, delay + RETURN_DELAY, true);
     }
     for host in gone {
-        membership::come_back_as_another(world, *host, NodeRole::Manager);
+        membership::rejoin_as_new_node(world, *host, NodeRole::Manager);
     }
-    world.later(patience, Event::GoOnAlone { host: survivor });
+    world.later(delay, Event::ForceNewCluster { host: survivor });
 }
 
 /// Forces a new cluster on a manager.
-pub(crate) fn go_on_alone(world: &mut World<'_>, host: usize) -> Result<(), String> {
+pub(crate) fn force_new_cluster(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let this = &mut world.hosts[host];
     let version = this.manager.as_ref().map(|manager| manager.store().version());
     let Some((config, disk)) = &mut this.manager_disk else { return Ok(()) };
     let (config, state) = (config.clone(), disk.read());
     world.trace(&format!("host {host} forces a new cluster"));
-    alone(world, host, config, &state, version.unwrap_or_default())
+    start_single_manager(world, host, config, &state, version.unwrap_or_default())
 }
 
-fn alone(
+fn start_single_manager(
     world: &mut World<'_>,
     host: usize,
     config: ManagerConfig,
@@ -111,7 +111,7 @@ fn alone(
         .map_err(|error| format!("host {host} failed to force a new cluster: {error}"))?;
     membership::stop_managing(world, host);
     world.client.lost_after(version)?;
-    world.thoughts = Default::default();
+    world.pending_reads = Default::default();
     world.checker.forget();
     world.recovery.unaware = (0..world.hosts.len()).collect();
     world.group += 1;
@@ -120,7 +120,7 @@ fn alone(
     (this.manager_disk, this.lock) = (Some((config, ManagerDisk::new(state))), None);
     this.managers = vec![this.peer()];
     let (is_up, managers) = (this.is_up(), this.managers.clone());
-    world.later(LOOK, Event::TidyUp);
+    world.later(POLL_INTERVAL, Event::ReconcileNodes);
     if !is_up {
         return world.start(host);
     }
@@ -132,46 +132,46 @@ fn alone(
 pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
     let this = &mut world.hosts[host];
     let Some(version) = this.manager.as_ref().map(|manager| manager.store().version()) else { return };
-    let (node, papers) = (this.node, this.papers.clone());
+    let (node, credentials) = (this.node, this.credentials.clone());
     let Some((config, disk)) = this.manager_disk.as_mut().filter(|(_, disk)| disk.has_state()) else { return };
     let (config, state) = (config.clone(), disk.read());
-    world.backup = Some(Backup { host, node, config, state, version, papers });
+    world.backup = Some(Backup { host, node, config, state, version, credentials });
     world.trace(&format!("host {host}'s disk is backed up"));
-    kill(world, host, COPYING, false);
+    kill(world, host, BACKUP_DOWNTIME, false);
 }
 
 /// Destroys all managers and restores the backup. Does nothing if the root CA has changed since, because the workers
 /// would not trust the old one.
 pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
-    let fits = |backup: &Backup| world.hosts.iter().all(|host| host.papers == backup.papers);
+    let fits = |backup: &Backup| world.hosts.iter().all(|host| host.credentials == backup.credentials);
     if world.membership.is_busy() || !world.backup.as_ref().is_some_and(fits) {
         return Ok(());
     }
-    let Some(Backup { host, node, config, state, version, papers }) = world.backup.take() else { return Ok(()) };
+    let Some(Backup { host, node, config, state, version, credentials }) = world.backup.take() else { return Ok(()) };
     world.trace(&format!("all managers are lost, and host {host} restores the backup"));
     let is_lost = |one: &usize| *one != host && world.hosts[*one].role == NodeRole::Manager;
     let lost: Vec<usize> = (0..world.hosts.len()).filter(is_lost).collect();
     for lost in lost {
-        membership::come_back_as_another(world, lost, NodeRole::Manager);
+        membership::rejoin_as_new_node(world, lost, NodeRole::Manager);
     }
-    membership::out_of_the_swarm(world, host);
+    membership::remove_from_swarm(world, host);
     let this = &mut world.hosts[host];
-    (this.node, this.role, this.role_told, this.out, this.papers) =
-        (node, NodeRole::Manager, NodeRole::Manager, false, papers);
-    alone(world, host, config, &state, version)
+    (this.node, this.role, this.assigned_role, this.out, this.credentials) =
+        (node, NodeRole::Manager, NodeRole::Manager, false, credentials);
+    start_single_manager(world, host, config, &state, version)
 }
 
 /// Compares the managers' node list with the actual hosts. Unknown hosts rejoin, and nodes that no longer exist are
 /// removed.
-pub(crate) fn tidy_up(world: &mut World<'_>) -> Result<(), String> {
-    world.later(LOOK, Event::TidyUp);
+pub(crate) fn reconcile_nodes(world: &mut World<'_>) -> Result<(), String> {
+    world.later(POLL_INTERVAL, Event::ReconcileNodes);
     let Some(leader) = world.leader().filter(|_| !world.membership.is_busy()) else { return Ok(()) };
     let Some(manager) = &world.hosts[leader].manager else { return Ok(()) };
     let known: Vec<NodeId> = manager.store().nodes().iter().map(|node| node.id).collect();
     let stranger = world.hosts.iter().position(|host| !host.out && !known.contains(&host.node));
     if let Some(host) = stranger {
         world.trace(&format!("host {host} is unknown to the managers and rejoins"));
-        membership::come_back_as_another(world, host, world.hosts[host].role);
+        membership::rejoin_as_new_node(world, host, world.hosts[host].role);
         return Ok(());
     }
     let Some(gone) = known.into_iter().find(|node| world.host_of(*node).is_none()) else { return Ok(()) };

@@ -30,7 +30,7 @@ impl Checker {
         let mut digest = Digest::default();
         for event in events {
             match event {
-                Event::Updated { old: Object::Task(old), new: Object::Task(new) } => advances(old, new)?,
+                Event::Updated { old: Object::Task(old), new: Object::Task(new) } => check_task_progress(old, new)?,
                 Event::Removed(Object::Task(task))
                     if task.status.state == TaskState::Running
                         && task.desired_state < DesiredState::Shutdown
@@ -102,7 +102,7 @@ impl Checker {
     }
 }
 
-fn advances(old: &Task, new: &Task) -> Result<(), String> {
+fn check_task_progress(old: &Task, new: &Task) -> Result<(), String> {
     if new.status.state < old.status.state || new.desired_state < old.desired_state {
         return Err(format!(
             "task {} went back from {:?}/{:?} to {:?}/{:?}",
@@ -119,12 +119,12 @@ fn advances(old: &Task, new: &Task) -> Result<(), String> {
 }
 
 /// Checks that the swarm has converged to the desired state. The error describes what is missing.
-pub(crate) fn settled(world: &World<'_>) -> Result<(), String> {
-    settled_without(world, None)
+pub(crate) fn converged(world: &World<'_>) -> Result<(), String> {
+    converged_without(world, None)
 }
 
 /// Like [`converged`], but the node that is `away` must be marked as down and is otherwise ignored.
-pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result<(), String> {
+pub(crate) fn converged_without(world: &World<'_>, away: Option<NodeId>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let store = world.hosts[leader].manager.as_ref().map(Manager::store).ok_or("there is no leader")?;
     world.client.check_reached(store)?;
@@ -134,8 +134,8 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
     }
     addresses::check(store)?;
     addresses::nodes_attached(store)?;
-    roles_taken(world, leader)?;
-    certificates::settled(world, store.cluster().ok_or("there is no swarm")?, away)?;
+    check_roles(world, leader)?;
+    certificates::converged(world, store.cluster().ok_or("there is no swarm")?, away)?;
     for (number, host) in world.hosts.iter().enumerate().filter(|(_, host)| Some(host.node) != away) {
         let node = store.nodes().get(host.node).ok_or_else(|| format!("host {number} is not in the swarm"))?;
         let newest = store.cluster().and_then(|c| c.network_keys.iter().map(|key| key.lamport_time).max());
@@ -155,7 +155,7 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
     for service in store.services().iter().filter(|service| service.spec.mode.is_job()) {
         // A job's completions can't be checked while a node is down.
         if away.is_none() {
-            done(store, service)?;
+            check_job_completions(store, service)?;
         }
     }
     for service in store.services().iter().filter(|service| !service.spec.mode.is_job()) {
@@ -192,7 +192,7 @@ pub(crate) fn settled_without(world: &World<'_>, away: Option<NodeId>) -> Result
 }
 
 /// Checks that a job has the expected number of completions.
-fn done(store: &Store, service: &Service) -> Result<(), String> {
+fn check_job_completions(store: &Store, service: &Service) -> Result<(), String> {
     let iteration = service.job_status.unwrap_or_default().iteration;
     let completed = store
         .service_tasks(service.id)
@@ -214,7 +214,7 @@ fn done(store: &Store, service: &Service) -> Result<(), String> {
 }
 
 /// Checks that a container is prepared with exactly the secrets and configs that its task references.
-pub(crate) fn given_what_it_names(command: &RuntimeCommand) -> Result<(), String> {
+pub(crate) fn check_secrets_and_configs(command: &RuntimeCommand) -> Result<(), String> {
     let RuntimeCommand::Prepare { task, secrets, configs, .. } = command else { return Ok(()) };
     let container = &task.spec.container;
     let named: Vec<_> =
@@ -234,7 +234,7 @@ pub(crate) fn given_what_it_names(command: &RuntimeCommand) -> Result<(), String
 }
 
 /// Checks that every node has its desired role in the store, on the host and in the Raft group.
-fn roles_taken(world: &World<'_>, leader: usize) -> Result<(), String> {
+fn check_roles(world: &World<'_>, leader: usize) -> Result<(), String> {
     let Some(manager) = &world.hosts[leader].manager else { return Err("there is no leader".to_owned()) };
     for (number, host) in world.hosts.iter().enumerate() {
         let node =

@@ -27,7 +27,7 @@ impl Locks {
     }
 
     /// Draws how long a locked manager waits to be unlocked.
-    pub fn absence(&mut self) -> Duration {
+    pub fn unlock_delay(&mut self) -> Duration {
         Duration::from_millis(500 + self.random.below(10_000))
     }
 

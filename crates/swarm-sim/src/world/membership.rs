@@ -14,29 +14,29 @@ use swarm_manager::manager::{Manager, RequestId};
 use swarm_manager::store::StoreAction;
 use swarm_types::*;
 
+use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::host::Host;
-use crate::papers::Papers;
-use crate::world::beginnings::new_node;
+use crate::world::bootstrap::new_node;
 use crate::world::{Event, World};
 
 /// The interval between retries of a request.
-const RETRY: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a manager that seems to have no Raft ID waits before requesting one. Usually one has just been assigned.
-const RECHECK: Duration = Duration::from_secs(5);
+const RECHECK_DELAY: Duration = Duration::from_secs(5);
 /// The interval between the operator's steps.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a leaving node has to stop its tasks.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(30);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
     /// Pending requests for a Raft ID, with the requesting host and its incarnation.
     joins: BTreeMap<(usize, RequestId), (usize, u64)>,
     /// Pending certificate renewals, with the host, its incarnation, the role and the new credentials.
-    renewals: BTreeMap<(usize, RequestId), (usize, u64, NodeRole, Papers)>,
+    renewals: BTreeMap<(usize, RequestId), (usize, u64, NodeRole, Credentials)>,
     /// The replacements in progress, by host.
-    errands: BTreeMap<usize, Errand>,
+    replacements: BTreeMap<usize, Replacement>,
     /// Hosts that lost all of their known managers while they were not marked as down. The operator doesn't help these.
     abandoned: BTreeSet<usize>,
     replaced: u128,
@@ -44,7 +44,7 @@ pub(crate) struct Membership {
 
 /// The replacement of a node by a new node on the same host.
 #[derive(Debug, Clone, Copy)]
-struct Errand {
+struct Replacement {
     old: NodeId,
     role: NodeRole,
     step: Step,
@@ -63,69 +63,73 @@ enum Step {
 impl Membership {
     /// Returns whether a node is being replaced.
     pub fn is_busy(&self) -> bool {
-        !self.errands.is_empty()
+        !self.replacements.is_empty()
     }
 }
 
 /// Handles the start of a host's processes.
 pub(crate) fn started(world: &mut World<'_>, host: usize) {
-    let (life, role) = (world.hosts[host].life, world.hosts[host].role);
+    let (incarnation, role) = (world.hosts[host].incarnation, world.hosts[host].role);
     if role == NodeRole::Manager && !world.hosts[host].is_manager() {
-        world.later(LOOK, Event::JoinGroup { host, life });
+        world.later(POLL_INTERVAL, Event::JoinGroup { host, incarnation });
     }
-    world.hosts[host].role_told = role;
+    world.hosts[host].assigned_role = role;
 }
 
 /// Handles a session message that carries the node's role and Raft ID.
-pub(crate) fn told(world: &mut World<'_>, host: usize, node: &Node) {
+pub(crate) fn role_assigned(world: &mut World<'_>, host: usize, node: &Node) {
     let this = &mut world.hosts[host];
-    (this.role_told, this.raft_id_told) = (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
-    let life = this.life;
-    if this.role != node.role || this.issuer_told.as_ref().is_some_and(|issuer| *issuer != this.papers.issuer) {
-        world.later(Duration::from_millis(50), Event::Renew { host, life });
-    } else if this.role == NodeRole::Manager && (this.is_misplaced() || !this.is_manager()) {
-        world.later(RECHECK, Event::JoinGroup { host, life });
+    (this.assigned_role, this.assigned_raft_id) =
+        (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
+    let incarnation = this.incarnation;
+    if this.role != node.role || this.expected_issuer.as_ref().is_some_and(|issuer| *issuer != this.credentials.issuer)
+    {
+        world.later(Duration::from_millis(50), Event::Renew { host, incarnation });
+    } else if this.role == NodeRole::Manager && (this.has_stale_raft_id() || !this.is_manager()) {
+        world.later(RECHECK_DELAY, Event::JoinGroup { host, incarnation });
     }
 }
 
 /// Returns the leader if `host` can connect to it.
 fn reached_leader(world: &World<'_>, host: usize) -> Option<usize> {
-    world.leader().filter(|leader| world.talks(host, *leader))
+    world.leader().filter(|leader| world.can_connect(host, *leader))
 }
 
-pub(crate) fn renew(world: &mut World<'_>, host: usize, life: u64) -> Result<(), String> {
+pub(crate) fn renew(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), String> {
     let this = &world.hosts[host];
-    let has_issuer = this.issuer_told.as_ref().is_none_or(|issuer| *issuer == this.papers.issuer);
-    if this.life != life || !this.is_up() || (this.role == this.role_told && has_issuer) {
+    let has_issuer = this.expected_issuer.as_ref().is_none_or(|issuer| *issuer == this.credentials.issuer);
+    if this.incarnation != incarnation || !this.is_up() || (this.role == this.assigned_role && has_issuer) {
         return Ok(());
     }
     let id = this.node;
-    world.later(RETRY, Event::Renew { host, life });
+    world.later(RETRY_INTERVAL, Event::Renew { host, incarnation });
     let Some(leader) = reached_leader(world, host) else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
-    let Some(papers) = manager.store().cluster().map(|cluster| Papers::of(cluster)) else { return Ok(()) };
+    let Some(credentials) = manager.store().cluster().map(|cluster| Credentials::of(cluster)) else { return Ok(()) };
     let Some(node) = manager.store().nodes().get(id) else { return Ok(()) };
     let mut renewed = Node::clone(node);
     let role = node.role;
     renewed.certificate = NodeCertificate { role, not_after: now, ..NodeCertificate::default() };
     let update = StoreAction::Update(Object::Node(Arc::new(renewed)));
     let request = manager.write(now, vec![update]).map_err(|error| format!("certificate renewal failed: {error}"))?;
-    world.membership.renewals.insert((leader, request), (host, life, role, papers));
+    world.membership.renewals.insert((leader, request), (host, incarnation, role, credentials));
     world.drain(leader)
 }
 
 /// Completes a certificate renewal if `request` was the write for one.
 pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), String> {
-    let Some((host, life, role, papers)) = world.membership.renewals.remove(&(leader, request)) else { return Ok(()) };
-    if world.hosts[host].life != life {
+    let Some((host, incarnation, role, credentials)) = world.membership.renewals.remove(&(leader, request)) else {
+        return Ok(());
+    };
+    if world.hosts[host].incarnation != incarnation {
         return Ok(());
     }
     let this = &mut world.hosts[host];
-    if this.papers.issuer != papers.issuer {
+    if this.credentials.issuer != credentials.issuer {
         let in_session = this.connection.is_some();
-        this.papers.renew(papers, in_session);
-        let (signer, description) = (this.papers.signer(), Box::new(this.description()));
+        this.credentials.renew(credentials, in_session);
+        let (signer, description) = (this.credentials.signer(), Box::new(this.description()));
         world.trace(&format!("host {host} has a certificate issued by {signer}"));
         world.agent_input(host, Input::Description(description))?;
     }
@@ -134,19 +138,22 @@ pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) 
     }
     world.trace(&format!("host {host} is now a {role:?}"));
     match role {
-        NodeRole::Manager => world.later(Duration::from_millis(10), Event::JoinGroup { host, life }),
+        NodeRole::Manager => world.later(Duration::from_millis(10), Event::JoinGroup { host, incarnation }),
         NodeRole::Worker => stop_managing(world, host),
     }
     Ok(())
 }
 
-pub(crate) fn join_group(world: &mut World<'_>, host: usize, life: u64) -> Result<(), String> {
+pub(crate) fn join_group(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), String> {
     let this = &world.hosts[host];
-    if this.life != life || this.role != NodeRole::Manager || (this.is_manager() && !this.is_misplaced()) {
+    if this.incarnation != incarnation
+        || this.role != NodeRole::Manager
+        || (this.is_manager() && !this.has_stale_raft_id())
+    {
         return Ok(());
     }
     let peer = this.peer();
-    world.later(RETRY, Event::JoinGroup { host, life });
+    world.later(RETRY_INTERVAL, Event::JoinGroup { host, incarnation });
     let Some(leader) = reached_leader(world, host) else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
@@ -157,7 +164,7 @@ pub(crate) fn join_group(world: &mut World<'_>, host: usize, life: u64) -> Resul
     let request = manager
         .add_member(now, peer.node_id, peer.addr)
         .map_err(|error| format!("failed to join the Raft group: {error}"))?;
-    world.membership.joins.insert((leader, request), (host, life));
+    world.membership.joins.insert((leader, request), (host, incarnation));
     world.drain(leader)
 }
 
@@ -168,10 +175,10 @@ pub(crate) fn joined_group(
     request: RequestId,
     raft_id: u64,
 ) -> Result<bool, String> {
-    let Some((host, life)) = world.membership.joins.remove(&(leader, request)) else { return Ok(false) };
+    let Some((host, incarnation)) = world.membership.joins.remove(&(leader, request)) else { return Ok(false) };
     let this = &world.hosts[host];
     let has = this.manager_disk.as_ref().map(|(config, _)| config.raft_id);
-    if this.life == life && this.role == NodeRole::Manager && has != Some(raft_id) {
+    if this.incarnation == incarnation && this.role == NodeRole::Manager && has != Some(raft_id) {
         if has.is_some() {
             stop_managing(world, host);
         }
@@ -191,16 +198,16 @@ pub(crate) fn no_longer_member(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} was removed from the Raft group"));
     stop_managing(world, host);
     // If the node was promoted again before it got a worker certificate, nothing else would make it rejoin.
-    let life = world.hosts[host].life;
-    world.later(RECHECK, Event::JoinGroup { host, life });
+    let incarnation = world.hosts[host].incarnation;
+    world.later(RECHECK_DELAY, Event::JoinGroup { host, incarnation });
 }
 
 /// Handles a manager learning that another one forced a new cluster without it. It needs a new Raft ID.
 pub(crate) fn left_behind(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} learns that a new cluster was forced without it"));
     stop_managing(world, host);
-    let life = world.hosts[host].life;
-    world.later(Duration::from_millis(10), Event::JoinGroup { host, life });
+    let incarnation = world.hosts[host].incarnation;
+    world.later(Duration::from_millis(10), Event::JoinGroup { host, incarnation });
 }
 
 pub(crate) fn stop_managing(world: &mut World<'_>, host: usize) {
@@ -217,9 +224,9 @@ fn is_calm(world: &World<'_>) -> bool {
     let agree = |manager: &Manager| manager.members().keys().copied().collect::<BTreeSet<_>>() == disks;
     let settled = |manager: &Manager| manager.store().nodes().iter().all(|node| node.role == node.spec.desired_role);
     let mut managers = world.hosts.iter().filter_map(|host| host.manager.as_ref());
-    let told = world.hosts.iter().all(|host| host.role == host.role_told);
+    let roles_adopted = world.hosts.iter().all(|host| host.role == host.assigned_role);
     !world.membership.is_busy()
-        && told
+        && roles_adopted
         && !world.client.awaits_roles()
         && world.leader().is_some()
         && managers.all(|manager| agree(manager) && settled(manager))
@@ -232,12 +239,12 @@ pub(crate) fn lose_manager(world: &mut World<'_>, host: usize) {
         return;
     }
     world.trace(&format!("manager host {host} permanently loses its disk"));
-    come_back_as_another(world, host, NodeRole::Manager);
+    rejoin_as_new_node(world, host, NodeRole::Manager);
 }
 
 /// Takes the host out of the swarm. The operator then removes its node and admits it as a new one.
-pub(crate) fn come_back_as_another(world: &mut World<'_>, host: usize, role: NodeRole) {
-    out_of_the_swarm(world, host);
+pub(crate) fn rejoin_as_new_node(world: &mut World<'_>, host: usize, role: NodeRole) {
+    remove_from_swarm(world, host);
     begin(world, host, role, Step::Remove);
 }
 
@@ -248,20 +255,20 @@ pub(crate) fn leave(world: &mut World<'_>, host: usize) -> Result<(), String> {
         return Ok(());
     }
     world.trace(&format!("host {host} leaves the swarm"));
-    let until = world.now.plus(LEAVE_PATIENCE);
+    let until = world.now.plus(LEAVE_TIMEOUT);
     begin(world, host, NodeRole::Worker, Step::Leaving { until });
     world.agent_input(host, Input::Leave)
 }
 
 fn begin(world: &mut World<'_>, host: usize, role: NodeRole, step: Step) {
     let old = world.hosts[host].node;
-    if world.membership.errands.insert(host, Errand { old, role, step }).is_none() {
-        world.later(LOOK, Event::Operator { host });
+    if world.membership.replacements.insert(host, Replacement { old, role, step }).is_none() {
+        world.later(POLL_INTERVAL, Event::Operator { host });
     }
 }
 
-pub(crate) fn out_of_the_swarm(world: &mut World<'_>, host: usize) {
-    world.talk.forget(host, world.now);
+pub(crate) fn remove_from_swarm(world: &mut World<'_>, host: usize) {
+    world.gossip_sim.forget(host, world.now);
     world.hosts[host].forget_swarm();
     world.break_connections_to(host);
     world.client.manager_lost(host);
@@ -269,9 +276,9 @@ pub(crate) fn out_of_the_swarm(world: &mut World<'_>, host: usize) {
 
 /// Gives the current manager addresses to nodes that were down while all of their known managers were replaced. As in
 /// Docker, such a node can't find the new managers by itself.
-pub(crate) fn help_the_lost(world: &mut World<'_>) -> Result<(), String> {
-    for host in lost(world) {
-        help(world, host)?;
+pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String> {
+    for host in stranded(world) {
+        redirect(world, host)?;
     }
     Ok(())
 }
@@ -280,33 +287,33 @@ pub(crate) fn help_the_lost(world: &mut World<'_>) -> Result<(), String> {
 ///
 /// Only nodes that were marked as down get help. For any other node, the swarm must keep at least one manager that the
 /// node knows.
-pub(crate) fn help_those_left_behind(world: &mut World<'_>) -> Result<(), String> {
-    let lost = lost(world);
+pub(crate) fn redirect_down_nodes(world: &mut World<'_>) -> Result<(), String> {
+    let stranded = stranded(world);
     let leader = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
     let Some(store) = leader.map(Manager::store) else { return Ok(()) };
     let is_down = |host: &usize| {
         let node = store.nodes().get(world.hosts[*host].node);
         node.is_none_or(|node| node.status.state == NodeState::Down)
     };
-    let (down, expected): (Vec<usize>, Vec<usize>) = lost.into_iter().partition(is_down);
+    let (down, expected): (Vec<usize>, Vec<usize>) = stranded.into_iter().partition(is_down);
     world.membership.abandoned.extend(expected);
     for host in down {
         if !world.membership.abandoned.contains(&host) {
-            help(world, host)?;
+            redirect(world, host)?;
         }
     }
     Ok(())
 }
 
 /// Returns the hosts that are up but know none of the current managers.
-fn lost(world: &World<'_>) -> Vec<usize> {
+fn stranded(world: &World<'_>) -> Vec<usize> {
     let managers: BTreeSet<String> = world.hosts.iter().filter(|h| h.is_manager()).map(Host::manager_addr).collect();
     let knows_none = |host: &Host| !host.managers.iter().any(|peer| managers.contains(&peer.addr));
     let hosts = world.hosts.iter().enumerate();
     hosts.filter(|(_, host)| host.is_up() && !host.is_manager() && knows_none(host)).map(|(host, _)| host).collect()
 }
 
-fn help(world: &mut World<'_>, host: usize) -> Result<(), String> {
+fn redirect(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let managers: Vec<ManagerPeer> = world.hosts.iter().filter(|h| h.is_manager()).map(Host::peer).collect();
     world.trace(&format!("host {host} knows no current manager and is given their addresses"));
     world.hosts[host].managers.clone_from(&managers);
@@ -315,25 +322,25 @@ fn help(world: &mut World<'_>, host: usize) -> Result<(), String> {
 
 /// Handles an agent that has stopped all of its tasks and left the swarm.
 pub(crate) fn left(world: &mut World<'_>, host: usize) {
-    if let Some(errand) = world.membership.errands.get_mut(&host) {
-        errand.step = Step::Remove;
-        world.talk.leave(host, world.now, &world.network);
-        out_of_the_swarm(world, host);
+    if let Some(replacement) = world.membership.replacements.get_mut(&host) {
+        replacement.step = Step::Remove;
+        world.gossip_sim.leave(host, world.now, &world.network);
+        remove_from_swarm(world, host);
     }
 }
 
 /// Performs the operator's next step in replacing a host's node.
 pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> {
-    let Some(errand) = world.membership.errands.get(&host).copied() else { return Ok(()) };
-    world.later(LOOK, Event::Operator { host });
-    let Errand { old, role, step } = errand;
+    let Some(replacement) = world.membership.replacements.get(&host).copied() else { return Ok(()) };
+    world.later(POLL_INTERVAL, Event::Operator { host });
+    let Replacement { old, role, step } = replacement;
     let next = |world: &mut World<'_>, step| {
-        world.membership.errands.insert(host, Errand { step, ..errand });
+        world.membership.replacements.insert(host, Replacement { step, ..replacement });
     };
     if let Step::Leaving { until } = step {
         if world.now >= until {
-            world.talk.leave(host, world.now, &world.network);
-            out_of_the_swarm(world, host);
+            world.gossip_sim.leave(host, world.now, &world.network);
+            remove_from_swarm(world, host);
             next(world, Step::Remove);
         }
         return Ok(());
@@ -365,14 +372,14 @@ pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> 
             }
         },
         Step::Admit { new } if manager.store().nodes().get(new).is_some() => {
-            let papers = manager.store().cluster().map(|cluster| Papers::of(cluster)).unwrap_or_default();
+            let credentials = manager.store().cluster().map(|cluster| Credentials::of(cluster)).unwrap_or_default();
             world.trace(&format!("host {host} rejoins as node {new}"));
             let peer = world.hosts[leader].peer();
             let this = &mut world.hosts[host];
-            this.papers = papers;
-            (this.node, this.role, this.role_told, this.out) = (new, role, role, false);
+            this.credentials = credentials;
+            (this.node, this.role, this.assigned_role, this.out) = (new, role, role, false);
             this.managers = vec![peer];
-            world.membership.errands.remove(&host);
+            world.membership.replacements.remove(&host);
             return world.start(host);
         }
         Step::Admit { new } => {

@@ -10,22 +10,22 @@ use swarm_manager::dispatcher::AgentNode;
 use swarm_manager::manager::{Manager, RequestId};
 use swarm_types::*;
 
-use crate::client::{Ask, Client, RESTART_DELAY};
+use crate::client::{Client, ClientRequest, RESTART_DELAY};
 use crate::data_plane::Planes;
-use crate::gossip::Talk;
+use crate::gossip::GossipSim;
 use crate::host::Host;
 use crate::network::Network;
-use crate::runtime::Due;
-use crate::story::{Act, START, Story, Violation};
+use crate::runtime::Timer;
+use crate::scenario::{Op, START, Scenario, Violation};
 
-mod acts;
 mod away;
-mod beginnings;
+mod bootstrap;
 mod certificates;
 mod disaster;
 mod invariants;
 mod locks;
 mod membership;
+mod ops;
 mod outputs;
 #[cfg(test)]
 mod tests;
@@ -36,7 +36,7 @@ use disaster::{Backup, Recovery};
 use invariants::Checker;
 use locks::Locks;
 use membership::Membership;
-use users::Thoughts;
+use users::PendingReads;
 
 /// The summary of a successful run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,15 +60,15 @@ pub struct Report {
 }
 
 /// Runs a scenario to completion, calling `trace` with each line of the event log.
-pub fn run(story: &Story, trace: &mut dyn FnMut(&str)) -> Result<Report, Violation> {
-    let mut world = World::of(IdSource::from_seed(story.seed), story.managers, story.workers, trace);
-    run_in(&mut world, story)
+pub fn run(scenario: &Scenario, trace: &mut dyn FnMut(&str)) -> Result<Report, Violation> {
+    let mut world = World::of(IdSource::from_seed(scenario.seed), scenario.managers, scenario.workers, trace);
+    run_in(&mut world, scenario)
 }
 
 /// Like [`run`], but uses a world that the caller created for the scenario.
-pub(crate) fn run_in(world: &mut World<'_>, story: &Story) -> Result<Report, Violation> {
-    if let Err(reason) = world.live_through(story) {
-        return Err(Violation { at: world.elapsed(), reason, told: std::mem::take(&mut world.told) });
+pub(crate) fn run_in(world: &mut World<'_>, scenario: &Scenario) -> Result<Report, Violation> {
+    if let Err(reason) = world.run_scenario(scenario) {
+        return Err(Violation { at: world.elapsed(), reason, told: std::mem::take(&mut world.op_traces) });
     }
     Ok(Report {
         managers: world.managers,
@@ -77,16 +77,16 @@ pub(crate) fn run_in(world: &mut World<'_>, story: &Story) -> Result<Report, Vio
         time: world.elapsed(),
         acknowledged: world.client.acknowledged,
         digest: world.checker.digest(),
-        gossip: world.talk.digest(),
+        gossip: world.gossip_sim.digest(),
         data_planes: world.planes.digest(),
     })
 }
 
 /// The delay before the last service is created. By then, every node hit by a fault has either returned or been marked
 /// as down.
-const CALM: Duration = Duration::from_secs(32);
+const SETTLE_TIME: Duration = Duration::from_secs(32);
 /// The interval between full checks while operations are being applied.
-const LOOKS: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time limit for recovering from the last fault. It covers a leader election (at most 20 s), marking nodes as down
 /// (30 s), and crashing tasks being rescheduled.
 pub(crate) const RECOVERY_TIME: Duration = Duration::from_secs(300);
@@ -99,7 +99,7 @@ pub(crate) enum Event {
     },
     ConnectDone {
         host: usize,
-        life: u64,
+        incarnation: u64,
         connection: u64,
         to: usize,
     },
@@ -107,19 +107,19 @@ pub(crate) enum Event {
         host: usize,
         connection: u64,
         to: usize,
-        to_life: u64,
+        to_incarnation: u64,
         message: Box<AgentMessage>,
     },
     ToAgent {
         from: usize,
         host: usize,
-        life: u64,
+        incarnation: u64,
         connection: u64,
         message: Box<DispatcherMessage>,
     },
     Broken {
         host: usize,
-        life: u64,
+        incarnation: u64,
         connection: u64,
     },
     DiskDone {
@@ -129,7 +129,7 @@ pub(crate) enum Event {
     },
     Container {
         host: usize,
-        due: Due,
+        due: Timer,
     },
     Start {
         host: usize,
@@ -141,25 +141,25 @@ pub(crate) enum Event {
     /// The node requests a certificate for its assigned role.
     Renew {
         host: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// A manager that is not in a Raft group requests a Raft ID.
     JoinGroup {
         host: usize,
-        life: u64,
+        incarnation: u64,
     },
     /// The operator forces a new cluster on a manager.
-    GoOnAlone {
+    ForceNewCluster {
         host: usize,
     },
     /// The operator compares the managers' node list with the actual hosts.
-    TidyUp,
+    ReconcileNodes,
     /// The operator performs the next step in replacing a host's node.
     Operator {
         host: usize,
     },
     /// An operation from the scenario, with its index.
-    Act(usize, Act),
+    Op(usize, Op),
     Heal,
 }
 
@@ -195,9 +195,9 @@ pub(crate) struct World<'a> {
     pub client: Client,
     /// Whether faults are still being injected.
     pub faults: bool,
-    pub thoughts: Thoughts,
+    pub pending_reads: PendingReads,
     pub checker: Checker,
-    pub talk: Talk,
+    pub gossip_sim: GossipSim,
     pub planes: Planes,
     queue: BinaryHeap<Reverse<Queued>>,
     serial: u64,
@@ -221,15 +221,15 @@ pub(crate) struct World<'a> {
     next_check: Timestamp,
     /// The stores last found to be consistent, as (host, manager generation, version).
     compared: Vec<(usize, u64, Version)>,
-    last_act: Timestamp,
+    last_op: Timestamp,
     trace: &'a mut dyn FnMut(&str),
     /// The index of the operation being applied, used to attribute trace lines to it.
-    happening: Option<usize>,
+    current_op: Option<usize>,
     /// Plants a bug for the simulator to find: while faults are on, disks acknowledge syncs without persisting
     /// anything.
     #[cfg(test)]
     pub disks_lie: bool,
-    told: BTreeMap<usize, String>,
+    op_traces: BTreeMap<usize, String>,
 }
 
 impl<'a> World<'a> {
@@ -237,19 +237,19 @@ impl<'a> World<'a> {
     pub fn of(mut random: IdSource, managers: usize, workers: usize, trace: &'a mut dyn FnMut(&str)) -> Self {
         // Draw from a clone, so that the subsystems seeded here don't affect the world's random stream.
         let apart = random.clone().next_u64();
-        let talk = Talk::new(apart, managers + workers, START);
+        let gossip_sim = GossipSim::new(apart, managers + workers, START);
         let planes = Planes::new(apart, managers + workers);
         let hosts = (0..managers + workers).map(|number| Host::new(number, random.next_u64())).collect();
         Self {
             now: START,
-            talk,
+            gossip_sim,
             planes,
             hosts,
             managers,
             network: Network::new(random.next_u64()),
             client: Client::new(random.next_u64()),
             faults: false,
-            thoughts: Thoughts::default(),
+            pending_reads: PendingReads::default(),
             checker: Checker::default(),
             random,
             queue: BinaryHeap::new(),
@@ -267,12 +267,12 @@ impl<'a> World<'a> {
             away: None,
             next_check: START,
             compared: Vec::new(),
-            last_act: START,
+            last_op: START,
             trace,
-            happening: None,
+            current_op: None,
             #[cfg(test)]
             disks_lie: false,
-            told: BTreeMap::new(),
+            op_traces: BTreeMap::new(),
         }
     }
 
@@ -282,12 +282,12 @@ impl<'a> World<'a> {
     }
 
     #[cfg(test)]
-    fn disks_keep(&self) -> bool {
+    fn disks_persist(&self) -> bool {
         !(self.disks_lie && self.faults)
     }
 
     #[cfg(not(test))]
-    const fn disks_keep(&self) -> bool {
+    const fn disks_persist(&self) -> bool {
         true
     }
 
@@ -297,8 +297,8 @@ impl<'a> World<'a> {
 
     pub fn trace(&mut self, line: &str) {
         let at = self.elapsed();
-        if let Some(act) = self.happening {
-            self.told.entry(act).or_insert_with(|| line.to_owned());
+        if let Some(op) = self.current_op {
+            self.op_traces.entry(op).or_insert_with(|| line.to_owned());
         }
         (self.trace)(&format!("{:>9.3}s {line}", at.as_secs_f64()));
     }
@@ -308,15 +308,15 @@ impl<'a> World<'a> {
         self.queue.push(Reverse(Queued { at: self.now.plus(wait), serial: self.serial, event }));
     }
 
-    fn live_through(&mut self, story: &Story) -> Result<(), String> {
-        self.client.delay_of_failing = RESTART_DELAY * story.pace;
-        self.talk.is_slow = story.pace > 1;
+    fn run_scenario(&mut self, scenario: &Scenario) -> Result<(), String> {
+        self.client.failing_restart_delay = RESTART_DELAY * scenario.pace;
+        self.gossip_sim.is_slow = scenario.pace > 1;
         self.form_swarm()?;
-        self.faults = story.has_faults();
-        for (position, (at, act)) in story.acts.iter().enumerate() {
-            self.later(Duration::from_millis(*at), Event::Act(position, act.clone()));
+        self.faults = scenario.has_faults();
+        for (position, (at, op)) in scenario.acts.iter().enumerate() {
+            self.later(Duration::from_millis(*at), Event::Op(position, op.clone()));
         }
-        let last = story.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
+        let last = scenario.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
         let end = self.now.plus(Duration::from_millis(last));
         while self.now <= end {
             self.step()?;
@@ -329,26 +329,26 @@ impl<'a> World<'a> {
                 self.start(host)?;
             }
         }
-        membership::help_the_lost(self)?;
+        membership::redirect_all_stranded(self)?;
         let deadline = self.now.plus(RECOVERY_TIME);
         self.until("a leader after the faults", deadline, |world| world.leader().is_some())?;
-        self.client.wind_up(self.now.plus(CALM));
+        self.client.start_final_phase(self.now.plus(SETTLE_TIME));
         self.client_turn(None)?;
         loop {
             let next = self.now.plus(Duration::from_secs(1));
             while self.now < next {
                 self.step()?;
             }
-            membership::help_those_left_behind(self)?;
+            membership::redirect_down_nodes(self)?;
             if self.client.has_more() {
                 self.client_turn(None)?;
                 if self.now > deadline {
-                    let missing = invariants::settled(self).err().unwrap_or_default();
+                    let missing = invariants::converged(self).err().unwrap_or_default();
                     return Err(format!("the clients' final requests did not complete in time: {missing}"));
                 }
                 continue;
             }
-            match invariants::settled(self).and_then(|()| self.talk.all_have_met(&self.network)) {
+            match invariants::converged(self).and_then(|()| self.gossip_sim.check_all_connected(&self.network)) {
                 Ok(()) => break,
                 Err(reason) if self.now > deadline => {
                     return Err(format!("the swarm did not converge in time: {reason}"));
@@ -359,13 +359,13 @@ impl<'a> World<'a> {
         self.check_stores()?;
         self.client.history.check()?;
         invariants::at_rest(self)?;
-        self.talk.come_to_rest(&self.network)?;
+        self.gossip_sim.run_until_converged(&self.network)?;
         self.check_views(Duration::ZERO)?;
         // Gossip ran ahead while converging, so advance the managers to the same time.
-        while self.now < self.talk.now() {
+        while self.now < self.gossip_sim.now() {
             self.step()?;
         }
-        away::one_stays_away(self)
+        away::take_one_host_down(self)
     }
 
     /// Returns the leader's host. If two managers claim to be the leader, picks the one with the newer store.
@@ -392,13 +392,13 @@ impl<'a> World<'a> {
         let timeout = self.next_timeout();
         // Run gossip up to that time first. Its events don't count as steps, so that faults don't depend on it.
         if let Some(next) = due.into_iter().chain(timeout.map(|(at, ..)| at)).min() {
-            self.talk.run_until(next, &self.network)?;
+            self.gossip_sim.run_until(next, &self.network)?;
         }
         let event_first = due.is_some_and(|due| timeout.is_none_or(|(at, ..)| due <= at));
         if event_first {
             if let Some(Reverse(queued)) = self.queue.pop() {
                 self.now = self.now.max(queued.at);
-                self.happen(queued.event)?;
+                self.handle(queued.event)?;
             }
         } else if let Some((at, host, manager)) = timeout {
             self.now = self.now.max(at);
@@ -414,10 +414,10 @@ impl<'a> World<'a> {
         }
         if self.now >= self.next_check {
             // Check less often the longer the swarm has been idle.
-            let quiet = self.now.since(self.last_act) / 4;
-            self.next_check = self.now.plus(quiet.clamp(LOOKS, LOOKS * 12));
+            let quiet = self.now.since(self.last_op) / 4;
+            self.next_check = self.now.plus(quiet.clamp(CHECK_INTERVAL, CHECK_INTERVAL * 12));
             self.check_stores()?;
-            self.check_views(views::NEWS)?;
+            self.check_views(views::PROPAGATION_TIME)?;
         }
         Ok(())
     }
@@ -429,10 +429,10 @@ impl<'a> World<'a> {
             .min_by_key(|(at, ..)| *at)
     }
 
-    fn happen(&mut self, event: Event) -> Result<(), String> {
+    fn handle(&mut self, event: Event) -> Result<(), String> {
         match event {
             Event::Raft { from, to, bytes } => {
-                if self.talks(from, to) && self.hosts[to].manager.is_some() {
+                if self.can_connect(from, to) && self.hosts[to].manager.is_some() {
                     let sender = self.hosts[from].manager_disk.as_ref().map(|(config, _)| config.raft_id);
                     let left_behind = |manager: &Manager| sender.is_some_and(|id| manager.has_left_behind(id));
                     if self.hosts[to].manager.as_ref().is_some_and(left_behind) {
@@ -446,38 +446,41 @@ impl<'a> World<'a> {
                     });
                 }
             }
-            Event::ConnectDone { host, life, connection, to } => return self.connect_done(host, life, connection, to),
-            Event::ToManager { host, connection, to, to_life, message } => {
+            Event::ConnectDone { host, incarnation, connection, to } => {
+                return self.connect_done(host, incarnation, connection, to);
+            }
+            Event::ToManager { host, connection, to, to_incarnation, message } => {
                 let connected = self.hosts[host].is_connected(connection, to);
                 if connected && !self.network.reaches(host, to) {
                     self.hosts[host].severed = Some(connection);
-                } else if connected && self.hosts[to].life == to_life {
+                } else if connected && self.hosts[to].incarnation == to_incarnation {
                     let from = &self.hosts[host];
                     let peer = AgentNode { node_id: from.node, role: from.role, addr: from.addr.clone() };
                     return self.on_manager(to, |manager, now| manager.handle_agent(now, &peer, *message));
                 }
             }
-            Event::ToAgent { from, host, life, connection, message } => {
-                let current = self.hosts[host].life == life && self.hosts[host].is_connected(connection, from);
+            Event::ToAgent { from, host, incarnation, connection, message } => {
+                let current =
+                    self.hosts[host].incarnation == incarnation && self.hosts[host].is_connected(connection, from);
                 if current && !self.network.reaches(from, host) {
                     self.hosts[host].severed = Some(connection);
                 } else if current {
                     if self.network.breaks() {
-                        return self.happen(Event::Broken { host, life, connection });
+                        return self.handle(Event::Broken { host, incarnation, connection });
                     }
                     return self.agent_input(host, Input::Message(*message));
                 }
             }
-            Event::Broken { host, life, connection } => {
+            Event::Broken { host, incarnation, connection } => {
                 let current = self.hosts[host].connection.is_some_and(|(current, _)| current == connection);
-                if current && self.hosts[host].life == life {
+                if current && self.hosts[host].incarnation == incarnation {
                     self.hosts[host].connection = None;
                     return self.agent_input(host, Input::Disconnected);
                 }
             }
             Event::DiskDone { host, generation, number } => {
                 if self.hosts[host].manager.is_some() && self.hosts[host].manager_generation == generation {
-                    let keeps = self.disks_keep();
+                    let keeps = self.disks_persist();
                     if let Some((_, disk)) = self.hosts[host].manager_disk.as_mut().filter(|_| keeps) {
                         disk.done(number);
                     }
@@ -490,7 +493,7 @@ impl<'a> World<'a> {
             }
             Event::Start { host } if self.hosts[host].is_locked() => {
                 self.trace(&format!("host {host} is locked"));
-                let wait = self.locks.absence();
+                let wait = self.locks.unlock_delay();
                 self.later(wait, Event::Unlock { host });
             }
             Event::Start { host } | Event::Unlock { host } => {
@@ -498,18 +501,18 @@ impl<'a> World<'a> {
                     return self.start(host);
                 }
             }
-            Event::Renew { host, life } => return membership::renew(self, host, life),
-            Event::JoinGroup { host, life } => return membership::join_group(self, host, life),
-            Event::GoOnAlone { host } => return disaster::go_on_alone(self, host),
-            Event::TidyUp => return disaster::tidy_up(self),
+            Event::Renew { host, incarnation } => return membership::renew(self, host, incarnation),
+            Event::JoinGroup { host, incarnation } => return membership::join_group(self, host, incarnation),
+            Event::ForceNewCluster { host } => return disaster::force_new_cluster(self, host),
+            Event::ReconcileNodes => return disaster::reconcile_nodes(self),
             Event::Operator { host } => return membership::operate(self, host),
-            Event::Act(position, act) => {
-                self.last_act = self.now;
-                self.next_check = self.next_check.min(self.now.plus(LOOKS));
-                self.happening = Some(position);
-                let happened = acts::happen(self, act);
-                self.happening = None;
-                return happened;
+            Event::Op(position, op) => {
+                self.last_op = self.now;
+                self.next_check = self.next_check.min(self.now.plus(CHECK_INTERVAL));
+                self.current_op = Some(position);
+                let result = ops::apply(self, op);
+                self.current_op = None;
+                return result;
             }
             Event::Heal => {
                 self.trace("network heals");
@@ -520,36 +523,36 @@ impl<'a> World<'a> {
     }
 
     pub fn heal(&mut self) {
-        self.talk.disturbed(&self.network, self.now);
+        self.gossip_sim.record_disruption(&self.network, self.now);
         self.network.heal();
     }
 
     /// Reconciles the data planes and checks what hosts know about each other's endpoints.
-    pub fn check_views(&mut self, news: Duration) -> Result<(), String> {
-        self.talk.introduce(&self.network, self.now);
-        let (now, at_rest) = (self.now.max(self.talk.now), news.is_zero());
-        self.planes.follow(&self.talk, &self.hosts, now, self.faults, at_rest)?;
+    pub fn check_views(&mut self, grace: Duration) -> Result<(), String> {
+        self.gossip_sim.introduce(&self.network, self.now);
+        let (now, at_rest) = (self.now.max(self.gossip_sim.now), grace.is_zero());
+        self.planes.reconcile_all(&self.gossip_sim, &self.hosts, now, self.faults, at_rest)?;
         if !at_rest
-            && self.recovery.lasts(now)
-            && let Some(dispute) = views::disputed_address(&self.talk)
+            && self.recovery.is_active(now)
+            && let Some(dispute) = views::disputed_address(&self.gossip_sim)
         {
             self.trace(&format!("{dispute} (tolerated until the nodes have caught up)"));
             return Ok(());
         }
-        views::check(&self.talk, &self.hosts, &self.network, now, news, &self.planes)?;
-        if at_rest { self.planes.at_rest(&self.talk, &self.hosts) } else { Ok(()) }
+        views::check(&self.gossip_sim, &self.hosts, &self.network, now, grace, &self.planes)?;
+        if at_rest { self.planes.at_rest(&self.gossip_sim, &self.hosts) } else { Ok(()) }
     }
 
     /// Returns whether two hosts can reach each other and accept each other's certificates.
-    pub fn talks(&self, one: usize, other: usize) -> bool {
-        self.network.reaches(one, other) && self.hosts[one].papers.accept(&self.hosts[other].papers)
+    pub fn can_connect(&self, one: usize, other: usize) -> bool {
+        self.network.reaches(one, other) && self.hosts[one].credentials.accept(&self.hosts[other].credentials)
     }
 
-    fn connect_done(&mut self, host: usize, life: u64, connection: u64, to: usize) -> Result<(), String> {
-        if self.hosts[host].life != life || self.hosts[host].connection != Some((connection, to)) {
+    fn connect_done(&mut self, host: usize, incarnation: u64, connection: u64, to: usize) -> Result<(), String> {
+        if self.hosts[host].incarnation != incarnation || self.hosts[host].connection != Some((connection, to)) {
             return Ok(());
         }
-        if self.hosts[to].manager.is_some() && self.talks(host, to) {
+        if self.hosts[to].manager.is_some() && self.can_connect(host, to) {
             return self.agent_input(host, Input::Connected);
         }
         self.hosts[host].connection = None;
@@ -562,7 +565,7 @@ impl<'a> World<'a> {
         let now = self.clock(host);
         self.hosts[host].start(now, seed)?;
         membership::started(self, host);
-        self.talk.start(host, &self.hosts[host], self.now, &self.network);
+        self.gossip_sim.start(host, &self.hosts[host], self.now, &self.network);
         self.drain(host)
     }
 
@@ -570,8 +573,8 @@ impl<'a> World<'a> {
     pub fn break_connections_to(&mut self, target: usize) {
         for host in 0..self.hosts.len() {
             if let Some((connection, _)) = self.hosts[host].connection.filter(|(_, to)| *to == target) {
-                let (life, wait) = (self.hosts[host].life, self.network.draw_delay());
-                self.later(wait, Event::Broken { host, life, connection });
+                let (incarnation, wait) = (self.hosts[host].incarnation, self.network.draw_delay());
+                self.later(wait, Event::Broken { host, incarnation, connection });
             }
         }
     }
@@ -604,17 +607,19 @@ impl<'a> World<'a> {
         let Some(leader) = self.leader() else { return Ok(()) };
         let Some(manager) = &self.hosts[leader].manager else { return Ok(()) };
         let busy = self.membership.is_busy();
-        let Some(ask) = self.client.next(self.now, manager.store(), busy, choice) else { return Ok(()) };
-        self.ask(leader, ask)
+        let Some(client_request) = self.client.next(self.now, manager.store(), busy, choice) else { return Ok(()) };
+        self.submit(leader, client_request)
     }
 
     /// Sends a client request to a host's manager.
-    pub fn ask(&mut self, host: usize, ask: Ask) -> Result<(), String> {
-        self.trace(&format!("request to host {host}: {}", ask.what));
+    pub fn submit(&mut self, host: usize, client_request: ClientRequest) -> Result<(), String> {
+        self.trace(&format!("request to host {host}: {}", client_request.what));
         let now = self.clock(host);
         let Some(manager) = &mut self.hosts[host].manager else { return Ok(()) };
-        let request = manager.control(now, &ask.request).map_err(|error| format!("control request failed: {error}"))?;
-        self.client.asked(host, request, ask, self.now);
+        let request = manager
+            .control(now, &client_request.request)
+            .map_err(|error| format!("control request failed: {error}"))?;
+        self.client.on_request(host, request, client_request, self.now);
         self.drain(host)
     }
 
@@ -633,6 +638,6 @@ impl<'a> World<'a> {
             self.checker.agree(&managers)?;
             self.compared = states.collect();
         }
-        self.client.check_kept(&managers)
+        self.client.check_durability(&managers)
     }
 }

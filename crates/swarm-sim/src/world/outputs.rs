@@ -20,7 +20,7 @@ impl World<'_> {
             } else if let Some(output) = self.hosts[host].agent.as_mut().and_then(|agent| agent.poll_output()) {
                 self.agent_output(host, output)?;
             } else {
-                self.talk.tell(host, &self.hosts[host], self.now, &self.network);
+                self.gossip_sim.sync_host(host, &self.hosts[host], self.now, &self.network);
                 return Ok(());
             }
         }
@@ -61,9 +61,9 @@ impl World<'_> {
                 let Some((connection, _)) = self.hosts[to].connection.filter(|(_, target)| *target == host) else {
                     return Ok(());
                 };
-                let (life, wait) = (self.hosts[to].life, self.in_order(to, connection, true));
+                let (incarnation, wait) = (self.hosts[to].incarnation, self.in_order(to, connection, true));
                 let message = Box::new(message);
-                self.later(wait, Event::ToAgent { from: host, host: to, life, connection, message });
+                self.later(wait, Event::ToAgent { from: host, host: to, incarnation, connection, message });
             }
             ManagerOutput::Answered { request, answer } => {
                 match &answer {
@@ -77,7 +77,7 @@ impl World<'_> {
                     _ => {}
                 }
                 let version = self.hosts[host].manager.as_ref().map(|m| m.store().version()).unwrap_or_default();
-                if let Some(line) = self.client.answered(host, request, answer, version, self.now) {
+                if let Some(line) = self.client.on_response(host, request, answer, version, self.now) {
                     self.trace(&line);
                 }
             }
@@ -101,7 +101,7 @@ impl World<'_> {
     }
 
     fn agent_output(&mut self, host: usize, output: AgentOutput) -> Result<(), String> {
-        let life = self.hosts[host].life;
+        let incarnation = self.hosts[host].incarnation;
         match output {
             AgentOutput::Connect(peer) => {
                 self.connections += 1;
@@ -115,17 +115,17 @@ impl World<'_> {
                 self.hosts[host].connection = Some((connection, to));
                 self.hosts[host].arrival.clear();
                 let wait = self.network.draw_delay() * 2;
-                self.later(wait, Event::ConnectDone { host, life, connection, to });
+                self.later(wait, Event::ConnectDone { host, incarnation, connection, to });
             }
             AgentOutput::Disconnect => self.hosts[host].connection = None,
             AgentOutput::Send(message) => {
                 let Some((connection, to)) = self.hosts[host].connection else { return Ok(()) };
-                let (to_life, wait) = (self.hosts[to].life, self.in_order(host, connection, false));
+                let (to_incarnation, wait) = (self.hosts[to].incarnation, self.in_order(host, connection, false));
                 let message = Box::new(message);
-                self.later(wait, Event::ToManager { host, connection, to, to_life, message });
+                self.later(wait, Event::ToManager { host, connection, to, to_incarnation, message });
             }
             AgentOutput::Runtime(command) => {
-                crate::world::invariants::given_what_it_names(&command)?;
+                crate::world::invariants::check_secrets_and_configs(&command)?;
                 let outcome = self.hosts[host].runtime.command(&command);
                 self.runtime_outcome(host, outcome)?;
             }
@@ -135,20 +135,20 @@ impl World<'_> {
             }
             AgentOutput::Forget(task) => self.hosts[host].disk.write(task, None),
             AgentOutput::Networks(networks) => {
-                self.hosts[host].told_networks(&networks);
+                self.hosts[host].set_networks(&networks);
             }
             AgentOutput::Session(facts) => {
-                self.recovery.heard(host, self.now);
-                self.hosts[host].told_attachments(&facts.node.attachments);
+                self.recovery.session_received(host, self.now);
+                self.hosts[host].set_attachments(&facts.node.attachments);
                 self.hosts[host].newest_key = facts.network_keys.iter().map(|k| k.lamport_time).max().unwrap_or(0);
                 if !facts.managers.is_empty() {
                     self.hosts[host].managers = facts.managers;
                 }
-                if self.hosts[host].papers.trust(&facts.trust_root) {
+                if self.hosts[host].credentials.trust(&facts.trust_root) {
                     self.trace(&format!("host {host} trusts {}", facts.trust_root));
                 }
-                self.hosts[host].issuer_told = facts.issuer;
-                membership::told(self, host, &facts.node);
+                self.hosts[host].expected_issuer = facts.issuer;
+                membership::role_assigned(self, host, &facts.node);
             }
             AgentOutput::Left => membership::left(self, host),
         }

@@ -11,8 +11,8 @@ use swarm_types::*;
 use crate::client::service;
 use crate::runtime::STEADY;
 use crate::world::World;
-use crate::world::beginnings::OVERLAY;
-use crate::world::views::NEWS;
+use crate::world::bootstrap::OVERLAY;
+use crate::world::views::PROPAGATION_TIME;
 
 /// Runs the world for `span` and returns each change of the node's state on the leader, with the elapsed time.
 fn states(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
@@ -40,7 +40,7 @@ fn swarm<'a>(seed: u64, trace: &'a mut dyn FnMut(&str)) -> World<'a> {
 /// Uses Docker's timings: a session expires three heartbeat periods (15 s) after the last heartbeat, an election takes
 /// 10 to 20 s, and a new leader waits six periods (30 s) for nodes to reconnect.
 #[test]
-fn the_leaders_death_shows_within_a_minute() {
+fn a_dead_leader_is_marked_down_within_a_minute() {
     for seed in 0..5 {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
@@ -64,7 +64,7 @@ fn the_leaders_death_shows_within_a_minute() {
 
 /// The leader dies before a dead worker's session expires, so the new leader never hears from that worker.
 #[test]
-fn a_node_that_died_before_the_leader_did_goes_down_as_well() {
+fn a_new_leader_marks_a_previously_dead_node_down() {
     for seed in 0..5 {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
@@ -85,7 +85,7 @@ fn a_node_that_died_before_the_leader_did_goes_down_as_well() {
 /// a dead node can stay unknown for more than six periods. It is still marked as down eventually, and its tasks are
 /// rescheduled.
 #[test]
-fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
+fn a_second_leader_change_delays_marking_a_dead_node_down() {
     for seed in 0..3 {
         let mut silent = |_: &str| {};
         let mut world = World::of(IdSource::from_seed(seed), 5, 2, &mut silent);
@@ -127,10 +127,12 @@ fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
         lose(&mut world, 6);
         lose(&mut world, leader);
         let deadline = world.now.plus(Duration::from_secs(60));
-        world.until("a new leader", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
+        world
+            .until("a new leader", deadline, |world| world.leader().is_some_and(|successor| successor != leader))
+            .unwrap();
         states(&mut world, node, Duration::from_secs(20));
-        let heir = world.leader().unwrap();
-        lose(&mut world, heir);
+        let successor = world.leader().unwrap();
+        lose(&mut world, successor);
         let seen = states(&mut world, node, Duration::from_secs(90));
         let down = seen.last().unwrap();
         assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
@@ -139,7 +141,7 @@ fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
             "seed {seed}: expected at least an election and six periods: {seen:?}"
         );
         let due = died.plus(Duration::from_secs(40 + 20 + 40 + 30 + 30));
-        let gone = [6, leader, heir].map(|host| world.hosts[host].node);
+        let gone = [6, leader, successor].map(|host| world.hosts[host].node);
         world
             .until("seven tasks on the surviving nodes", due, |world| {
                 let nodes = running(world);
@@ -151,7 +153,7 @@ fn a_second_change_of_leader_makes_a_dead_node_wait_again_but_not_for_ever() {
 
 /// Runs `docker swarm ca --rotate` while a worker is down, and then kills the leader.
 #[test]
-fn a_new_root_waits_for_the_last_node_whoever_leads() {
+fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
     let cluster = |world: &World<'_>| {
         let manager = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
         manager.and_then(|manager| manager.store().cluster()).cloned()
@@ -178,13 +180,15 @@ fn a_new_root_waits_for_the_last_node_whoever_leads() {
         };
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
         let deadline = world.now.plus(Duration::from_secs(30));
-        let renewed = |world: &World<'_>| (0..4).all(|host| world.hosts[host].papers.issuer == b"second root");
+        let renewed = |world: &World<'_>| (0..4).all(|host| world.hosts[host].credentials.issuer == b"second root");
         world.until("new certificates for all running nodes", deadline, renewed).unwrap();
 
         world.hosts[leader].kill();
         world.break_connections_to(leader);
         let deadline = world.now.plus(Duration::from_secs(60));
-        world.until("a new leader", deadline, |world| world.leader().is_some_and(|heir| heir != leader)).unwrap();
+        world
+            .until("a new leader", deadline, |world| world.leader().is_some_and(|successor| successor != leader))
+            .unwrap();
         let missing = world.hosts[away].node;
         states(&mut world, missing, Duration::from_secs(30));
         assert_eq!(cluster(&world).unwrap().root_ca.certificate, "first root", "seed {seed}: a node is still down");
@@ -216,7 +220,7 @@ fn without_a_change_of_leader_a_dead_node_is_down_after_three_periods() {
 /// The original manager restarts and is demoted right after a second one joins, while the workers know only the
 /// original.
 #[test]
-fn no_manager_goes_before_the_nodes_know_its_successor() {
+fn a_manager_is_not_removed_until_nodes_know_its_successor() {
     for seed in 0..8 {
         let mut silent = |_: &str| {};
         let mut world = World::of(IdSource::from_seed(seed), 1, 4, &mut silent);
@@ -258,7 +262,7 @@ fn no_manager_goes_before_the_nodes_know_its_successor() {
 
 /// Network keys are rotated 12 hours after the leader is elected, and the new keys reach all agents.
 #[test]
-fn the_networks_keys_are_rotated_and_told() {
+fn network_keys_are_rotated_and_distributed() {
     let mut silent = |_: &str| {};
     let mut world = World::of(IdSource::from_seed(1), 1, 1, &mut silent);
     world.form_swarm().unwrap();
@@ -270,7 +274,7 @@ fn the_networks_keys_are_rotated_and_told() {
     assert_eq!(newest(&world), [6; 2], "a new swarm has three keys for each of two subsystems");
     // Stop gossip, because 12 hours of it would dominate the test's run time.
     for host in 0..2 {
-        world.talk.stop(host, world.now);
+        world.gossip_sim.stop(host, world.now);
     }
     let end = world.now.plus(Duration::from_secs(12 * 3600 + 60));
     while world.now < end {
@@ -301,7 +305,7 @@ fn run(world: &mut World<'_>, span: Duration) {
 
 /// Returns the remote hosts in a host's view of the network, and the number of backends of its service.
 fn seen(world: &World<'_>, host: usize, network: NetworkId) -> (Vec<usize>, usize) {
-    let gossip = world.talk.members[host].gossip.as_ref().unwrap();
+    let gossip = world.gossip_sim.members[host].gossip.as_ref().unwrap();
     let peers: std::collections::BTreeMap<_, _> = gossip.peers().map(|peer| (peer.id, peer.clone())).collect();
     let view = network_view(world.hosts[host].node, network, gossip.records(), &peers);
     let on = |at: &usize| view.remote.iter().any(|remote| remote.data_path == crate::gossip::address(*at).ip());
@@ -328,17 +332,17 @@ fn without_a_quorum_no_view_loses_a_running_endpoint() {
         }
     }
     assert_eq!(world.leader(), None);
-    world.check_views(NEWS).unwrap();
+    world.check_views(PROPAGATION_TIME).unwrap();
 }
 
 /// The only manager is partitioned from the workers, and then the partition heals.
 #[test]
-fn hosts_that_are_cut_off_from_the_managers_keep_each_other() {
+fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
     let mut silent = |_: &str| {};
     let mut world = World::of(IdSource::from_seed(4), 1, 3, &mut silent);
     world.form_swarm().unwrap();
     let network = deploy(&mut world);
-    world.talk.disturbed(&world.network, world.now);
+    world.gossip_sim.record_disruption(&world.network, world.now);
     world.network.partition([0].into());
     let end = world.now.plus(Duration::from_secs(60));
     while world.now < end {
@@ -353,12 +357,12 @@ fn hosts_that_are_cut_off_from_the_managers_keep_each_other() {
     world.heal();
     run(&mut world, Duration::from_secs(45));
     assert_eq!(seen(&world, 1, network), (vec![0, 2, 3], 4));
-    world.check_views(NEWS).unwrap();
+    world.check_views(PROPAGATION_TIME).unwrap();
 }
 
 /// A task stops receiving connections as soon as it is told to stop.
 #[test]
-fn a_service_that_goes_is_gone_from_all_views() {
+fn a_removed_service_disappears_from_all_views() {
     let mut silent = |_: &str| {};
     let mut world = swarm(5, &mut silent);
     let network = deploy(&mut world);
@@ -369,9 +373,14 @@ fn a_service_that_goes_is_gone_from_all_views() {
     run(&mut world, Duration::from_millis(300));
     assert_eq!(seen(&world, 4, network).1, 0, "tasks that are stopping must not be backends");
     run(&mut world, Duration::from_secs(10));
-    world.check_views(NEWS).unwrap();
+    world.check_views(PROPAGATION_TIME).unwrap();
     assert!(
-        world.talk.members.iter().flat_map(|member| member.told.values()).all(|told| told.record.service.is_none())
+        world
+            .gossip_sim
+            .members
+            .iter()
+            .flat_map(|member| member.published.values())
+            .all(|published| published.record.service.is_none())
     );
 }
 
@@ -391,7 +400,7 @@ fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<Updat
 /// Updates ten replicas two at a time and kills the leader midway. The new leader must continue at the same rate.
 /// Stop-first never has fewer than eight running tasks, and start-first never fewer than ten.
 #[test]
-fn an_update_keeps_to_its_pace_and_its_order_when_the_leader_dies() {
+fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
     for (seed, order, least) in
         (0..4).flat_map(|seed| [(seed, UpdateOrder::StopFirst, 8), (seed, UpdateOrder::StartFirst, 10)])
     {
@@ -412,7 +421,7 @@ fn an_update_keeps_to_its_pace_and_its_order_when_the_leader_dies() {
         let update =
             ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
-        let (began, mut heir) = (world.now, false);
+        let (began, mut successor) = (world.now, false);
         loop {
             world.step().unwrap();
             if let Some((runs, coming, state)) = progress(&world, "web") {
@@ -429,12 +438,12 @@ fn an_update_keeps_to_its_pace_and_its_order_when_the_leader_dies() {
                 world.now.since(began) < Duration::from_secs(180),
                 "seed {seed}, {order:?}: the update did not complete"
             );
-            if !heir && world.now.since(began) > Duration::from_secs(1 + seed) {
-                heir = true;
+            if !successor && world.now.since(began) > Duration::from_secs(1 + seed) {
+                successor = true;
                 world.hosts[leader].manager = None;
                 world.break_connections_to(leader);
             }
         }
-        assert!(heir, "seed {seed}, {order:?}: the update completed before the leader died");
+        assert!(successor, "seed {seed}, {order:?}: the update completed before the leader died");
     }
 }

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use swarm_manager::manager::Manager;
 use swarm_types::Service;
 
-use crate::story::SLOW_USERS;
+use crate::scenario::SLOW_USERS;
 use crate::world::World;
 
 /// The service that each slow user has read and not yet updated.
-pub(crate) type Thoughts = [Option<Arc<Service>>; SLOW_USERS];
+pub(crate) type PendingReads = [Option<Arc<Service>>; SLOW_USERS];
 
 /// Picks one of the managers that claim to be the leader.
 fn some_leader(world: &World<'_>, choice: u64) -> Option<usize> {
@@ -30,14 +30,14 @@ pub(crate) fn read(world: &mut World<'_>, user: usize, choice: u64) {
     let name = &service.spec.annotations.name;
     world.trace(&format!("user {user} reads {name} r{} on host {host}", crate::client::revision_of(&service.spec)));
     world.client.history.read(service.id, crate::client::revision_of(&service.spec), world.now);
-    if let Some(thought) = world.thoughts.get_mut(user) {
-        *thought = Some(service);
+    if let Some(pending_read) = world.pending_reads.get_mut(user) {
+        *pending_read = Some(service);
     }
 }
 
 pub(crate) fn write(world: &mut World<'_>, user: usize) -> Result<(), String> {
-    let Some(service) = world.thoughts.get_mut(user).and_then(Option::take) else { return Ok(()) };
+    let Some(service) = world.pending_reads.get_mut(user).and_then(Option::take) else { return Ok(()) };
     let Some(host) = some_leader(world, user as u64) else { return Ok(()) };
-    let ask = world.client.revise(&service);
-    world.ask(host, ask)
+    let client_request = world.client.revise(&service);
+    world.submit(host, client_request)
 }

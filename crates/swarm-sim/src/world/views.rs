@@ -19,76 +19,76 @@ use swarm_types::*;
 
 use crate::data_plane::Planes;
 use crate::endpoints;
-use crate::gossip::{HostGossip, Talk, address};
+use crate::gossip::{GossipSim, HostGossip, address};
 use crate::host::Host;
 use crate::network::Network;
 use crate::world::World;
 
 /// The time within which hosts resync after their link recovers.
-const REUNION: Duration = Duration::from_secs(15);
+const RESYNC_TIME: Duration = Duration::from_secs(15);
 /// The maximum time that a change takes to spread among connected hosts.
-pub(crate) const NEWS: Duration = Duration::from_secs(2);
+pub(crate) const PROPAGATION_TIME: Duration = Duration::from_secs(2);
 
 /// Checks every host's view. Changes younger than `grace` may or may not have propagated.
 pub(crate) fn check(
-    talk: &Talk,
+    gossip_sim: &GossipSim,
     hosts: &[Host],
     network: &Network,
     now: Timestamp,
-    news: Duration,
+    grace: Duration,
     planes: &Planes,
 ) -> Result<(), String> {
-    nobody_shares_an_address(talk)?;
+    check_unique_addresses(gossip_sim)?;
     // A host that recently started or stopped may still be missing from views, or appear under its previous node ID.
-    let settled = REUNION.max(talk.longest_detection());
-    let steady = talk.members.iter().all(|member| now.since(member.since) >= settled);
-    let up = talk.members.iter().filter(|member| member.gossip.is_some()).count();
+    let settled = RESYNC_TIME.max(gossip_sim.max_detection_time());
+    let steady = gossip_sim.members.iter().all(|member| now.since(member.since) >= settled);
+    let up = gossip_sim.members.iter().filter(|member| member.gossip.is_some()).count();
     for (number, host) in hosts.iter().enumerate() {
-        let Some(gossip) = talk.members.get(number).and_then(|member| member.gossip.as_ref()) else { continue };
+        let Some(gossip) = gossip_sim.members.get(number).and_then(|member| member.gossip.as_ref()) else { continue };
         let stats = gossip.stats();
         if stats != swarm_gossip::Stats::default() {
             return Err(format!("host {number} rejected gossip messages: {stats:?}"));
         }
-        let is_near = |other: usize| near(talk, network, now, number, other);
+        let is_near = |other: usize| near(gossip_sim, network, now, number, other);
         let near: BTreeMap<usize, &HostGossip> =
-            talk.members.iter().enumerate().filter(|(other, _)| is_near(*other)).collect();
+            gossip_sim.members.iter().enumerate().filter(|(other, _)| is_near(*other)).collect();
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
-        let seen = Seen { number, near, news, now, peers, records: gossip.records().collect() };
-        seen.knows_the_near(steady && seen.near.len() == up)?;
+        let seen = HostView { number, near, grace, now, peers, records: gossip.records().collect() };
+        seen.check_peers(steady && seen.near.len() == up)?;
         for id in host.facts.networks.keys() {
             let view = network_view(host.node, *id, seen.records.iter().copied(), &seen.peers);
-            seen.names_what_is_there(*id, &view)
-                .and_then(|()| seen.spreads_connections(*id, &view))
+            seen.check_endpoints(*id, &view)
+                .and_then(|()| seen.check_backends(*id, &view))
                 .map_err(|reason| format!("host {number} on network {id}: {reason}"))?;
             let Some(plane) = planes.hosts.get(number).filter(|plane| plane.is_steady(*id)) else { continue };
             // A host that was partitioned before it got its own address on the network refuses connections to services
             // until it gets one.
             let balances = host.facts.attachments.contains_key(id);
-            let spread = |made: &NetworkView| if balances { seen.spreads_connections(*id, made) } else { Ok(()) };
+            let spread = |made: &NetworkView| if balances { seen.check_backends(*id, made) } else { Ok(()) };
             plane
                 .read_back(*id, &view)
-                .and_then(|made| seen.names_what_is_there(*id, &made).and(spread(&made)))
+                .and_then(|made| seen.check_endpoints(*id, &made).and(spread(&made)))
                 .map_err(|reason| format!("the kernel of host {number} on network {id}: {reason}"))?;
         }
     }
-    planes.check_ways(talk, hosts, now, news, &|one, other| near(talk, network, now, one, other))
+    planes.check_paths(gossip_sim, hosts, now, grace, &|one, other| near(gossip_sim, network, now, one, other))
 }
 
 /// Returns whether host `one` must know all endpoints of host `other`.
-fn near(talk: &Talk, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
-    one == other || talk.in_touch(one, other, network).is_some_and(|since| now.since(since) >= REUNION)
+fn near(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
+    one == other || gossip_sim.connected_since(one, other, network).is_some_and(|since| now.since(since) >= RESYNC_TIME)
 }
 
-fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
+fn check_unique_addresses(gossip_sim: &GossipSim) -> Result<(), String> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), (usize, &str)> = BTreeMap::new();
-    for (number, member) in talk.members.iter().enumerate() {
-        for told in member.told.values() {
-            for ip in &told.record.addresses {
-                let holder = (number, told.record.id.as_str());
-                if let Some(other) = holders.insert((told.record.network, *ip), holder) {
-                    let network = told.record.network;
+    for (number, member) in gossip_sim.members.iter().enumerate() {
+        for published in member.published.values() {
+            for ip in &published.record.addresses {
+                let holder = (number, published.record.id.as_str());
+                if let Some(other) = holders.insert((published.record.network, *ip), holder) {
+                    let network = published.record.network;
                     return Err(format!("{ip} on network {network} belongs to both {other:?} and {holder:?}"));
                 }
             }
@@ -102,11 +102,14 @@ fn nobody_shares_an_address(talk: &Talk) -> Result<(), String> {
 ///
 /// One task on two nodes counts as two endpoints. This happens when a restored manager reschedules a task that was
 /// pending in the backup.
-pub(crate) fn disputed_address(talk: &Talk) -> Option<String> {
-    let told = talk.members.iter().flat_map(|member| member.told.values().map(|told| (member.node, &told.record)));
-    let known = talk.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+pub(crate) fn disputed_address(gossip_sim: &GossipSim) -> Option<String> {
+    let published = gossip_sim
+        .members
+        .iter()
+        .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
+    let known = gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
     let mut holders = BTreeMap::new();
-    told.chain(known.map(|(node, record)| (Some(node), record))).find_map(|(node, record)| {
+    published.chain(known.map(|(node, record)| (Some(node), record))).find_map(|(node, record)| {
         let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, ("a service", None)));
         record.addresses.iter().map(|ip| (ip, (record.id.as_str(), node))).chain(vips).find_map(|(ip, holder)| {
             let first = *holders.entry((record.network, *ip)).or_insert(holder);
@@ -116,28 +119,29 @@ pub(crate) fn disputed_address(talk: &Talk) -> Option<String> {
 }
 
 /// What one host knows, together with what it is expected to know.
-struct Seen<'a> {
+struct HostView<'a> {
     number: usize,
     /// The hosts whose endpoints this host must know, including itself.
     near: BTreeMap<usize, &'a HostGossip>,
-    news: Duration,
+    grace: Duration,
     now: Timestamp,
     peers: BTreeMap<NodeId, NetworkPeer>,
     records: Vec<(NodeId, &'a EndpointRecord)>,
 }
 
-impl<'a> Seen<'a> {
+impl<'a> HostView<'a> {
     /// Returns a host's current and recent records, each with whether it must have propagated by now.
-    fn said(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
-        let (now, news) = (self.now, self.news);
-        let told = member.told.values().map(move |told| (&told.record, now.since(told.since) >= news));
-        let past = member.past.iter().filter(move |(until, _)| now.since(*until) < news);
-        told.chain(past.map(|(_, record)| (record, false)))
+    fn expected_records(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
+        let (now, grace) = (self.now, self.grace);
+        let published =
+            member.published.values().map(move |published| (&published.record, now.since(published.since) >= grace));
+        let past = member.past.iter().filter(move |(until, _)| now.since(*until) < grace);
+        published.chain(past.map(|(_, record)| (record, false)))
     }
 
     /// Checks the host's peers and their records. If `all` is set, it must have no other peers, because no other host
     /// is up or has changed recently.
-    fn knows_the_near(&self, all: bool) -> Result<(), String> {
+    fn check_peers(&self, all: bool) -> Result<(), String> {
         let number = self.number;
         for (other, member) in &self.near {
             let Some(owner) = member.node else { continue };
@@ -146,10 +150,14 @@ impl<'a> Seen<'a> {
             }
             let held: Vec<&EndpointRecord> =
                 self.records.iter().filter(|(of, _)| *of == owner).map(|(_, record)| *record).collect();
-            if let Some((record, _)) = self.said(member).find(|(record, sure)| *sure && !held.contains(record)) {
+            if let Some((record, _)) =
+                self.expected_records(member).find(|(record, sure)| *sure && !held.contains(record))
+            {
                 return Err(format!("host {number} is missing a record of host {other}: {record:?}"));
             }
-            if let Some(old) = held.iter().find(|record| !self.said(member).any(|(said, _)| said == **record)) {
+            if let Some(old) =
+                held.iter().find(|record| !self.expected_records(member).any(|(expected, _)| expected == **record))
+            {
                 return Err(format!("host {number} has a stale record of host {other}: {old:?}"));
             }
         }
@@ -161,11 +169,11 @@ impl<'a> Seen<'a> {
     }
 
     /// Checks that the view lists exactly the other hosts' endpoints.
-    fn names_what_is_there(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
+    fn check_endpoints(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
         for (other, member) in self.near.iter().filter(|(other, _)| **other != self.number) {
             let data_path = address(*other).ip();
             let remote = |record: &EndpointRecord| RemoteEndpoint { addresses: record.addresses.clone(), data_path };
-            let on_it = || self.said(member).filter(|(record, _)| record.network == id);
+            let on_it = || self.expected_records(member).filter(|(record, _)| record.network == id);
             if let Some((lost, _)) = on_it().find(|(record, sure)| *sure && !view.remote.contains(&remote(record))) {
                 return Err(format!("{lost:?} of host {other} is not in the view"));
             }
@@ -178,13 +186,13 @@ impl<'a> Seen<'a> {
     }
 
     /// Checks each service's virtual IPs and backends.
-    fn spreads_connections(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
-        let mut wanted: BTreeMap<ServiceId, Wanted<'_>> = BTreeMap::new();
-        let said = self.near.values().flat_map(|member| self.said(member));
+    fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
+        let mut wanted: BTreeMap<ServiceId, ExpectedService<'_>> = BTreeMap::new();
+        let synced = self.near.values().flat_map(|member| self.expected_records(member));
         // Records from hosts that may be unreachable are allowed but not required.
         let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
         let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
-        for (record, sure) in said.chain(others).filter(|(record, _)| record.network == id) {
+        for (record, sure) in synced.chain(others).filter(|(record, _)| record.network == id) {
             let Some(binding) = &record.service else { continue };
             let wanted = wanted.entry(binding.id).or_default();
             wanted.there |= sure && !binding.virtual_ips.is_empty();
@@ -207,7 +215,7 @@ impl<'a> Seen<'a> {
                 return Err(format!("service {name} has backends {backends:?}, but its serving tasks are {must:?}"));
             }
         }
-        let lost = |(id, wanted): &(&ServiceId, &Wanted<'_>)| {
+        let lost = |(id, wanted): &(&ServiceId, &ExpectedService<'_>)| {
             wanted.there && !view.services.iter().any(|service| service.id == **id)
         };
         match wanted.iter().find(lost) {
@@ -219,7 +227,7 @@ impl<'a> Seen<'a> {
 
 /// The expected view of a service on a network.
 #[derive(Default)]
-struct Wanted<'a> {
+struct ExpectedService<'a> {
     there: bool,
     virtual_ips: BTreeSet<&'a Vec<IpAddr>>,
     must: BTreeSet<IpAddr>,
@@ -231,14 +239,14 @@ struct Wanted<'a> {
 pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
     for task in store.tasks().iter().filter(|task| is_running(task)) {
         let host = task.node_id.and_then(|node| world.host_of(node)).ok_or("a task has an unknown node")?;
-        let told = &world.talk.members.get(host).ok_or("a host has no gossip state")?.told;
+        let published = &world.gossip_sim.members.get(host).ok_or("a host has no gossip state")?.published;
         let service = task.service_id.and_then(|id| store.services().get(id));
         for attachment in &task.networks {
             let Some(network) = store.networks().get(attachment.network_id).filter(|n| n.driver_name() == "overlay")
             else {
                 continue;
             };
-            let mut of_it = told.values().map(|told| &told.record).filter(|record| {
+            let mut of_it = published.values().map(|published| &published.record).filter(|record| {
                 record.network == network.id && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
             });
             let addresses = endpoints::addresses(&attachment.addresses);
@@ -259,9 +267,10 @@ pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
     }
     let names: BTreeSet<String> =
         store.tasks().iter().filter(|task| !task.status.state.is_terminal()).map(|task| task.name()).collect();
-    let told = world.talk.members.iter().flat_map(|member| member.told.values());
-    let mut told = told.map(|told| &told.record).filter(|record| record.kind != EndpointKind::LoadBalancer);
-    match told.find(|record| !names.contains(&record.name)) {
+    let published = world.gossip_sim.members.iter().flat_map(|member| member.published.values());
+    let mut published =
+        published.map(|published| &published.record).filter(|record| record.kind != EndpointKind::LoadBalancer);
+    match published.find(|record| !names.contains(&record.name)) {
         Some(record) => Err(format!("endpoint {} is published but has no live task in the store", record.name)),
         None => Ok(()),
     }

@@ -5,32 +5,32 @@ use std::time::Duration;
 
 use swarm_types::IdSource;
 
-use crate::story::Act;
+use crate::scenario::Op;
 use crate::world::{Event, World};
 use crate::world::{certificates, disaster, locks, membership, users};
 
 /// Applies one operation.
-pub(crate) fn happen(world: &mut World<'_>, act: Act) -> Result<(), String> {
+pub(crate) fn apply(world: &mut World<'_>, op: Op) -> Result<(), String> {
     let count = world.hosts.len();
-    match act {
-        Act::Request(choice) => return world.client_turn(Some(choice)),
-        Act::Read { user, choice } => users::read(world, user, choice),
-        Act::Write { user } => return users::write(world, user),
-        Act::Lock => return locks::operate(world, true),
-        Act::EndLock => return locks::operate(world, false),
-        Act::NewRoot => return certificates::rotate(world),
+    match op {
+        Op::Request(choice) => return world.client_turn(Some(choice)),
+        Op::Read { user, choice } => users::read(world, user, choice),
+        Op::Write { user } => return users::write(world, user),
+        Op::Lock => return locks::operate(world, true),
+        Op::EndLock => return locks::operate(world, false),
+        Op::NewRoot => return certificates::rotate(world),
         // A shrunk scenario may refer to hosts that it no longer has.
-        Act::Kill { host, .. }
-        | Act::PowerFailure { host, .. }
-        | Act::DiskFailure { host, .. }
-        | Act::ReplaceManager { host }
-        | Act::Leave { host }
-        | Act::LoseMajority { survivor: host, .. }
-        | Act::BackUp { host }
+        Op::Kill { host, .. }
+        | Op::PowerFailure { host, .. }
+        | Op::DiskFailure { host, .. }
+        | Op::ReplaceManager { host }
+        | Op::Leave { host }
+        | Op::LoseMajority { survivor: host, .. }
+        | Op::BackUp { host }
             if host >= count => {}
-        Act::Kill { host, back_after } => kill(world, host, Duration::from_millis(back_after), false),
-        Act::PowerFailure { host, back_after } => kill(world, host, Duration::from_millis(back_after), true),
-        Act::DiskFailure { host, back_after } => {
+        Op::Kill { host, back_after } => kill(world, host, Duration::from_millis(back_after), false),
+        Op::PowerFailure { host, back_after } => kill(world, host, Duration::from_millis(back_after), true),
+        Op::DiskFailure { host, back_after } => {
             // A manager that loses its disk has forgotten its votes, so it must not return as the same Raft member.
             if !world.hosts[host].is_manager() && !world.hosts[host].out {
                 kill(world, host, Duration::from_millis(back_after), true);
@@ -38,24 +38,24 @@ pub(crate) fn happen(world: &mut World<'_>, act: Act) -> Result<(), String> {
                 world.hosts[host].lose_disk();
             }
         }
-        Act::CutOff { hosts, time } => {
-            world.talk.disturbed(&world.network, world.now);
+        Op::CutOff { hosts, time } => {
+            world.gossip_sim.record_disruption(&world.network, world.now);
             world.network.partition(hosts.into_iter().collect::<BTreeSet<_>>());
             world.later(Duration::from_millis(time), Event::Heal);
         }
-        Act::BadNetwork { lost, doubled, delay, time } => {
-            world.talk.disturbed(&world.network, world.now);
+        Op::BadNetwork { lost, doubled, delay, time } => {
+            world.gossip_sim.record_disruption(&world.network, world.now);
             (world.network.loss, world.network.doubled) = (lost, doubled);
             world.network.delay = Duration::from_millis(delay);
             world.later(Duration::from_millis(time), Event::Heal);
         }
-        Act::ReplaceManager { host } => membership::lose_manager(world, host),
-        Act::Leave { host } => return membership::leave(world, host),
-        Act::LoseMajority { survivor, patience } => {
+        Op::ReplaceManager { host } => membership::lose_manager(world, host),
+        Op::Leave { host } => return membership::leave(world, host),
+        Op::LoseMajority { survivor, patience } => {
             disaster::lose_majority(world, survivor, Duration::from_millis(patience));
         }
-        Act::BackUp { host } => disaster::back_up(world, host),
-        Act::Restore => return disaster::restore(world),
+        Op::BackUp { host } => disaster::back_up(world, host),
+        Op::Restore => return disaster::restore(world),
     }
     Ok(())
 }
@@ -71,7 +71,7 @@ pub(crate) fn kill(world: &mut World<'_>, host: usize, outage: Duration, power: 
     } else {
         world.hosts[host].kill();
     }
-    world.talk.stop(host, world.now);
+    world.gossip_sim.stop(host, world.now);
     world.break_connections_to(host);
     world.client.manager_lost(host);
     world.later(outage, Event::Start { host });

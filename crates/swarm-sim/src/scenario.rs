@@ -17,7 +17,7 @@ pub(crate) const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 
 /// The size of a swarm and the operations to apply to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Story {
+pub struct Scenario {
     /// The seed for all random choices that the operations leave open.
     pub seed: u64,
     /// The initial number of managers.
@@ -25,7 +25,7 @@ pub struct Story {
     /// The initial number of workers.
     pub workers: usize,
     /// The operations, each with its time in milliseconds after the swarm has formed.
-    pub acts: Vec<(u64, Act)>,
+    pub acts: Vec<(u64, Op)>,
     /// The factor by which the operations are slowed down. The restart delay of failing tasks is scaled too, or a
     /// day-long run would consist mostly of restarts.
     pub pace: u32,
@@ -52,7 +52,7 @@ impl std::error::Error for Violation {}
 
 /// A client request, an operator action or a fault. An operation that is impossible when it is due is skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Act {
+pub enum Op {
     /// Sends a client request, chosen by this number and the cluster's current state.
     Request(u64),
     /// A slow user reads a service, to update it later.
@@ -139,7 +139,7 @@ pub enum Act {
 }
 
 /// Formats a failing scenario and its violation as a regression test.
-pub struct Told<'a>(pub &'a Story, pub &'a Violation);
+pub struct Reproducer<'a>(pub &'a Scenario, pub &'a Violation);
 
 /// One day in milliseconds.
 const DAY: u64 = 24 * 3_600_000;
@@ -147,7 +147,7 @@ const DAY: u64 = 24 * 3_600_000;
 /// The number of users that pause between reading a service and updating it.
 pub(crate) const SLOW_USERS: usize = 3;
 
-impl Story {
+impl Scenario {
     /// Generates the scenario for `seed`. Requests and faults are injected for `time`, and then the swarm must recover.
     pub fn of(seed: u64, time: Duration) -> Self {
         let mut random = IdSource::from_seed(seed);
@@ -159,43 +159,43 @@ impl Story {
         let mut acts = Vec::new();
         let mut at = 500;
         while at < time {
-            acts.push((at, Act::Request(draw(1_000_000))));
+            acts.push((at, Op::Request(draw(1_000_000))));
             at += 200 + draw(4_000);
         }
         for user in 0..SLOW_USERS {
             let mut at = draw(8_000);
             while at < time {
                 let write = at + draw(4_000);
-                acts.extend([(at, Act::Read { user, choice: draw(1_000) }), (write, Act::Write { user })]);
+                acts.extend([(at, Op::Read { user, choice: draw(1_000) }), (write, Op::Write { user })]);
                 at = write + draw(8_000);
             }
         }
         // One scenario in ten has no faults, to expose bugs that don't need any.
         let mut at = if draw(10) == 0 { time } else { 5_000 };
         while at < time {
-            fault(&mut draw, managers, hosts).into_iter().for_each(|act| acts.push((at, act)));
+            fault(&mut draw, managers, hosts).into_iter().for_each(|op| acts.push((at, op)));
             at += 500 + draw(15_000);
         }
         let mut at = if draw(5) == 0 { 1_000 } else { time };
         while at < time {
-            acts.push((at, if draw(4) == 0 { Act::EndLock } else { Act::Lock }));
+            acts.push((at, if draw(4) == 0 { Op::EndLock } else { Op::Lock }));
             at += 1_000 + draw(15_000);
         }
         let mut at = if draw(3) == 0 { draw(time) } else { time };
         while at < time {
-            acts.push((at, Act::NewRoot));
+            acts.push((at, Op::NewRoot));
             at += 1_000 + draw(60_000);
         }
         // A scenario has at most one disaster.
         match draw(10) {
             0 => acts.push((
                 draw(time),
-                Act::LoseMajority { survivor: index(draw(managers as u64)), patience: draw(20_000) },
+                Op::LoseMajority { survivor: index(draw(managers as u64)), patience: draw(20_000) },
             )),
             1 => {
                 let copied = draw(time / 2);
                 let lost = copied + draw(time / 2);
-                acts.extend([(copied, Act::BackUp { host: index(draw(managers as u64)) }), (lost, Act::Restore)]);
+                acts.extend([(copied, Op::BackUp { host: index(draw(managers as u64)) }), (lost, Op::Restore)]);
             }
             _ => {}
         }
@@ -213,7 +213,7 @@ impl Story {
 
     /// Returns whether the scenario contains any faults.
     pub(crate) fn has_faults(&self) -> bool {
-        self.acts.iter().any(|(_, act)| act.is_fault())
+        self.acts.iter().any(|(_, op)| op.is_fault())
     }
 }
 
@@ -222,24 +222,24 @@ fn index(number: u64) -> usize {
 }
 
 /// Generates a random fault.
-fn fault(draw: &mut impl FnMut(u64) -> u64, managers: usize, hosts: usize) -> Vec<Act> {
+fn fault(draw: &mut impl FnMut(u64) -> u64, managers: usize, hosts: usize) -> Vec<Op> {
     let host = index(draw(hosts as u64));
     let worker = managers + index(draw((hosts - managers) as u64));
     let time = 100 + draw(40_000);
     vec![match draw(13) {
-        0..=2 => Act::Kill { host, back_after: time },
-        3 => Act::PowerFailure { host, back_after: time },
-        4 => Act::DiskFailure { host: worker, back_after: time },
-        5..=6 => Act::CutOff { hosts: (0..hosts).filter(|_| draw(3) == 0).collect(), time },
-        7..=8 => Act::BadNetwork { lost: draw(300), doubled: draw(200), delay: 1 + draw(300), time },
-        10 => Act::ReplaceManager { host: index(draw(managers as u64)) },
-        11 => Act::Leave { host: worker },
+        0..=2 => Op::Kill { host, back_after: time },
+        3 => Op::PowerFailure { host, back_after: time },
+        4 => Op::DiskFailure { host: worker, back_after: time },
+        5..=6 => Op::CutOff { hosts: (0..hosts).filter(|_| draw(3) == 0).collect(), time },
+        7..=8 => Op::BadNetwork { lost: draw(300), doubled: draw(200), delay: 1 + draw(300), time },
+        10 => Op::ReplaceManager { host: index(draw(managers as u64)) },
+        11 => Op::Leave { host: worker },
         // All hosts lose power at the same time.
-        _ => return (0..hosts).map(|host| Act::PowerFailure { host, back_after: 100 + draw(5_000) }).collect(),
+        _ => return (0..hosts).map(|host| Op::PowerFailure { host, back_after: 100 + draw(5_000) }).collect(),
     }]
 }
 
-impl Act {
+impl Op {
     /// Returns whether this is a fault rather than a client request or an operator action.
     pub(crate) fn is_fault(&self) -> bool {
         !matches!(
@@ -250,20 +250,20 @@ impl Act {
 }
 
 /// The output can be pasted into `tests/scenarios.rs`.
-impl fmt::Display for Told<'_> {
+impl fmt::Display for Reproducer<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self(Story { seed, managers, workers, acts, pace }, violation) = self;
+        let Self(Scenario { seed, managers, workers, acts, pace }, violation) = self;
         writeln!(f, "/// {violation}")?;
         writeln!(f, "#[test]\nfn rename_me_after_the_expected_behaviour() {{\n    assert_passes(Scenario {{")?;
         writeln!(
             f,
             "        seed: {seed},\n        managers: {managers},\n        workers: {workers},\n        acts: vec!["
         )?;
-        for (position, (at, act)) in acts.iter().enumerate() {
+        for (position, (at, op)) in acts.iter().enumerate() {
             if let Some(told) = violation.told.get(&position) {
                 writeln!(f, "            // {told}")?;
             }
-            writeln!(f, "            ({at}, Op::{}),", format!("{act:?}").replace('[', "vec!["))?;
+            writeln!(f, "            ({at}, Op::{}),", format!("{op:?}").replace('[', "vec!["))?;
         }
         write!(f, "        ],\n        pace: {pace},\n    }});\n}}")
     }

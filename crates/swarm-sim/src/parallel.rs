@@ -11,15 +11,15 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use swarm_sim::{Report, Story, Told, Violation, run, shrink};
+use swarm_sim::{Report, Reproducer, Scenario, Violation, run, shrink};
 
 const HOUR: Duration = Duration::from_secs(3600);
 /// The interval between progress reports.
-const WORD: Duration = Duration::from_secs(60);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum number of runs spent on shrinking a failure, which takes a minute or two.
-const TRIES: usize = 1_500;
+const MAX_SHRINK_RUNS: usize = 1_500;
 /// The time limit for shrinking. Without it, day-long scenarios would take hours.
-const SHRINKING: Duration = Duration::from_secs(300);
+const SHRINK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns a random first seed, so that each invocation tests different clusters.
 pub fn new_seed() -> u64 {
@@ -28,21 +28,21 @@ pub fn new_seed() -> u64 {
 }
 
 /// Returns whether a seed runs for a day. Short runs find races, and long runs find bugs that depend on elapsed time.
-fn lives_a_day(seed: u64) -> bool {
+fn runs_for_a_day(seed: u64) -> bool {
     seed % 2 == 1
 }
 
-fn life(seed: u64, time: Duration) -> Story {
-    let story = Story::of(seed, time);
-    if lives_a_day(seed) { story.in_a_day() } else { story }
+fn scenario_for(seed: u64, time: Duration) -> Scenario {
+    let scenario = Scenario::of(seed, time);
+    if runs_for_a_day(seed) { scenario.in_a_day() } else { scenario }
 }
 
 /// The state shared by all threads.
-struct Work {
+struct Progress {
     next: u64,
     seeds: u64,
     simulated: Duration,
-    told: Instant,
+    last_report: Instant,
     failed: Option<u64>,
 }
 
@@ -51,19 +51,20 @@ struct Work {
 pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
     let began = Instant::now();
     let goal = HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX));
-    let work = Mutex::new(Work { next: first, seeds: 0, simulated: Duration::ZERO, told: began, failed: None });
+    let work =
+        Mutex::new(Progress { next: first, seeds: 0, simulated: Duration::ZERO, last_report: began, failed: None });
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
             scope.spawn(|| {
                 while let Some(seed) = next(&work, goal) {
-                    let outcome = live(&life(seed, time));
+                    let outcome = run_catching_panics(&scenario_for(seed, time));
                     let mut all = lock(&work);
                     match outcome {
                         Ok(report) => (all.seeds, all.simulated) = (all.seeds + 1, all.simulated + report.time),
                         Err(_) => all.failed = Some(all.failed.map_or(seed, |other| other.min(seed))),
                     }
-                    if all.told.elapsed() >= WORD {
-                        all.told = Instant::now();
+                    if all.last_report.elapsed() >= PROGRESS_INTERVAL {
+                        all.last_report = Instant::now();
                         println!("{}", progress(&all, began));
                     }
                 }
@@ -73,40 +74,42 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
     let all = lock(&work);
     println!("{}, from seed {first}", progress(&all, began));
     let Some(seed) = all.failed else { return ExitCode::SUCCESS };
-    let story = life(seed, time);
-    if let Err(violation) = live(&story) {
+    let scenario = scenario_for(seed, time);
+    if let Err(violation) = run_catching_panics(&scenario) {
         println!(
             "seed {seed}: FAILED {violation}\nreplay it: cargo sim -- --seed {seed} --time {}{} --trace",
             time.as_secs(),
-            if lives_a_day(seed) { " --day" } else { "" }
+            if runs_for_a_day(seed) { " --day" } else { "" }
         );
     }
     println!("shrinking the failing scenario");
-    let end = Instant::now() + SHRINKING;
-    let short = shrink(&story, TRIES, &mut |story| Instant::now() < end && live(story).is_err());
-    if let Err(violation) = live(&short) {
-        println!("{}", Told(&short, &violation));
+    let end = Instant::now() + SHRINK_TIMEOUT;
+    let short = shrink(&scenario, MAX_SHRINK_RUNS, &mut |scenario| {
+        Instant::now() < end && run_catching_panics(scenario).is_err()
+    });
+    if let Err(violation) = run_catching_panics(&short) {
+        println!("{}", Reproducer(&short, &violation));
     }
     ExitCode::FAILURE
 }
 
-fn lock(work: &Mutex<Work>) -> MutexGuard<'_, Work> {
+fn lock(work: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
     work.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn next(work: &Mutex<Work>, goal: Duration) -> Option<u64> {
+fn next(work: &Mutex<Progress>, goal: Duration) -> Option<u64> {
     let mut all = lock(work);
     all.next += 1;
     (all.failed.is_none() && all.simulated < goal).then_some(all.next - 1)
 }
 
 /// Runs a scenario and reports a panic as a violation.
-fn live(story: &Story) -> Result<Report, Violation> {
+fn run_catching_panics(scenario: &Scenario) -> Result<Report, Violation> {
     let panicked = |_| Violation { reason: "the simulation panicked".to_owned(), ..Violation::default() };
-    catch_unwind(AssertUnwindSafe(|| run(story, &mut |_| {}))).unwrap_or_else(|panic| Err(panicked(panic)))
+    catch_unwind(AssertUnwindSafe(|| run(scenario, &mut |_| {}))).unwrap_or_else(|panic| Err(panicked(panic)))
 }
 
-fn progress(all: &Work, began: Instant) -> String {
+fn progress(all: &Progress, began: Instant) -> String {
     let (simulated, real) = (all.simulated.as_secs_f64() / 3600.0, began.elapsed().as_secs_f64() / 3600.0);
     format!("{simulated:.1} cluster-hours in {} seeds, {:.0} per hour", all.seeds, simulated / real.max(1e-9))
 }

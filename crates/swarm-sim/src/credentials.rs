@@ -6,18 +6,18 @@ use swarm_types::{Cluster, RootCa};
 
 /// A node's certificate chain and trusted root.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Papers {
+pub(crate) struct Credentials {
     /// The root that signed the node's certificate.
     root: String,
     /// The previous root, if it cross-signed `root`. The node presents the cross-signed certificate as an intermediate.
-    beside: Option<String>,
+    cross_signer: Option<String>,
     /// The root that the node trusts.
     pub trusts: String,
     /// The signer's public key, as the node reports it.
     pub issuer: Vec<u8>,
 }
 
-impl Papers {
+impl Credentials {
     /// Returns the credentials that the cluster currently issues.
     pub fn of(cluster: &Cluster) -> Self {
         let RootCa { certificate, rotation, .. } = &cluster.root_ca;
@@ -25,9 +25,9 @@ impl Papers {
         match rotation {
             Some(new) => {
                 let issuer = new.public_key.clone();
-                Self { root: new.certificate.clone(), beside: Some(certificate.clone()), trusts, issuer }
+                Self { root: new.certificate.clone(), cross_signer: Some(certificate.clone()), trusts, issuer }
             }
-            None => Self { root: certificate.clone(), beside: None, trusts, issuer: public_key(certificate) },
+            None => Self { root: certificate.clone(), cross_signer: None, trusts, issuer: public_key(certificate) },
         }
     }
 
@@ -38,8 +38,8 @@ impl Papers {
 
     /// Describes the certificate's issuer and any cross-signer, for the trace.
     pub fn signer(&self) -> String {
-        let beside = self.beside.as_ref().map(|old| format!(", cross-signed by {old}"));
-        format!("{}{}", self.root, beside.unwrap_or_default())
+        let cross_signer = self.cross_signer.as_ref().map(|old| format!(", cross-signed by {old}"));
+        format!("{}{}", self.root, cross_signer.unwrap_or_default())
     }
 
     /// Installs a new certificate. During a session the trusted root is kept, because the session may have announced a
@@ -53,8 +53,8 @@ impl Papers {
     pub fn accept(&self, other: &Self) -> bool {
         // A node whose issuer is cross-signed by the old root also trusts that issuer.
         let trusted = |one: &Self, by: &Self| {
-            let shown = [Some(&one.root), one.beside.as_ref()];
-            shown.contains(&Some(&by.trusts)) || by.beside.is_some() && shown.contains(&Some(&by.root))
+            let shown = [Some(&one.root), one.cross_signer.as_ref()];
+            shown.contains(&Some(&by.trusts)) || by.cross_signer.is_some() && shown.contains(&Some(&by.root))
         };
         trusted(self, other) && trusted(other, self)
     }

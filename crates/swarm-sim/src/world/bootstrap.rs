@@ -7,9 +7,9 @@ use swarm_manager::manager::{Manager, ManagerConfig, RequestId};
 use swarm_manager::store::StoreAction;
 use swarm_types::*;
 
+use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::host::node_id;
-use crate::papers::Papers;
 use crate::world::{RECOVERY_TIME, World};
 
 pub(crate) fn new_cluster() -> Cluster {
@@ -75,13 +75,13 @@ impl World<'_> {
         let config = self.manager_config(0, 1);
         let (cluster, node) = (new_cluster(), new_node(node_id(0), NodeRole::Manager));
         for host in &mut self.hosts {
-            host.papers = Papers::of(&cluster);
+            host.credentials = Credentials::of(&cluster);
         }
         let addr = self.hosts[0].manager_addr();
         let state = Manager::bootstrap_state(self.now, &config, addr, cluster, node).map_err(|e| e.to_string())?;
         self.hosts[0].manager_disk = Some((config, ManagerDisk::new(state)));
         self.hosts[0].managers = vec![self.hosts[0].peer()];
-        (self.hosts[0].role, self.hosts[0].role_told) = (NodeRole::Manager, NodeRole::Manager);
+        (self.hosts[0].role, self.hosts[0].assigned_role) = (NodeRole::Manager, NodeRole::Manager);
         self.start(0)?;
         let deadline = self.now.plus(RECOVERY_TIME);
         self.until("the first leader", deadline, |world| world.leader().is_some())?;
@@ -90,7 +90,7 @@ impl World<'_> {
             let manager = number < self.managers;
             self.hosts[number].managers = vec![self.hosts[0].peer()];
             let role = if manager { NodeRole::Manager } else { NodeRole::Worker };
-            (self.hosts[number].role, self.hosts[number].role_told) = (role, role);
+            (self.hosts[number].role, self.hosts[number].assigned_role) = (role, role);
             let create = StoreAction::Create(Object::Node(new_node(node_id(number), role).into()));
             self.on_manager(0, |manager, now| manager.write(now, vec![create]).map(|_| ()))?;
             let node = node_id(number);
