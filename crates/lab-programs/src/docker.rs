@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::fetch::{self, Question, Server};
+use crate::fetch::{self, ClientRequest, Server};
 
 /// The default address of the engine, both on most hosts and in a container that mounts its socket.
 pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
@@ -23,14 +23,14 @@ pub struct Docker(Host);
 enum Host {
     Socket(PathBuf),
     Tcp(String),
-    Through(Way),
+    Through(Connector),
 }
 
 /// A function that opens connections to the engine.
 #[derive(Clone)]
-struct Way(Arc<dyn Fn() -> io::Result<UnixStream> + Send + Sync>);
+struct Connector(Arc<dyn Fn() -> io::Result<UnixStream> + Send + Sync>);
 
-impl fmt::Debug for Way {
+impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Connector")
     }
@@ -38,14 +38,14 @@ impl fmt::Debug for Way {
 
 /// A failed API request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct ApiError {
     /// The HTTP status, or 0 if there was no usable response.
     pub status: u16,
     /// The error message, from the engine if it sent one.
     pub message: String,
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&printable(&self.message))
     }
@@ -63,21 +63,21 @@ impl Docker {
 
     /// Creates a client that opens its connections with `connect`.
     pub fn through(connect: impl Fn() -> io::Result<UnixStream> + Send + Sync + 'static) -> Self {
-        Self(Host::Through(Way(Arc::new(connect))))
+        Self(Host::Through(Connector(Arc::new(connect))))
     }
 
     /// Returns the server to send requests to.
     pub(crate) fn server(&self) -> Server<'_> {
         match &self.0 {
-            Host::Through(way) => Server::Through(&*way.0),
+            Host::Through(connector) => Server::Through(&*connector.0),
             Host::Socket(path) => Server::Socket(path),
             Host::Tcp(host) => Server::Host(host),
         }
     }
 
     /// Sends a GET request and parses the JSON response.
-    pub(crate) fn get(&self, target: &str, limit: Duration) -> Result<Value, Trouble> {
-        self.ask(Question { method: "GET", target, headers: &[], body: b"" }, limit)
+    pub(crate) fn get(&self, target: &str, limit: Duration) -> Result<Value, ApiError> {
+        self.send(ClientRequest { method: "GET", target, headers: &[], body: b"" }, limit)
     }
 
     /// Sends a request with a JSON body and extra header lines, and parses the JSON response.
@@ -88,38 +88,39 @@ impl Docker {
         headers: &[String],
         body: &Value,
         limit: Duration,
-    ) -> Result<Value, Trouble> {
+    ) -> Result<Value, ApiError> {
         let mut all = vec!["Content-Type: application/json".to_owned()];
         all.extend_from_slice(headers);
         let body = if body.is_null() { String::new() } else { body.to_string() };
-        self.ask(Question { method, target, headers: &all, body: body.as_bytes() }, limit)
+        self.send(ClientRequest { method, target, headers: &all, body: body.as_bytes() }, limit)
     }
 
     /// Sends a GET request and returns the raw response body.
-    pub(crate) fn bytes(&self, target: &str, limit: Duration) -> Result<Vec<u8>, Trouble> {
-        let (status, body) = fetch::get(self.server(), target, limit).map_err(|error| unreached(&error))?;
-        if status == 200 { Ok(body) } else { Err(refused(status, &body)) }
+    pub(crate) fn bytes(&self, target: &str, limit: Duration) -> Result<Vec<u8>, ApiError> {
+        let (status, body) = fetch::get(self.server(), target, limit).map_err(|error| connection_error(&error))?;
+        if status == 200 { Ok(body) } else { Err(status_error(status, &body)) }
     }
 
     /// Sends any request and parses the JSON response. An empty body is returned as `null`.
-    pub(crate) fn ask(&self, question: Question<'_>, limit: Duration) -> Result<Value, Trouble> {
-        let (status, body) = fetch::ask(self.server(), question, limit).map_err(|error| unreached(&error))?;
+    pub(crate) fn send(&self, client_request: ClientRequest<'_>, limit: Duration) -> Result<Value, ApiError> {
+        let (status, body) =
+            fetch::send(self.server(), client_request, limit).map_err(|error| connection_error(&error))?;
         match status {
             200..300 if body.is_empty() => Ok(Value::Null),
-            200..300 => serde_json::from_slice(&body).map_err(|_| refused(status, &body)),
-            _ => Err(refused(status, &body)),
+            200..300 => serde_json::from_slice(&body).map_err(|_| status_error(status, &body)),
+            _ => Err(status_error(status, &body)),
         }
     }
 }
 
-fn unreached(error: &std::io::Error) -> Trouble {
-    Trouble { status: 0, message: format!("failed to reach the engine: {error}") }
+fn connection_error(error: &std::io::Error) -> ApiError {
+    ApiError { status: 0, message: format!("failed to reach the engine: {error}") }
 }
 
-fn refused(status: u16, body: &[u8]) -> Trouble {
+fn status_error(status: u16, body: &[u8]) -> ApiError {
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let message = answer["message"].as_str().map(|message| message.trim().to_owned());
-    Trouble {
+    ApiError {
         status,
         message: message.unwrap_or_else(|| format!("the engine returned status {status} without an error message")),
     }

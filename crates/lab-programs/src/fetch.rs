@@ -10,7 +10,7 @@ use crate::http::{self, BodyError, Url};
 use crate::resolve::Resolver;
 
 /// The maximum size of a response body, in bytes.
-const MOST: usize = 32 << 20;
+const MAX_BODY: usize = 32 << 20;
 
 /// The server to send a request to.
 #[derive(Clone, Copy)]
@@ -25,7 +25,7 @@ pub(crate) enum Server<'a> {
 
 /// An HTTP request.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Question<'a> {
+pub(crate) struct ClientRequest<'a> {
     pub method: &'a str,
     /// Path and query.
     pub target: &'a str,
@@ -52,8 +52,8 @@ macro_rules! stream {
             }
 
             fn end(&self) -> io::Result<Box<dyn FnOnce() + Send>> {
-                let twin = self.try_clone()?;
-                Ok(Box::new(move || drop(twin.shutdown(Shutdown::Both))))
+                let clone = self.try_clone()?;
+                Ok(Box::new(move || drop(clone.shutdown(Shutdown::Both))))
             }
         }
     };
@@ -71,20 +71,24 @@ pub(crate) struct Reply {
 
 /// Sends a GET request and returns the status and body. The whole response must arrive within `limit`.
 pub(crate) fn get(server: Server<'_>, target: &str, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
-    ask(server, Question { method: "GET", target, headers: &[], body: b"" }, limit)
+    send(server, ClientRequest { method: "GET", target, headers: &[], body: b"" }, limit)
 }
 
 /// Sends a request and returns the status and body. The whole response must arrive within `limit`.
-pub(crate) fn ask(server: Server<'_>, question: Question<'_>, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
+pub(crate) fn send(
+    server: Server<'_>,
+    client_request: ClientRequest<'_>,
+    limit: Duration,
+) -> io::Result<(u16, Vec<u8>)> {
     let end = Instant::now() + limit;
     // A socket reports a timeout as `WouldBlock`.
     let late = |error| if Instant::now() >= end { io::ErrorKind::TimedOut.into() } else { error };
-    open(server, question, limit).and_then(|reply| whole(reply, end)).map_err(late)
+    open(server, client_request, limit).and_then(|reply| read_body(reply, end)).map_err(late)
 }
 
 /// Sends a request and leaves the response body for the caller to read. `limit` applies to connecting and to each read
 /// and write.
-pub(crate) fn open(server: Server<'_>, question: Question<'_>, limit: Duration) -> io::Result<Reply> {
+pub(crate) fn open(server: Server<'_>, client_request: ClientRequest<'_>, limit: Duration) -> io::Result<Reply> {
     let end = Instant::now() + limit;
     let left = || end.saturating_duration_since(Instant::now()).max(Duration::from_millis(1));
     let (mut stream, host, port): (Box<dyn Stream>, _, _) = match server {
@@ -99,15 +103,15 @@ pub(crate) fn open(server: Server<'_>, question: Question<'_>, limit: Duration) 
     };
     stream.limit(Some(left()))?;
     let mut headers = vec!["User-Agent: swarmlab".to_owned()];
-    headers.extend_from_slice(question.headers);
-    if question.method != "GET" {
-        headers.push(format!("Content-Length: {}", question.body.len()));
+    headers.extend_from_slice(client_request.headers);
+    if client_request.method != "GET" {
+        headers.push(format!("Content-Length: {}", client_request.body.len()));
     }
-    let url = Url { host, port, target: question.target.to_owned() };
-    stream.write_all(http::request(question.method, &url, &headers).as_bytes())?;
-    stream.write_all(question.body)?;
+    let url = Url { host, port, target: client_request.target.to_owned() };
+    stream.write_all(http::request(client_request.method, &url, &headers).as_bytes())?;
+    stream.write_all(client_request.body)?;
     let mut reader = BufReader::new(stream);
-    let head = http::read_head(&mut reader, question.method)?;
+    let head = http::read_head(&mut reader, client_request.method)?;
     Ok(Reply { code: head.code, body: head.body, reader })
 }
 
@@ -120,14 +124,14 @@ fn address(server: &str) -> io::Result<(String, u16)> {
     Ok((host.to_owned(), port))
 }
 
-fn whole(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
+fn read_body(mut reply: Reply, end: Instant) -> io::Result<(u16, Vec<u8>)> {
     let mut body = Vec::new();
     let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
         // Check the overall deadline, or a server that trickles bytes would block us forever.
         if Instant::now() > end {
             return Err(io::ErrorKind::TimedOut.into());
         }
-        if body.len() + bytes.len() > MOST {
+        if body.len() + bytes.len() > MAX_BODY {
             return Err(io::Error::other("the response is too large"));
         }
         body.extend_from_slice(bytes);
@@ -157,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn who_sends_on_for_ever_is_given_up() {
+    fn an_endless_response_times_out() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap().to_string();
         std::thread::spawn(move || {

@@ -4,9 +4,9 @@
 use std::io::{self, BufRead, Read};
 
 /// Limits on the size of a response head, the length of a chunk line, and the number of 1xx responses.
-const LONGEST_HEAD: u64 = 64 * 1024;
-const LONGEST_LINE: u64 = 4096;
-const MOST_INFORMATIONAL: usize = 8;
+const MAX_HEAD: u64 = 64 * 1024;
+const MAX_LINE: u64 = 4096;
+const MAX_INFORMATIONAL: usize = 8;
 
 /// The destination of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub(crate) enum Body {
 /// Reads a response head. Fails with `UnexpectedEof` if it is missing or incomplete, and with `InvalidData` if it isn't
 /// HTTP/1.x.
 pub(crate) fn read_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
-    for _ in 0..MOST_INFORMATIONAL {
+    for _ in 0..MAX_INFORMATIONAL {
         let head = read_one_head(reader, method)?;
         if !(100..200).contains(&head.code) {
             return Ok(head);
@@ -72,7 +72,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead, method: &str) -> io::Result<H
 }
 
 fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
-    let mut limited = reader.take(LONGEST_HEAD);
+    let mut limited = reader.take(MAX_HEAD);
     let mut text = Vec::new();
     loop {
         let start = text.len();
@@ -157,10 +157,10 @@ pub(crate) fn copy(
 
 fn line(reader: &mut impl BufRead) -> Result<String, BodyError> {
     let mut bytes = Vec::new();
-    reader.take(LONGEST_LINE).read_until(b'\n', &mut bytes).map_err(BodyError::Read)?;
+    reader.take(MAX_LINE).read_until(b'\n', &mut bytes).map_err(BodyError::Read)?;
     match bytes.last() {
         Some(b'\n') => Ok(String::from_utf8_lossy(&bytes).trim_end().to_owned()),
-        Some(_) if bytes.len() as u64 == LONGEST_LINE => Err(BodyError::Damaged),
+        Some(_) if bytes.len() as u64 == MAX_LINE => Err(BodyError::Damaged),
         _ => Err(BodyError::Short(1)),
     }
 }

@@ -20,10 +20,10 @@ use crate::resolve::Resolver;
 use crate::server::{self, Connections};
 
 /// The timeout for connecting to a backend before trying the next one.
-const PATIENCE: Duration = Duration::from_millis(700);
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The time after which an idle connection is closed.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The maximum number of connections. It is enough for a lab and limits the number of threads.
 const MAX_CONNECTIONS: usize = 128;
@@ -43,7 +43,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         }
         Err(_) => 80,
     };
-    if let Err(error) = server::end_when_stopped(|_| 0) {
+    if let Err(error) = server::exit_on_stop_signal(|_| 0) {
         eprintln!("proxy: {error}");
         return ExitCode::FAILURE;
     }
@@ -80,7 +80,7 @@ impl Proxy {
                         println!("{who} -> {path}");
                         // Wrapping the Unix socket in `TcpStream` works because read, write and shutdown are the same
                         // system calls.
-                        return both_ways(client, &TcpStream::from(OwnedFd::from(server)));
+                        return copy_bidirectional(client, &TcpStream::from(OwnedFd::from(server)));
                     }
                     Err(_) => skipped.push(backend.clone()),
                 }
@@ -92,12 +92,12 @@ impl Proxy {
             }
         }
         for address in (0..all.len()).filter_map(|n| all.get((first + n) % all.len())) {
-            match TcpStream::connect_timeout(address, PATIENCE) {
+            match TcpStream::connect_timeout(address, CONNECT_TIMEOUT) {
                 Ok(server) => {
                     let note =
                         if skipped.is_empty() { String::new() } else { format!(" (skipped {})", skipped.join(" ")) };
                     println!("{who} -> {address}{note}");
-                    return both_ways(client, &server);
+                    return copy_bidirectional(client, &server);
                 }
                 Err(_) => skipped.push(address.to_string()),
             }
@@ -119,21 +119,21 @@ fn addresses(resolver: &Resolver, backend: &str) -> Vec<SocketAddr> {
 }
 
 /// Copies data in both directions until both sides have finished.
-fn both_ways(client: &TcpStream, server: &TcpStream) {
+fn copy_bidirectional(client: &TcpStream, server: &TcpStream) {
     for stream in [client, server] {
-        let _ = stream.set_read_timeout(Some(SILENCE)).and_then(|()| stream.set_write_timeout(Some(SILENCE)));
+        let _ = stream.set_read_timeout(Some(IDLE_TIMEOUT)).and_then(|()| stream.set_write_timeout(Some(IDLE_TIMEOUT)));
     }
     std::thread::scope(|scope| {
-        let back = std::thread::Builder::new().stack_size(128 << 10).spawn_scoped(scope, || carry(server, client));
+        let back = std::thread::Builder::new().stack_size(128 << 10).spawn_scoped(scope, || forward(server, client));
         match back {
-            Ok(_) => carry(client, server),
+            Ok(_) => forward(client, server),
             // Responses can't be forwarded without a second thread, so close the connection.
             Err(_) => drop(client.shutdown(Shutdown::Both)),
         }
     });
 }
 
-fn carry(mut from: &TcpStream, mut to: &TcpStream) {
+fn forward(mut from: &TcpStream, mut to: &TcpStream) {
     let _ = std::io::copy(&mut from, &mut to);
     let _ = to.shutdown(Shutdown::Write);
 }
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backend_is_all_addresses_of_its_name() {
+    fn a_backend_name_expands_to_all_of_its_addresses() {
         let resolver = Resolver::of("", "10.0.9.4 tasks.web\n10.0.9.3 tasks.web\n10.0.9.5 other\n".into());
         let found = |backend: &str| -> Vec<String> {
             addresses(&resolver, backend).iter().map(SocketAddr::to_string).collect()

@@ -12,14 +12,14 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::{setsockopt, sockopt};
 
 /// The timeout for each query to one server.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of attempts per server.
 const ROUNDS: usize = 2;
 /// The maximum number of servers, as in resolv.conf(5).
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 const HEADER: usize = 12;
 /// The maximum number of compression pointers in a name (RFC 1035, 4.1.4). Each must point backwards, so this is ample.
-const MOST_POINTERS: usize = 32;
+const MAX_POINTERS: usize = 32;
 const NOERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const REFUSED: u8 = 5;
@@ -100,7 +100,7 @@ impl Resolver {
                 _ => {}
             }
         }
-        resolver.servers.truncate(MOST_SERVERS);
+        resolver.servers.truncate(MAX_SERVERS);
         if resolver.servers.is_empty() {
             resolver.servers.push(Ipv4Addr::LOCALHOST.into());
         }
@@ -223,7 +223,7 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
     };
     socket.send(&query)?;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let mut buffer = [0; 4096];
     loop {
         let left = until.saturating_duration_since(Instant::now());
@@ -239,8 +239,8 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
             None => {}
         }
     }
-    let mut stream = TcpStream::connect_timeout(&server, PATIENCE)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    let mut stream = TcpStream::connect_timeout(&server, TIMEOUT)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let mut framed = u16::try_from(query.len()).unwrap_or(0).to_be_bytes().to_vec();
     framed.extend(&query);
     stream.write_all(&framed)?;
@@ -329,7 +329,7 @@ fn read_name(bytes: &[u8], mut at: usize) -> Option<(String, usize)> {
             0xc0.. => {
                 pointers += 1;
                 let target = usize::from(length & 0x3f) << 8 | usize::from(*bytes.get(at + 1)?);
-                if target >= at || pointers > MOST_POINTERS {
+                if target >= at || pointers > MAX_POINTERS {
                     return None;
                 }
                 after.get_or_insert(at + 2);
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_is_read_in_its_order() {
+    fn records_keep_their_order() {
         let (bytes, query) = answer();
         let reply = parse(&bytes, &query).unwrap();
         assert_eq!((reply.code, reply.authoritative, reply.truncated), (0, true, false));
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_datagram_cuts_off_is_asked_for_by_tcp() {
+    fn a_truncated_response_is_retried_over_tcp() {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let server = udp.local_addr().unwrap();
         let tcp = std::net::TcpListener::bind(server).unwrap();
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_to_other_questions_are_none() {
+    fn responses_to_other_queries_are_ignored() {
         let (bytes, query) = answer();
         for at in [0, 2, 13] {
             let mut other = bytes.clone();
@@ -422,14 +422,14 @@ mod tests {
     }
 
     #[test]
-    fn names_that_cannot_be_are_not_asked_for() {
+    fn invalid_names_are_rejected() {
         for name in ["", "a..b", &"a".repeat(64), &["abcdefghi"; 30].join(".")] {
             assert!(!is_name(name), "{name}");
         }
     }
 
     #[test]
-    fn the_search_list_counts_for_names_with_few_dots() {
+    fn the_search_list_comes_first_for_names_with_few_dots() {
         let resolver = |text: &str| Resolver::of(text, String::new());
         let names = |text: &str, name: &str| resolver(text).candidates(name).join(" ");
         assert_eq!(names("search x y", "web"), "web.x web.y web");
@@ -453,7 +453,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_have_names_to_be_asked_for() {
+    fn addresses_map_to_reverse_lookup_names() {
         assert_eq!(arpa("10.0.1.3".parse().unwrap()), "3.1.0.10.in-addr.arpa");
         let v6 = arpa("fd00:1::a3".parse().unwrap());
         assert!(v6.starts_with("3.a.0.0.") && v6.ends_with(".1.0.0.0.0.0.d.f.ip6.arpa"), "{v6}");
@@ -461,13 +461,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes_are_an_answer_or_not(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn arbitrary_responses_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let (_, query) = answer();
             let _ = parse(&bytes, &query);
         }
 
         #[test]
-        fn a_damaged_answer_is_read_or_refused(changes in proptest::collection::vec((12usize..80, any::<u8>()), 1..4)) {
+        fn a_corrupted_response_is_parsed_or_rejected(changes in proptest::collection::vec((12usize..80, any::<u8>()), 1..4)) {
             let (mut bytes, query) = answer();
             for (at, value) in changes {
                 let length = bytes.len();

@@ -10,18 +10,18 @@ use std::time::Duration;
 use nix::sys::signal::{SigSet, Signal};
 
 /// The maximum sizes of a request's head and body, in bytes.
-const MOST_HEAD: u64 = 16 << 10;
-const MOST_BODY: u64 = 64 << 10;
+const MAX_HEAD: u64 = 16 << 10;
+const MAX_BODY: u64 = 64 << 10;
 /// The timeout for each read from and write to a client.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long to wait after `accept` fails for lack of descriptors or memory, so that other connections can finish.
-pub(crate) const NO_MEANS: Duration = Duration::from_millis(50);
+pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// On a stop signal, runs `last` and exits with the code that it returns.
 ///
 /// This is needed because PID 1 ignores signals that it doesn't handle. Call it before starting any other thread.
-pub(crate) fn end_when_stopped(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), String> {
+pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), String> {
     let stop: SigSet = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT].into_iter().collect();
     stop.thread_block().map_err(|error| format!("failed to block signals: {error}"))?;
     std::thread::spawn(move || std::process::exit(last(stop.wait().unwrap_or(Signal::SIGTERM))));
@@ -36,7 +36,7 @@ pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
 /// A bounded set of open connections, each served by its own thread.
 #[derive(Debug)]
 pub(crate) struct Connections {
-    most: usize,
+    max: usize,
     stack: usize,
     open: Arc<AtomicUsize>,
 }
@@ -52,8 +52,8 @@ impl Drop for Open {
 
 impl Connections {
     /// Allows up to `max` concurrent connections, each with a thread stack of `stack` bytes.
-    pub fn new(most: usize, stack: usize) -> Self {
-        Self { most, stack, open: Arc::default() }
+    pub fn new(max: usize, stack: usize) -> Self {
+        Self { max, stack, open: Arc::default() }
     }
 
     /// Returns the number of open connections.
@@ -70,7 +70,7 @@ impl Connections {
     ) {
         for stream in listener.incoming() {
             let Ok(stream) = stream else {
-                std::thread::sleep(NO_MEANS);
+                std::thread::sleep(ACCEPT_BACKOFF);
                 continue;
             };
             if let Err(stream) = self.begin(stream, answer.clone()) {
@@ -83,7 +83,7 @@ impl Connections {
     /// spawned, the connection is closed.
     pub fn begin(&self, stream: TcpStream, answer: impl FnOnce(&TcpStream) + Send + 'static) -> Result<(), TcpStream> {
         let counted = Open(self.open.clone());
-        if self.open.fetch_add(1, Ordering::SeqCst) >= self.most {
+        if self.open.fetch_add(1, Ordering::SeqCst) >= self.max {
             return Err(stream);
         }
         let _ = std::thread::Builder::new().stack_size(self.stack).spawn(move || {
@@ -135,9 +135,9 @@ impl Request {
 }
 
 /// Sets the read and write timeouts of a client connection.
-pub(crate) fn limit_patience(stream: &TcpStream) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))
+pub(crate) fn set_timeouts(stream: &TcpStream) -> io::Result<()> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))
 }
 
 /// Reads a request head. If it is invalid, the inner `Err` holds the status to respond with.
@@ -146,7 +146,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
     if reader.fill_buf()?.first().is_some_and(|first| !first.is_ascii_alphabetic() && !first.is_ascii_whitespace()) {
         return Ok(Err(400));
     }
-    let mut reader = reader.take(MOST_HEAD + 1);
+    let mut reader = reader.take(MAX_HEAD + 1);
     let mut line = String::new();
     reader.read_line(&mut line)?;
     let mut words = line.split_whitespace().map(str::to_owned);
@@ -169,14 +169,14 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
 
 /// Reads a request with a small body. Errors are reported as in [`read_head`].
 pub(crate) fn read(stream: &TcpStream) -> io::Result<Result<Request, u16>> {
-    limit_patience(stream)?;
+    set_timeouts(stream)?;
     let mut reader = BufReader::with_capacity(2048, stream);
     let head = match read_head(&mut reader)? {
         Ok(head) => head,
         Err(status) => return Ok(Err(status)),
     };
     let length = match head.header("content-length").map_or(Ok(0), str::parse) {
-        Ok(claimed) if claimed <= MOST_BODY => claimed,
+        Ok(claimed) if claimed <= MAX_BODY => claimed,
         Ok(_) => return Ok(Err(413)),
         Err(_) => return Ok(Err(400)),
     };
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_counts_until_its_answer_ends_even_by_a_panic() {
+    fn a_connection_is_counted_until_its_handler_returns_or_panics() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let pair = || (TcpStream::connect(listener.local_addr().unwrap()).unwrap(), listener.accept().unwrap().0);
         let connections = Connections::new(1, 128 << 10);
@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_or_too_large_is_told_apart() {
+    fn malformed_and_oversized_requests_get_distinct_statuses() {
         assert_eq!(sent("\r\n"), Err(400));
         assert_eq!(sent("\u{16}\u{3}\u{1}"), Err(400), "a TLS handshake, which has no newline");
         assert_eq!(sent("POST / HTTP/1.1\r\nContent-Length: 70000\r\n\r\n"), Err(413));

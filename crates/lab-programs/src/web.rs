@@ -33,13 +33,13 @@ use crate::server::{self, Connections};
 /// threads.
 const MAX_CONNECTIONS: usize = 64;
 /// The timeout for requests to the upstream server.
-const PATIENCE: Duration = Duration::from_secs(5);
+const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(5);
 /// The directory for static files, which derived images can add.
 const PAGES: &str = "/srv/www";
 /// The maximum size of a static file, in bytes.
-const LONGEST_PAGE: u64 = 1 << 20;
+const MAX_PAGE_SIZE: u64 = 1 << 20;
 /// How long open connections have to finish after a stop signal. Docker would kill the server after ten seconds.
-const LAST_ANSWERS: Duration = Duration::from_secs(5);
+const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 struct Server {
     version: String,
@@ -49,18 +49,18 @@ struct Server {
     served: AtomicUsize,
     stopping: Arc<AtomicBool>,
     /// The upstream server that is queried for each request to `/`.
-    asks: Option<String>,
-    counted: Counted,
+    upstream: Option<String>,
+    metrics: Metrics,
 }
 
 /// The metrics served at `/metrics`. Health checks and scrapes are not counted.
-struct Counted {
+struct Metrics {
     registry: Registry,
     requests: IntCounterVec,
     seconds: Histogram,
 }
 
-impl Counted {
+impl Metrics {
     fn new() -> prometheus::Result<Self> {
         let registry = Registry::new();
         let requests = Opts::new("http_requests_total", "How many requests were answered, by status code.");
@@ -103,29 +103,29 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     crash = number("SWARMLAB_WEB_CRASH_AFTER").or(crash);
     code = number("SWARMLAB_WEB_EXIT_CODE").map_or(code, |n| n as u8);
     let stopping = Arc::new(AtomicBool::new(false));
-    let told = stopping.clone();
+    let stop_flag = stopping.clone();
     let finish = move |signal: Signal| {
         println!("stopping: {signal}");
-        told.store(true, Ordering::SeqCst);
+        stop_flag.store(true, Ordering::SeqCst);
         // Connect to wake the thread that is blocked in `accept`. If nothing is listening yet, exit immediately.
         if TcpStream::connect(("127.0.0.1", port)).is_ok() {
-            std::thread::sleep(LAST_ANSWERS);
+            std::thread::sleep(SHUTDOWN_GRACE);
         }
         0
     };
-    let counted = match Counted::new().map_err(|error| error.to_string()) {
-        Ok(counted) => server::end_when_stopped(finish).map(|()| counted),
+    let metrics = match Metrics::new().map_err(|error| error.to_string()) {
+        Ok(metrics) => server::exit_on_stop_signal(finish).map(|()| metrics),
         Err(error) => Err(error),
     };
-    let counted = match counted {
-        Ok(counted) => counted,
+    let metrics = match metrics {
+        Ok(metrics) => metrics,
         Err(error) => {
             eprintln!("web: {error}");
             return ExitCode::FAILURE;
         }
     };
-    let nap = |seconds: f64| std::thread::sleep(Duration::from_secs_f64(seconds.clamp(0.0, 86_400.0)));
-    nap(delay);
+    let sleep_secs = |seconds: f64| std::thread::sleep(Duration::from_secs_f64(seconds.clamp(0.0, 86_400.0)));
+    sleep_secs(delay);
     let listener = match server::listen(port) {
         Ok(l) => l,
         Err(e) => {
@@ -136,7 +136,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     println!("web {version} listening on port {port}");
     if let Some(seconds) = crash {
         std::thread::spawn(move || {
-            nap(seconds);
+            sleep_secs(seconds);
             eprintln!("web: crashing on purpose after {seconds} s");
             std::process::exit(i32::from(code));
         });
@@ -148,8 +148,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         connections: Connections::new(MAX_CONNECTIONS, 128 << 10),
         served: AtomicUsize::new(0),
         stopping,
-        asks: std::env::var("SWARMLAB_WEB_ASKS").ok().filter(|host| !host.is_empty()),
-        counted,
+        upstream: std::env::var("SWARMLAB_WEB_ASKS").ok().filter(|host| !host.is_empty()),
+        metrics,
     });
     match UdpSocket::bind(("::", port)).or_else(|_| UdpSocket::bind(("0.0.0.0", port))) {
         Ok(socket) => {
@@ -161,7 +161,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     }
     answer_connections(&server, listener);
     while server.connections.open() > 0 {
-        nap(0.01);
+        sleep_secs(0.01);
     }
     ExitCode::SUCCESS
 }
@@ -177,7 +177,7 @@ fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
             Ok((stream, _)) => stream,
             Err(_) if stopping => return,
             Err(_) => {
-                std::thread::sleep(server::NO_MEANS);
+                std::thread::sleep(server::ACCEPT_BACKOFF);
                 continue;
             }
         };
@@ -204,7 +204,7 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
     let (method, path) = (request.head.method.as_str(), request.head.path());
     let n = server.served.fetch_add(1, Ordering::SeqCst) + 1;
     let (status, kind, body) = match (method, path) {
-        ("GET" | "HEAD", "/") => match server.ask() {
+        ("GET" | "HEAD", "/") => match server.query_upstream() {
             Ok(asked) => {
                 let mut me =
                     me(server, &local.ip().to_canonical().to_string(), &peer.ip().to_canonical().to_string(), n);
@@ -218,7 +218,7 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
         ("GET" | "HEAD", "/health") if server.unhealthy => (503, "text/plain", "unhealthy\n".into()),
         ("GET" | "HEAD", "/health") => (200, "text/plain", "ok\n".into()),
         ("GET" | "HEAD", "/metrics") => {
-            let text = TextEncoder::new().encode_to_string(&server.counted.registry.gather());
+            let text = TextEncoder::new().encode_to_string(&server.metrics.registry.gather());
             (200, "text/plain; version=0.0.4", text.unwrap_or_default())
         }
         ("GET" | "HEAD", "/env") => {
@@ -234,8 +234,8 @@ fn serve(server: &Server, stream: &TcpStream) -> std::io::Result<()> {
     };
     server::respond(stream, status, kind, if method == "HEAD" { "" } else { &body })?;
     if !matches!(path, "/health" | "/metrics") {
-        server.counted.requests.with_label_values(&[&status.to_string()]).inc();
-        server.counted.seconds.observe(began.elapsed().as_secs_f64());
+        server.metrics.requests.with_label_values(&[&status.to_string()]).inc();
+        server.metrics.seconds.observe(began.elapsed().as_secs_f64());
     }
     println!("{} {method} {} {status}", peer.ip().to_canonical(), request.head.target);
     Ok(())
@@ -247,16 +247,16 @@ fn page(folder: &Path, path: &str) -> Option<String> {
         path.strip_prefix('/').filter(|name| !name.is_empty() && !name.starts_with('.') && !name.contains('/'))?;
     let mut text = String::new();
     let file = std::fs::File::open(folder.join(name)).ok().filter(|file| file.metadata().is_ok_and(|m| m.is_file()))?;
-    file.take(LONGEST_PAGE).read_to_string(&mut text).ok()?;
+    file.take(MAX_PAGE_SIZE).read_to_string(&mut text).ok()?;
     Some(text)
 }
 
 impl Server {
     /// Queries the upstream server, if there is one, and returns its name and latency as text.
-    fn ask(&self) -> Result<Option<String>, String> {
-        let Some(host) = &self.asks else { return Ok(None) };
+    fn query_upstream(&self) -> Result<Option<String>, String> {
+        let Some(host) = &self.upstream else { return Ok(None) };
         let began = Instant::now();
-        match fetch::get(Upstream::Host(host), "/", PATIENCE) {
+        match fetch::get(Upstream::Host(host), "/", UPSTREAM_TIMEOUT) {
             Ok((200, _)) => Ok(Some(format!("{host}, {} ms", began.elapsed().as_millis()))),
             Ok((code, _)) => Err(format!("{host} returned status {code}")),
             Err(error) => Err(format!("request to {host} failed: {error}")),
@@ -333,7 +333,8 @@ pub(super) fn probe(args: Vec<String>) -> ExitCode {
     let result = args.first().ok_or_else(|| "expected a URL".to_owned()).and_then(|url| {
         let rest = url.strip_prefix("http://").ok_or("only http:// URLs are supported")?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-        fetch::get(Upstream::Host(host), &format!("/{path}"), PATIENCE).map_err(|error| format!("{url}: {error}"))
+        fetch::get(Upstream::Host(host), &format!("/{path}"), UPSTREAM_TIMEOUT)
+            .map_err(|error| format!("{url}: {error}"))
     });
     match result {
         Ok((code, body)) => {
@@ -362,13 +363,13 @@ mod tests {
             connections: Connections::new(MAX_CONNECTIONS, 128 << 10),
             served: AtomicUsize::new(0),
             stopping: Arc::default(),
-            asks: None,
-            counted: Counted::new().unwrap(),
+            upstream: None,
+            metrics: Metrics::new().unwrap(),
         }
     }
 
     #[test]
-    fn who_has_connected_is_answered_after_the_stop_and_nobody_else() {
+    fn shutdown_serves_open_connections_and_refuses_new_ones() {
         let (server, listener) = (Arc::new(server()), TcpListener::bind("127.0.0.1:0").unwrap());
         let address = listener.local_addr().unwrap();
         let accepting = {
@@ -389,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_are_what_lies_in_their_folder_and_nothing_else() {
+    fn only_files_in_the_web_root_are_served() {
         let folder = tempfile::tempdir().unwrap();
         std::fs::create_dir(folder.path().join("www")).unwrap();
         std::fs::write(folder.path().join("www/teas.txt"), "Assam\n").unwrap();
@@ -402,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_is_answered_with_who_answers() {
+    fn a_datagram_gets_the_servers_identity_as_a_reply() {
         let server = server();
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();

@@ -42,7 +42,7 @@ struct Options {
 
 /// A failed transfer, with curl's exit code and message.
 #[derive(Debug, PartialEq, Eq)]
-struct Failure(u8, String);
+struct CurlError(u8, String);
 
 /// The details of a transfer that `-w` can print.
 #[derive(Debug, Default)]
@@ -63,7 +63,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let mut exit = 0;
     for (at, url) in options.urls.iter().enumerate() {
         let (transfer, result) = run(&options, url, options.outputs.get(at).cloned());
-        if let Err(Failure(code, message)) = &result {
+        if let Err(CurlError(code, message)) = &result {
             exit = *code;
             if !options.silent || options.show_error {
                 eprintln!("curl: ({code}) {message}");
@@ -71,7 +71,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         } else {
             exit = 0;
         }
-        print!("{}", written_out(&options.write_out, &transfer));
+        print!("{}", expand_write_out(&options.write_out, &transfer));
         // Flush so that later output, including errors on stderr, appears after this.
         let _ = io::stdout().flush();
     }
@@ -126,7 +126,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
 }
 
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
-fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), Failure>) {
+fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
     let (done, result) = mpsc::channel();
     let (own, url) = (options.clone(), url.to_owned());
     let work = move || {
@@ -135,31 +135,31 @@ fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Resul
         let _ = done.send((transfer, result));
     };
     std::thread::spawn(work);
-    let timed_out = || (Transfer::default(), Err(Failure(28, "Operation timed out".into())));
+    let timed_out = || (Transfer::default(), Err(CurlError(28, "Operation timed out".into())));
     match options.max_time {
         Some(limit) => result.recv_timeout(limit).unwrap_or_else(|_| timed_out()),
         None => result.recv().unwrap_or_else(|_| timed_out()),
     }
 }
 
-fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut Transfer) -> Result<(), Failure> {
+fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut Transfer) -> Result<(), CurlError> {
     let url = url::parse(url)?;
     let stream = connect(options, &url, transfer)?;
-    let lost = |error: io::Error| Failure(56, format!("Recv failure: {}", reason(&error)));
+    let lost = |error: io::Error| CurlError(56, format!("Recv failure: {}", reason(&error)));
     let method = if options.head { "HEAD" } else { "GET" };
     let request = http::request(method, &url, &options.headers);
-    (&stream).write_all(request.as_bytes()).map_err(|e| Failure(55, format!("Send failure: {}", reason(&e))))?;
+    (&stream).write_all(request.as_bytes()).map_err(|e| CurlError(55, format!("Send failure: {}", reason(&e))))?;
     let mut reader = io::BufReader::new(&stream);
     let Head { code, text, body } = http::read_head(&mut reader, method).map_err(|error| match error.kind() {
-        io::ErrorKind::UnexpectedEof => Failure(52, "Empty reply from server".into()),
-        io::ErrorKind::InvalidData => Failure(1, error.to_string()),
+        io::ErrorKind::UnexpectedEof => CurlError(52, "Empty reply from server".into()),
+        io::ErrorKind::InvalidData => CurlError(1, error.to_string()),
         _ => lost(error),
     })?;
     transfer.code = code;
     if options.fail && code >= 400 {
-        return Err(Failure(22, format!("The requested URL returned error: {code}")));
+        return Err(CurlError(22, format!("The requested URL returned error: {code}")));
     }
-    let unwritten = |_| Failure(23, "Failure writing output to destination".into());
+    let unwritten = |_| CurlError(23, "Failure writing output to destination".into());
     let mut sink: Box<dyn Write> = match output {
         // Don't lock stdout, because the main thread must be able to print after a timeout.
         None | Some("-") => Box::new(io::stdout()),
@@ -175,26 +175,26 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
     // Show the data that arrived before a failure too.
     let flushed = sink.flush();
     copied.map_err(|error| match error {
-        http::BodyError::Short(left) => Failure(18, format!("transfer closed with {left} bytes remaining to read")),
-        http::BodyError::Damaged => Failure(56, "chunk hex-length char not a hex digit".into()),
+        http::BodyError::Short(left) => CurlError(18, format!("transfer closed with {left} bytes remaining to read")),
+        http::BodyError::Damaged => CurlError(56, "chunk hex-length char not a hex digit".into()),
         http::BodyError::Read(error) => lost(error),
-        http::BodyError::Write => Failure(23, "Failure writing output to destination".into()),
+        http::BodyError::Write => CurlError(23, "Failure writing output to destination".into()),
     })?;
     flushed.map_err(unwritten)
 }
 
 /// Connects to the Unix socket if one was given. Otherwise, tries the host's addresses in the order that the DNS server
 /// returned them.
-fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File, Failure> {
+fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File, CurlError> {
     if let Some(path) = &options.unix_socket {
         return match UnixStream::connect(path) {
             Ok(stream) => Ok(OwnedFd::from(stream).into()),
-            Err(error) => Err(Failure(7, format!("Failed to connect to {path}: {}", reason(&error)))),
+            Err(error) => Err(CurlError(7, format!("Failed to connect to {path}: {}", reason(&error)))),
         };
     }
     let addresses = Resolver::new().addresses(&url.host, options.only);
     if addresses.is_empty() {
-        return Err(Failure(6, format!("Could not resolve host: {}", url.host)));
+        return Err(CurlError(6, format!("Could not resolve host: {}", url.host)));
     }
     let mut last = None;
     for ip in addresses {
@@ -212,17 +212,17 @@ fn connect(options: &Options, url: &Url, transfer: &mut Transfer) -> Result<File
         }
     }
     match last {
-        Some(error) if error.kind() == io::ErrorKind::TimedOut => Err(Failure(28, "Connection timed out".into())),
+        Some(error) if error.kind() == io::ErrorKind::TimedOut => Err(CurlError(28, "Connection timed out".into())),
         error => {
             let why = error.as_ref().map(reason).unwrap_or_default();
-            Err(Failure(7, format!("Failed to connect to {} port {}: {why}", url.host, url.port)))
+            Err(CurlError(7, format!("Failed to connect to {} port {}: {why}", url.host, url.port)))
         }
     }
 }
 
 /// Expands a `-w` format. Supports `%{http_code}`, `%{remote_ip}`, `%{remote_port}`, `%{size_download}`, `%%`, `\n`,
 /// `\r` and `\t`.
-fn written_out(format: &str, transfer: &Transfer) -> String {
+fn expand_write_out(format: &str, transfer: &Transfer) -> String {
     let mut text = String::new();
     let mut rest = format;
     while let Some(at) = rest.find(['%', '\\']) {

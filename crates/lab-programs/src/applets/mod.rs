@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn letters_may_be_joined_with_each_other_and_with_a_value() {
+    fn short_options_can_be_combined() {
         let words = ["-sSm2", "-o", "-", "--fail", "url", "--", "-x"].map(str::to_owned).to_vec();
         let mut arguments = Arguments::new(words);
         let mut seen = Vec::new();

@@ -19,16 +19,16 @@ use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT\n       nc -z [-46v] [-w SECONDS] HOST PORT";
 /// The default idle timeout.
-const PATIENCE: Duration = Duration::from_secs(5);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum payload of an IPv4 UDP datagram.
-const LARGEST: usize = 65_507;
+const MAX_DATAGRAM: usize = 65_507;
 
 #[derive(Debug, PartialEq, Eq)]
 struct Options {
     udp: bool,
     only: Option<Kind>,
     verbose: bool,
-    patience: Duration,
+    timeout: Duration,
     /// The number of replies after which to exit.
     replies: Option<u64>,
     host: String,
@@ -49,13 +49,13 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         return ExitCode::FAILURE;
     };
     let kind = if options.udp { "udp" } else { "tcp" };
-    let said = |error: &io::Error| match error.kind() {
+    let describe = |error: &io::Error| match error.kind() {
         io::ErrorKind::TimedOut => "Connection timed out".to_owned(),
         _ => reason(error),
     };
     let result = match options.udp {
         true => exchange(&options, address),
-        false => TcpStream::connect_timeout(&address, options.patience).map(|_| true),
+        false => TcpStream::connect_timeout(&address, options.timeout).map(|_| true),
     };
     let at = format!("{} ({}) {}{}", options.host, address.ip(), if options.udp { "" } else { "port " }, options.port);
     match result {
@@ -77,13 +77,13 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             ExitCode::FAILURE
         }
         Err(error) if options.udp => {
-            eprintln!("nc: {at} ({kind}): {}", said(&error));
+            eprintln!("nc: {at} ({kind}): {}", describe(&error));
             ExitCode::FAILURE
         }
         Err(error) => {
             // OpenBSD's `nc` also prints nothing without `-v`.
             if options.verbose {
-                eprintln!("nc: connect to {at} ({kind}) failed: {}", said(&error));
+                eprintln!("nc: connect to {at} ({kind}) failed: {}", describe(&error));
             }
             ExitCode::FAILURE
         }
@@ -96,7 +96,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
         udp: false,
         only: None,
         verbose: false,
-        patience: PATIENCE,
+        timeout: DEFAULT_TIMEOUT,
         replies: None,
         host: String::new(),
         port: 0,
@@ -119,7 +119,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
             "-6" => options.only = Some(Kind::Aaaa),
             "-w" => {
                 let seconds = args.seconds().filter(|time| !time.is_zero());
-                options.patience = seconds.ok_or("the timeout (-w) must be a positive number")?;
+                options.timeout = seconds.ok_or("the timeout (-w) must be a positive number")?;
             }
             "-W" => {
                 let count = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
@@ -145,7 +145,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
 /// Sends stdin as one datagram and prints the replies. Returns whether there was a reply.
 fn exchange(options: &Options, address: SocketAddr) -> io::Result<bool> {
     let mut datagram = Vec::new();
-    io::stdin().lock().take(LARGEST as u64 + 1).read_to_end(&mut datagram)?;
+    io::stdin().lock().take(MAX_DATAGRAM as u64 + 1).read_to_end(&mut datagram)?;
     send_and_print(options, address, &datagram, &mut io::stdout().lock())
 }
 
@@ -155,9 +155,9 @@ fn send_and_print(options: &Options, to: SocketAddr, datagram: &[u8], sink: &mut
     // A connected socket accepts replies only from this address and reports a closed port as an error.
     socket.connect(to)?;
     socket.send(datagram)?;
-    let mut bytes = vec![0; LARGEST];
-    let (mut seen, mut until) = (0, Instant::now() + options.patience);
-    while options.replies.is_none_or(|most| seen < most) {
+    let mut bytes = vec![0; MAX_DATAGRAM];
+    let (mut seen, mut until) = (0, Instant::now() + options.timeout);
+    while options.replies.is_none_or(|max| seen < max) {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
             break;
@@ -168,7 +168,7 @@ fn send_and_print(options: &Options, to: SocketAddr, datagram: &[u8], sink: &mut
                 sink.write_all(bytes.get(..length).unwrap_or_default())?;
                 sink.flush()?;
                 seen += 1;
-                until = Instant::now() + options.patience;
+                until = Instant::now() + options.timeout;
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) if matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) => break,
@@ -191,7 +191,7 @@ mod tests {
     fn options_are_netcats_and_others_are_refused() {
         let options = parse("-uvw2 -W 1 web 80").unwrap();
         assert!(options.udp && options.verbose && options.host == "web" && options.port == 80);
-        assert_eq!((options.patience, options.replies), (Duration::from_secs(2), Some(1)));
+        assert_eq!((options.timeout, options.replies), (Duration::from_secs(2), Some(1)));
         assert!(!parse("-zv manager1 2377").unwrap().udp);
         for wrong in ["-u web", "-u web 0", "-u web 80 81", "-u web 70000", "web 80", "-uz web 80", "-ul web 80"] {
             assert!(parse(wrong).is_err(), "{wrong}");
@@ -219,12 +219,12 @@ mod tests {
         assert_eq!(out, b"one\none\n");
         // Without a reply, the exchange times out and fails.
         let _server = answer.join().unwrap();
-        (options.patience, options.replies) = (Duration::from_millis(50), None);
+        (options.timeout, options.replies) = (Duration::from_millis(50), None);
         assert!(!send_and_print(&options, address, b"", &mut out).unwrap());
     }
 
     #[test]
-    fn a_port_where_nobody_listens_is_told_at_once() {
+    fn a_closed_port_is_reported_immediately() {
         let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         drop(socket);

@@ -151,7 +151,7 @@ mod tests {
     const HEAD: &str = "Server:\t\t127.0.0.11\nAddress:\t127.0.0.11:53\n\n";
 
     #[test]
-    fn a_service_shows_its_address_and_tasks_all_of_theirs() {
+    fn all_addresses_are_printed_in_order() {
         let ask = |_: &str, kind| match kind {
             Kind::A => Some(reply(0, &[("web", address("10.0.1.3")), ("web", address("10.0.1.2"))])),
             _ => Some(reply(0, &[])),
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_name_is_told_once() {
+    fn an_unknown_name_is_reported_once() {
         let (text, found) = run(&["web"], &[Kind::A, Kind::Aaaa], |_, _| Some(reply(3, &[])));
         assert_eq!((text, found), (format!("{HEAD}** server can't find web: NXDOMAIN\n\n"), false));
         let (text, _) = run(&["web"], &[Kind::A], |_, _| Some(reply(0, &[])));
@@ -180,13 +180,13 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_server_is_told() {
+    fn a_server_timeout_is_reported() {
         let (text, found) = run(&["web"], &[Kind::A], |_, _| None);
         assert_eq!((text, found), (format!("{HEAD};; connection timed out; no servers could be reached\n\n"), false));
     }
 
     #[test]
-    fn an_address_is_asked_for_its_name() {
+    fn an_address_triggers_a_reverse_lookup() {
         let resolver = Resolver::default();
         let (names, kinds) = wanted(&resolver, "10.0.1.3", None);
         assert_eq!((names, kinds), (vec!["3.1.0.10.in-addr.arpa".to_owned()], vec![Kind::Ptr]));

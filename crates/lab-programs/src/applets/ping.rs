@@ -18,14 +18,14 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use super::{Argument, Arguments, reason};
 use crate::resolve::{Kind, Resolver};
-use crate::server::end_when_stopped;
+use crate::server::exit_on_stop_signal;
 
 const USAGE: &str = "usage: ping [-46q] [-c COUNT] [-i SECONDS] [-W SECONDS] [-w SECONDS] HOST";
 /// The number of bytes after the ICMP header.
 const PAYLOAD: usize = 56;
 const ICMP_HEADER: usize = 8;
 /// The minimum interval between echo requests.
-const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
+const MIN_INTERVAL: Duration = Duration::from_millis(10);
 
 struct Options {
     only: Option<Kind>,
@@ -33,7 +33,7 @@ struct Options {
     count: Option<u64>,
     interval: Duration,
     /// How long to wait for replies after the last request.
-    patience: Duration,
+    timeout: Duration,
     /// The time after which to exit, regardless of the number of replies.
     deadline: Option<Duration>,
     host: String,
@@ -60,12 +60,12 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     };
     let tally = Arc::new(Mutex::new(Tally::default()));
     let (so_far, host) = (Arc::clone(&tally), options.host.clone());
-    let sum_up = move |_| {
+    let print_summary = move |_| {
         let tally = so_far.lock().unwrap_or_else(PoisonError::into_inner);
         print!("{}", tally.text(&host));
         i32::from(tally.times.is_empty())
     };
-    if let Err(error) = end_when_stopped(sum_up) {
+    if let Err(error) = exit_on_stop_signal(print_summary) {
         eprintln!("ping: {error}");
         return ExitCode::FAILURE;
     }
@@ -85,7 +85,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
         quiet: false,
         count: None,
         interval: Duration::from_secs(1),
-        patience: Duration::from_secs(10),
+        timeout: Duration::from_secs(10),
         deadline: None,
         host: String::new(),
     };
@@ -108,8 +108,8 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 let count = args.value().and_then(|text| text.parse().ok()).filter(|count| *count > 0);
                 options.count = Some(count.ok_or_else(|| number("-c"))?);
             }
-            "-i" => options.interval = args.seconds().ok_or_else(|| number("-i"))?.max(SHORTEST_INTERVAL),
-            "-W" => options.patience = args.seconds().ok_or_else(|| number("-W"))?,
+            "-i" => options.interval = args.seconds().ok_or_else(|| number("-i"))?.max(MIN_INTERVAL),
+            "-W" => options.timeout = args.seconds().ok_or_else(|| number("-W"))?,
             "-w" => options.deadline = Some(args.seconds().ok_or_else(|| number("-w"))?),
             other => return Err(format!("unknown option {other}")),
         }
@@ -182,7 +182,7 @@ impl Pinger {
             self.socket.send_to(&echo(self.to, self.id, sent.len() as u16), SocketAddr::new(self.to, 0))?;
             sent.push(now);
             tally.lock().unwrap_or_else(PoisonError::into_inner).sent += 1;
-            let pause = if last { options.patience } else { options.interval };
+            let pause = if last { options.timeout } else { options.interval };
             let until = end.map_or(now + pause, |end| end.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
                 let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
@@ -277,7 +277,7 @@ mod tests {
     const V6: IpAddr = IpAddr::V6(std::net::Ipv6Addr::LOCALHOST);
 
     #[test]
-    fn an_echo_sums_up_to_nothing() {
+    fn an_echo_request_has_a_valid_checksum() {
         let message = echo(V4, 0x1234, 7);
         assert_eq!((message.len(), checksum(&message)), (64, 0));
         assert_eq!(message[..2], [8, 0]);
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_counts() {
+    fn the_summary_shows_loss_and_round_trip_times() {
         let times = [1500, 500, 1000].map(Duration::from_micros).to_vec();
         assert_eq!(
             Tally { sent: 4, times }.text("web"),
@@ -313,11 +313,11 @@ mod tests {
     }
 
     #[test]
-    fn options_are_read_or_refused() {
+    fn options_are_parsed_or_rejected() {
         let read = |line: &str| read(line.split(' ').map(str::to_owned).collect());
         let options = read("-qc3 -W 0.5 -i .2 web").unwrap();
         assert_eq!((options.count, options.quiet, options.host.as_str()), (Some(3), true, "web"));
-        assert_eq!((options.patience, options.interval), (Duration::from_millis(500), Duration::from_millis(200)));
+        assert_eq!((options.timeout, options.interval), (Duration::from_millis(500), Duration::from_millis(200)));
         let refused = |line| read(line).err().unwrap();
         assert_eq!(refused("-c 0 web"), "option -c needs a number");
         assert_eq!(refused("-W -1 web"), "option -W needs a number");

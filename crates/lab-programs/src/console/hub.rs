@@ -11,25 +11,25 @@ use serde_json::{Value, json};
 
 use super::view::{self, Task};
 use crate::board::Board;
-use crate::docker::{Docker, Trouble, query};
-use crate::fetch::{self, Question};
+use crate::docker::{ApiError, Docker, query};
+use crate::fetch::{self, ClientRequest};
 use crate::http;
 
 /// The timeout for requests to the engine.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum interval for polling tasks while some are changing state.
-const MOVING: Duration = Duration::from_millis(500);
-const CALM: Duration = Duration::from_secs(2);
-const SELDOM: Duration = Duration::from_secs(5);
+const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
+const IDLE_INTERVAL: Duration = Duration::from_secs(2);
+const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// The pause between polls as a multiple of the time that a poll takes.
-const MOVING_SHARE: u32 = 4;
-const CALM_SHARE: u32 = 100;
+const ACTIVE_PAUSE_FACTOR: u32 = 4;
+const IDLE_PAUSE_FACTOR: u32 = 100;
 /// The interval between full refreshes, which happen regardless of events.
-const ANEW: Duration = Duration::from_secs(60);
+const FULL_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of events to keep.
-const EVENTS: u64 = 300;
+const MAX_EVENTS: u64 = 300;
 /// The maximum length of a line in the event stream, in bytes.
-const LONGEST: usize = 1 << 20;
+const MAX_EVENT_LENGTH: usize = 1 << 20;
 
 /// The kinds of object on the board, with the API paths that list them.
 const LISTS: [(&str, &str); 3] = [("service", "/services"), ("node", "/nodes"), ("network", "/networks")];
@@ -40,7 +40,7 @@ pub struct Hub {
     engines: Vec<Docker>,
     state: Mutex<State>,
     /// Signalled when the board changes or a refresh is needed.
-    news: Condvar,
+    changed: Condvar,
 }
 
 #[derive(Default)]
@@ -70,8 +70,8 @@ impl Drop for Page<'_> {
 
 impl Page<'_> {
     /// Waits for changes that this page hasn't seen. Returns `None` on timeout.
-    pub fn next(&mut self, patience: Duration) -> Option<Value> {
-        let (end, mut state) = (Instant::now() + patience, self.hub.state());
+    pub fn next(&mut self, timeout: Duration) -> Option<Value> {
+        let (end, mut state) = (Instant::now() + timeout, self.hub.state());
         loop {
             if state.fresh {
                 let (moment, parts) = state.board.since(self.moment);
@@ -84,7 +84,7 @@ impl Page<'_> {
             if left.is_zero() {
                 return None;
             }
-            state = self.hub.news.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            state = self.hub.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 }
@@ -94,7 +94,7 @@ impl Hub {
     pub fn new(engines: Vec<Docker>, about: Value) -> Self {
         let mut state = State::default();
         state.board.set("console", about);
-        Self { engines, state: Mutex::new(state), news: Condvar::new() }
+        Self { engines, state: Mutex::new(state), changed: Condvar::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -115,31 +115,31 @@ impl Hub {
             state.fresh &= state.pages > 0;
             state.pages += 1;
         }
-        self.news.notify_all();
+        self.changed.notify_all();
         Page { hub: self, moment: 0 }
     }
 
     /// Schedules a refetch of all lists.
-    pub fn look_again(&self) {
+    pub fn refresh(&self) {
         self.state().stale.extend(LISTS.map(|(kind, _)| kind));
-        self.news.notify_all();
+        self.changed.notify_all();
     }
 
     /// Polls the engine forever.
-    pub fn keep_looking(&self) {
-        let (mut anew, mut last) = (Instant::now(), Vec::new());
-        let (mut calm, mut seen) = (false, 0);
+    pub fn poll_forever(&self) {
+        let (mut next_refresh, mut last) = (Instant::now(), Vec::new());
+        let (mut idle, mut seen) = (false, 0);
         loop {
             let stale = {
                 let mut state = self.state();
                 while state.pages == 0 {
                     // Changes are missed while no page is connected, so do a full refresh afterwards.
-                    anew = Instant::now();
-                    state = self.news.wait(state).unwrap_or_else(PoisonError::into_inner);
+                    next_refresh = Instant::now();
+                    state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
                 }
-                if Instant::now() >= anew {
+                if Instant::now() >= next_refresh {
                     state.stale.extend(LISTS.map(|(kind, _)| kind));
-                    anew = Instant::now() + ANEW;
+                    next_refresh = Instant::now() + FULL_REFRESH_INTERVAL;
                     last.clear();
                     // A page that hasn't fetched a removal within a minute has disconnected.
                     let before = std::mem::replace(&mut seen, state.board.since(u64::MAX).0);
@@ -148,45 +148,46 @@ impl Hub {
                 std::mem::take(&mut state.stale)
             };
             let began = Instant::now();
-            let looked = self.lists(&stale).and_then(|()| self.tasks(&mut last, calm && stale.is_empty()));
+            let polled = self.lists(&stale).and_then(|()| self.tasks(&mut last, idle && stale.is_empty()));
             let took = began.elapsed();
-            let pause = match &looked {
-                Ok(moves) => {
-                    calm = !moves;
-                    let (share, least) = if calm { (CALM_SHARE, CALM) } else { (MOVING_SHARE, MOVING) };
-                    (took * share).clamp(least, SELDOM)
+            let pause = match &polled {
+                Ok(is_changing) => {
+                    idle = !is_changing;
+                    let (factor, least) =
+                        if idle { (IDLE_PAUSE_FACTOR, IDLE_INTERVAL) } else { (ACTIVE_PAUSE_FACTOR, ACTIVE_INTERVAL) };
+                    (took * factor).clamp(least, MAX_INTERVAL)
                 }
-                Err(_) => CALM,
+                Err(_) => IDLE_INTERVAL,
             };
-            self.tell_trouble(looked.err(), stale);
-            self.rest(pause);
+            self.report_error(polled.err(), stale);
+            self.wait(pause);
         }
     }
 
     /// Waits for `pause` or until the engine reports an event. A burst of events causes a single refresh.
-    fn rest(&self, pause: Duration) {
+    fn wait(&self, pause: Duration) {
         let (end, mut state) = (Instant::now() + pause, self.state());
         while state.stale.is_empty() {
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return;
             }
-            state = self.news.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
+            state = self.changed.wait_timeout(state, left).unwrap_or_else(PoisonError::into_inner).0;
         }
         drop(state);
         std::thread::sleep(Duration::from_millis(50));
     }
 
-    fn tell_trouble(&self, trouble: Option<Trouble>, stale: BTreeSet<&'static str>) {
+    fn report_error(&self, api_error: Option<ApiError>, stale: BTreeSet<&'static str>) {
         let mut state = self.state();
-        if trouble.is_some() {
+        if api_error.is_some() {
             state.stale.extend(stale);
             state.engine += 1;
         }
-        let words = trouble.map_or(Value::Null, |trouble| json!(trouble.to_string()));
+        let words = api_error.map_or(Value::Null, |api_error| json!(api_error.to_string()));
         let was_fresh = std::mem::replace(&mut state.fresh, true);
         if state.board.set("trouble", words) || !was_fresh {
-            self.news.notify_all();
+            self.changed.notify_all();
         }
     }
 
@@ -195,24 +196,24 @@ impl Hub {
         let mut state = self.state();
         let now: BTreeSet<&String> = parts.iter().map(|(name, _)| name).collect();
         let gone: Vec<String> = state.board.names(kind).filter(|name| !now.contains(name)).cloned().collect();
-        let mut news = false;
+        let mut changed = false;
         for name in gone {
-            news |= state.board.set(&name, Value::Null);
+            changed |= state.board.set(&name, Value::Null);
         }
         for (name, part) in parts {
-            news |= state.board.set(&name, part);
+            changed |= state.board.set(&name, part);
         }
-        if news {
-            self.news.notify_all();
+        if changed {
+            self.changed.notify_all();
         }
-        news
+        changed
     }
 
-    fn lists(&self, stale: &BTreeSet<&'static str>) -> Result<(), Trouble> {
+    fn lists(&self, stale: &BTreeSet<&'static str>) -> Result<(), ApiError> {
         for (kind, path) in LISTS.iter().filter(|(kind, _)| stale.contains(kind)) {
             let filters = query(&[("filters", r#"{"scope":["swarm"]}"#)]);
             let path = if *kind == "network" { format!("{path}{filters}") } else { (*path).to_owned() };
-            let list = self.engine().get(&path, PATIENCE)?;
+            let list = self.engine().get(&path, TIMEOUT)?;
             let part = |one: &Value| {
                 let id = one["ID"].as_str().or_else(|| one["Id"].as_str())?;
                 let part = match *kind {
@@ -229,31 +230,31 @@ impl Hub {
 
     /// Polls the tasks. Returns whether any have just changed or are changing state.
     ///
-    /// If `calm` is set, this first fetches only the tasks that should be running and compares them with `last`, the
+    /// If `idle` is set, this first fetches only the tasks that should be running and compares them with `last`, the
     /// previous response. The full task history is much larger.
-    fn tasks(&self, last: &mut Vec<u8>, calm: bool) -> Result<bool, Trouble> {
+    fn tasks(&self, last: &mut Vec<u8>, idle: bool) -> Result<bool, ApiError> {
         let engine = self.engine();
-        if calm {
+        if idle {
             let filters = query(&[("filters", r#"{"desired-state":["running","ready"]}"#)]);
-            let now = engine.bytes(&format!("/tasks{filters}"), PATIENCE)?;
+            let now = engine.bytes(&format!("/tasks{filters}"), TIMEOUT)?;
             if now == *last {
                 return Ok(false);
             }
             *last = now;
         }
-        let all = engine.bytes("/tasks", PATIENCE)?;
-        let wrong = |error| Trouble { status: 0, message: format!("failed to parse the engine's task list: {error}") };
+        let all = engine.bytes("/tasks", TIMEOUT)?;
+        let wrong = |error| ApiError { status: 0, message: format!("failed to parse the engine's task list: {error}") };
         let all: Vec<Task> = serde_json::from_slice(&all).map_err(wrong)?;
-        let news = self.show("task:", all.iter().map(Task::part).collect());
-        Ok(news || all.iter().any(Task::moves))
+        let changed = self.show("task:", all.iter().map(Task::part).collect());
+        Ok(changed || all.iter().any(Task::is_changing))
     }
 
     /// Follows the engine's event stream forever.
-    pub fn keep_listening(&self) {
+    pub fn watch_events_forever(&self) {
         loop {
             // Ignore a broken stream. If the engine is down, polling reports it.
             let _ = self.listen();
-            std::thread::sleep(CALM);
+            std::thread::sleep(IDLE_INTERVAL);
         }
     }
 
@@ -264,27 +265,27 @@ impl Hub {
         });
         let target = format!("/events{}", query(&[("filters", &filters.to_string())]));
         let engine = self.engine();
-        let question = Question { method: "GET", target: &target, headers: &[], body: b"" };
-        let mut reply = fetch::open(engine.server(), question, PATIENCE)?;
+        let client_request = ClientRequest { method: "GET", target: &target, headers: &[], body: b"" };
+        let mut reply = fetch::open(engine.server(), client_request, TIMEOUT)?;
         if reply.code != 200 {
             return Ok(());
         }
         // Disable the timeout, because there may be no events for days.
         reply.reader.get_ref().limit(None)?;
-        self.look_again();
+        self.refresh();
         let mut rest = Vec::new();
         let copied = http::copy(&mut reply.reader, reply.body, |bytes| {
             rest.extend_from_slice(bytes);
             while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = rest.drain(..=end).collect();
-                self.happened(&line);
+                self.handle_event(&line);
             }
-            if rest.len() > LONGEST { Err(std::io::ErrorKind::InvalidData.into()) } else { Ok(()) }
+            if rest.len() > MAX_EVENT_LENGTH { Err(std::io::ErrorKind::InvalidData.into()) } else { Ok(()) }
         });
         copied.map_err(|_| std::io::ErrorKind::UnexpectedEof.into())
     }
 
-    fn happened(&self, line: &[u8]) {
+    fn handle_event(&self, line: &[u8]) {
         let Ok(event) = serde_json::from_slice::<Value>(line) else { return };
         let mut state = self.state();
         match LISTS.iter().find(|(kind, _)| event["Type"] == *kind) {
@@ -295,9 +296,9 @@ impl Hub {
         state.events += 1;
         let now = state.events;
         state.board.set(&format!("event:{now}"), view::event(&event));
-        if let Some(old) = now.checked_sub(EVENTS) {
+        if let Some(old) = now.checked_sub(MAX_EVENTS) {
             state.board.set(&format!("event:{old}"), Value::Null);
         }
-        self.news.notify_all();
+        self.changed.notify_all();
     }
 }

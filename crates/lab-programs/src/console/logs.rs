@@ -5,11 +5,11 @@ use std::io;
 use serde_json::{Value, json};
 
 /// The maximum number of characters shown per line.
-const LONGEST: usize = 4000;
+const MAX_LINE_CHARS: usize = 4000;
 /// The maximum number of bytes buffered for one line.
-const MOST: usize = 64 << 10;
+const MAX_LINE_BYTES: usize = 64 << 10;
 /// The length of Docker's frame header: the stream number, three zero bytes and the payload length.
-const HEAD: usize = 8;
+const HEADER_LENGTH: usize = 8;
 
 /// A parser for the stream from `/services/ID/logs`.
 #[derive(Default)]
@@ -24,17 +24,19 @@ impl Lines {
     pub fn take(&mut self, bytes: &[u8], mut show: impl FnMut(Value)) -> io::Result<()> {
         self.rest.extend_from_slice(bytes);
         loop {
-            let Some(head) = self.rest.first_chunk::<HEAD>() else { return Ok(()) };
+            let Some(head) = self.rest.first_chunk::<HEADER_LENGTH>() else { return Ok(()) };
             let plain = *self.plain.get_or_insert(!(matches!(head[0], 0..=2) && head[1..4] == [0; 3]));
             let (start, end) = match plain {
                 true => match self.rest.iter().position(|byte| *byte == b'\n') {
                     Some(end) => (0, end + 1),
-                    None if self.rest.len() > MOST => (0, self.rest.len()),
+                    None if self.rest.len() > MAX_LINE_BYTES => (0, self.rest.len()),
                     None => return Ok(()),
                 },
-                false => (HEAD, HEAD + u32::from_be_bytes([head[4], head[5], head[6], head[7]]) as usize),
+                false => {
+                    (HEADER_LENGTH, HEADER_LENGTH + u32::from_be_bytes([head[4], head[5], head[6], head[7]]) as usize)
+                }
             };
-            if end > HEAD + (16 << 20) {
+            if end > HEADER_LENGTH + (16 << 20) {
                 return Err(io::ErrorKind::InvalidData.into());
             }
             if self.rest.len() < end {
@@ -57,7 +59,7 @@ fn line(text: &str, errors: bool) -> Value {
 /// Removes ECMA-48 escape sequences and replaces other control characters.
 pub fn clean(text: &str) -> String {
     let mut clean = String::new();
-    let mut all = text.trim_end_matches(['\n', '\r']).chars().take(LONGEST).peekable();
+    let mut all = text.trim_end_matches(['\n', '\r']).chars().take(MAX_LINE_CHARS).peekable();
     while let Some(c) = all.next() {
         match c {
             '\u{1b}' => match all.next() {
@@ -91,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_whole_however_they_come() {
+    fn lines_are_reassembled_across_chunks() {
         let text = b"2026-01-01T00:00:00Z com.docker.swarm.node.id=n,com.docker.swarm.task.id=t a b\n";
         let mut framed = vec![2, 0, 0, 0, 0, 0, 0, u8::try_from(text.len()).unwrap()];
         framed.extend_from_slice(text);
@@ -103,12 +105,12 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_a_line_moves_a_cursor() {
+    fn control_sequences_are_stripped() {
         assert_eq!(
             clean("\u{1b}[1;31mred\u{1b}[0m \u{1b}]0;title\u{7}x\u{1b}]8;;http://x\u{1b}\\link\r\n"),
             "red xlink"
         );
         assert_eq!(clean("a\u{8}b\tc\u{202e}d"), "a\u{fffd}b    c\u{fffd}d");
-        assert_eq!(clean(&"x".repeat(9000)).len(), LONGEST);
+        assert_eq!(clean(&"x".repeat(9000)).len(), MAX_LINE_CHARS);
     }
 }

@@ -14,7 +14,7 @@
 //! The console is read-only unless started with `--allow-changes`. It doesn't show stacks, the contents of secrets and
 //! configs, or node-local objects such as images, volumes and standalone containers.
 
-mod act;
+mod changes;
 mod hub;
 mod logs;
 mod pages;
@@ -30,12 +30,12 @@ use crate::docker::{Docker, SOCKET};
 use crate::random_name;
 use crate::server as serving;
 use hub::Hub;
-use pages::Served;
+use pages::AppState;
 
 /// The port that the console image listens on.
 const PORT: u16 = 8080;
 /// The minimum length of the access key.
-const SHORTEST_KEY: usize = 16;
+const MIN_KEY_LENGTH: usize = 16;
 
 /// The configuration of a web console.
 #[derive(Debug)]
@@ -60,17 +60,17 @@ impl Console {
         }
         let port = listener.local_addr().map_err(|error| error.to_string())?.port();
         let about = json!({ "name": self.name, "changes": self.changes });
-        let served = Arc::new(Served {
+        let state = Arc::new(AppState {
             hub: Hub::new(self.managers, about),
             key: self.key,
             changes: self.changes,
             local: self.local.then_some(port),
         });
-        for follow in [Hub::keep_looking, Hub::keep_listening] {
-            let served = served.clone();
-            std::thread::spawn(move || follow(&served.hub));
+        for follow in [Hub::poll_forever, Hub::watch_events_forever] {
+            let state = state.clone();
+            std::thread::spawn(move || follow(&state.hub));
         }
-        pages::serve(&served, listener);
+        pages::serve(&state, listener);
         Ok(())
     }
 }
@@ -91,7 +91,7 @@ fn begin(args: &[String]) -> Result<(), String> {
         [one] if one == "--allow-changes" => true,
         _ => return Err("unexpected argument; the only option is --allow-changes".to_owned()),
     };
-    serving::end_when_stopped(|_| 0)?;
+    serving::exit_on_stop_signal(|_| 0)?;
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
     let key = match (variable("CONSOLE_KEY_FILE"), variable("CONSOLE_KEY")) {
         (Some(path), _) => std::fs::read_to_string(&path).map_err(|error| format!("failed to read {path}: {error}"))?,
@@ -99,9 +99,9 @@ fn begin(args: &[String]) -> Result<(), String> {
         (None, None) => random_name().map_err(|error| format!("failed to generate a key: {error}"))?,
     };
     let key = key.trim().to_owned();
-    if key.len() < SHORTEST_KEY || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
+    if key.len() < MIN_KEY_LENGTH || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
         return Err(format!(
-            "the key must be at least {SHORTEST_KEY} characters long and contain only letters and digits"
+            "the key must be at least {MIN_KEY_LENGTH} characters long and contain only letters and digits"
         ));
     }
     let listener = serving::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;

@@ -11,20 +11,20 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::act::{self, Change};
+use super::changes::{self, Change};
 use super::hub::Hub;
 use super::logs::Lines;
 use crate::docker::{Docker, query};
-use crate::fetch::{self, Question};
+use crate::fetch::{self, ClientRequest};
 use crate::http;
 use crate::server::{self, Connections, Request};
 
 /// The maximum number of concurrent connections.
-const MOST_CLIENTS: usize = 64;
+const MAX_CLIENTS: usize = 64;
 /// The interval between keepalives, which bounds the time to detect a closed page.
-const SIGN_OF_LIFE: Duration = Duration::from_secs(15);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The timeout for requests to the engine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of past log lines to show.
 const TAIL: &str = "200";
 
@@ -39,7 +39,7 @@ const FILES: [(&str, &str, &str); 7] = [
 ];
 
 /// The state shared by all request handlers.
-pub struct Served {
+pub struct AppState {
     pub hub: Hub,
     /// The access key, which is the first segment of every path.
     pub key: String,
@@ -50,11 +50,11 @@ pub struct Served {
 }
 
 /// Serves requests forever.
-pub fn serve(served: &Arc<Served>, listener: &TcpListener) {
-    let connections = Connections::new(MOST_CLIENTS, 1 << 20);
-    let served = served.clone();
+pub fn serve(state: &Arc<AppState>, listener: &TcpListener) {
+    let connections = Connections::new(MAX_CLIENTS, 1 << 20);
+    let state = state.clone();
     // Ignore I/O errors, because they mean that the client has disconnected.
-    connections.serve(listener, server::too_many, move |stream| drop(answer(&served, stream)));
+    connections.serve(listener, server::too_many, move |stream| drop(answer(&state, stream)));
 }
 
 /// Security headers for every response. They forbid caching, framing and loading resources from other origins.
@@ -66,17 +66,17 @@ fn respond(stream: &TcpStream, status: u16, kind: &str, body: &str) -> io::Resul
     server::respond_with(stream, status, kind, HEADERS, body)
 }
 
-fn answer(served: &Served, stream: &TcpStream) -> io::Result<()> {
+fn answer(state: &AppState, stream: &TcpStream) -> io::Result<()> {
     let request = match server::read(stream)? {
         Ok(request) => request,
         Err(status) => return respond(stream, status, "text/plain", "invalid request\n"),
     };
     let host = request.head.header("host").unwrap_or_default();
     // Check the `Host` header to prevent DNS rebinding.
-    let named = served
+    let named = state
         .local
         .is_none_or(|port| [format!("127.0.0.1:{port}"), format!("localhost:{port}")].contains(&host.to_owned()));
-    let path = request.head.path().strip_prefix('/').and_then(|path| path.strip_prefix(served.key.as_str()));
+    let path = request.head.path().strip_prefix('/').and_then(|path| path.strip_prefix(state.key.as_str()));
     let Some(path) = path.filter(|_| named) else {
         return respond(
             stream,
@@ -87,14 +87,14 @@ fn answer(served: &Served, stream: &TcpStream) -> io::Result<()> {
     };
     match (request.head.method.as_str(), path) {
         ("GET", "") => {
-            let headers = format!("{HEADERS}Location: /{}/\r\n", served.key);
+            let headers = format!("{HEADERS}Location: /{}/\r\n", state.key);
             server::respond_with(stream, 308, "text/plain", &headers, "")
         }
-        ("GET", "/live") => live(&served.hub, stream),
-        ("GET", "/logs") => logs(&served.hub, &request, stream),
+        ("GET", "/live") => live(&state.hub, stream),
+        ("GET", "/logs") => logs(&state.hub, &request, stream),
         ("POST", "/do") => {
-            let (status, said) = change(served, &request, host);
-            respond(stream, status, "application/json", &said.to_string())
+            let (status, body) = change(state, &request, host);
+            respond(stream, status, "application/json", &body.to_string())
         }
         ("GET", path) => match FILES.iter().find(|(name, ..)| path.strip_prefix('/') == Some(name)) {
             Some((_, kind, text)) => respond(stream, 200, kind, text),
@@ -110,7 +110,7 @@ fn begin(mut stream: &TcpStream) -> io::Result<()> {
     stream.write_all(format!("{head}{HEADERS}\r\n").as_bytes())
 }
 
-fn tell(mut stream: &TcpStream, what: Option<&Value>) -> io::Result<()> {
+fn send_event(mut stream: &TcpStream, what: Option<&Value>) -> io::Result<()> {
     // Compact JSON contains no newlines, which would end the event.
     let text = what.map_or_else(|| ":\n\n".to_owned(), |what| format!("data: {what}\n\n"));
     stream.write_all(text.as_bytes())
@@ -120,7 +120,7 @@ fn live(hub: &Hub, stream: &TcpStream) -> io::Result<()> {
     begin(stream)?;
     let mut page = hub.page();
     loop {
-        tell(stream, page.next(SIGN_OF_LIFE).as_ref())?;
+        send_event(stream, page.next(KEEPALIVE_INTERVAL).as_ref())?;
     }
 }
 
@@ -132,16 +132,16 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     };
     let options =
         [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("details", "1"), ("follow", "1"), ("tail", TAIL)];
-    let target = format!("/{kind}s/{}/logs{}", act::id(&id), query(&options));
+    let target = format!("/{kind}s/{}/logs{}", changes::id(&id), query(&options));
     let engine = hub.engine();
-    let question = Question { method: "GET", target: &target, headers: &[], body: b"" };
+    let client_request = ClientRequest { method: "GET", target: &target, headers: &[], body: b"" };
     begin(stream)?;
-    let mut reply = match fetch::open(engine.server(), question, PATIENCE) {
+    let mut reply = match fetch::open(engine.server(), client_request, TIMEOUT) {
         Ok(reply) if reply.code == 200 => reply,
         other => {
             let why = other
                 .map_or_else(|error| error.to_string(), |reply| format!("the engine returned status {}", reply.code));
-            return tell(stream, Some(&json!({ "end": why })));
+            return send_event(stream, Some(&json!({ "end": why })));
         }
     };
     // Disable the timeout, because there may be no log output for days.
@@ -157,22 +157,22 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
             if gone { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
         });
     })?;
-    let told = loop {
-        let told = match receive.recv_timeout(SIGN_OF_LIFE) {
-            Ok(line) => tell(stream, Some(&line)),
-            Err(RecvTimeoutError::Timeout) => tell(stream, None),
+    let sent = loop {
+        let sent = match receive.recv_timeout(KEEPALIVE_INTERVAL) {
+            Ok(line) => send_event(stream, Some(&line)),
+            Err(RecvTimeoutError::Timeout) => send_event(stream, None),
             Err(RecvTimeoutError::Disconnected) => {
-                break tell(stream, Some(&json!({ "end": "end of logs" })));
+                break send_event(stream, Some(&json!({ "end": "end of logs" })));
             }
         };
-        if told.is_err() {
-            break told;
+        if sent.is_err() {
+            break sent;
         }
     };
     drop(receive);
     end();
     let _ = reading.join();
-    told
+    sent
 }
 
 /// Pins the image to its tag's current digest, if the registry provides one. As with `docker service`, this makes all
@@ -184,7 +184,7 @@ fn pin(engine: &Docker, image: &mut String) {
         // Pass invalid references, and those that already have a digest, to the managers unchanged.
         return;
     }
-    let found = engine.get(&format!("/distribution/{name}/json"), PATIENCE).unwrap_or_default();
+    let found = engine.get(&format!("/distribution/{name}/json"), TIMEOUT).unwrap_or_default();
     if let Some(digest) = found.pointer("/Descriptor/digest").and_then(Value::as_str) {
         let tag = if name.rsplit('/').next().is_some_and(|last| last.contains(':')) { "" } else { ":latest" };
         *image = format!("{name}{tag}@{digest}");
@@ -192,34 +192,34 @@ fn pin(engine: &Docker, image: &mut String) {
 }
 
 /// Applies a change request. Returns the status and body of the response.
-fn change(served: &Served, request: &Request, host: &str) -> (u16, Value) {
+fn change(state: &AppState, request: &Request, host: &str) -> (u16, Value) {
     let no = |status, why: String| (status, json!({ "trouble": why }));
     let own =
         request.head.header("origin").and_then(|origin| origin.split_once("://")).is_some_and(|(_, from)| from == host);
     if !own {
         return no(403, "cross-origin requests are not allowed to make changes".to_owned());
     }
-    if !served.changes {
+    if !state.changes {
         return no(403, "this console is read-only; start it with --allow-changes to make changes".to_owned());
     }
     let mut change: Change = match serde_json::from_slice(&request.body) {
         Ok(change) => change,
         Err(error) => return no(400, format!("invalid change request: {error}")),
     };
-    let engine = served.hub.engine();
+    let engine = state.hub.engine();
     if let Some(image) = change.image() {
         pin(&engine, image);
     }
-    let current = change.reads().map_or(Ok(Value::Null), |target| engine.get(&target, PATIENCE));
-    let wish = match current.map(|current| change.request(&current)) {
-        Ok(Ok(wish)) => wish,
+    let current = change.reads().map_or(Ok(Value::Null), |target| engine.get(&target, TIMEOUT));
+    let api_request = match current.map(|current| change.request(&current)) {
+        Ok(Ok(api_request)) => api_request,
         Ok(Err(why)) => return no(400, why),
-        Err(trouble) => return no(502, trouble.to_string()),
+        Err(api_error) => return no(502, api_error.to_string()),
     };
-    let done = engine.change(wish.method, &wish.target, &[], &wish.body, PATIENCE);
-    served.hub.look_again();
+    let done = engine.change(api_request.method, &api_request.target, &[], &api_request.body, TIMEOUT);
+    state.hub.refresh();
     match done {
         Ok(answer) => (200, json!({ "warnings": answer["Warnings"] })),
-        Err(trouble) => no(502, trouble.to_string()),
+        Err(api_error) => no(502, api_error.to_string()),
     }
 }

@@ -6,11 +6,11 @@ use serde_json::{Map, Value, json};
 use crate::docker::printable;
 
 /// The maximum number of characters kept of names, messages and labels.
-const LONGEST: usize = 500;
+const MAX_TEXT_CHARS: usize = 500;
 
 /// Truncates untrusted text and replaces its control characters.
 fn short(text: &str) -> String {
-    printable(&text.chars().take(LONGEST).collect::<String>())
+    printable(&text.chars().take(MAX_TEXT_CHARS).collect::<String>())
 }
 
 /// Returns a sanitized JSON string, or an empty string for any other value.
@@ -83,7 +83,7 @@ impl Task {
     }
 
     /// Returns whether the task is changing state.
-    pub fn moves(&self) -> bool {
+    pub fn is_changing(&self) -> bool {
         !matches!(
             (self.status.state.as_str(), self.desired_state.as_str()),
             ("running", "running") | ("complete" | "shutdown" | "failed" | "rejected" | "orphaned" | "remove", _)
@@ -177,19 +177,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_is_told_in_a_few_words_and_never_in_control_characters() {
+    fn a_task_entry_omits_secrets_and_control_characters() {
         let digest = format!("sha256:{}", "a".repeat(64));
-        let told = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "Slot": 2, "DesiredState": "running", "Labels": {},
+        let sample = json!({ "ID": "t", "ServiceID": "s", "NodeID": "n", "Slot": 2, "DesiredState": "running", "Labels": {},
             "Spec": { "ContainerSpec": { "Image": format!("shop:1@{digest}"), "Env": ["SECRET=x"] } },
             "Status": { "State": "pending", "Message": "no suitable\u{1b}[2J node" } });
-        let task: Task = serde_json::from_value(told).unwrap();
+        let task: Task = serde_json::from_value(sample).unwrap();
         let (name, part) = task.part();
-        assert_eq!((name.as_str(), &part["image"], task.moves()), ("task:t", &json!("shop:1 (aaaaaaaaaaaa)"), true));
+        assert_eq!(
+            (name.as_str(), &part["image"], task.is_changing()),
+            ("task:t", &json!("shop:1 (aaaaaaaaaaaa)"), true)
+        );
         assert!(!part.to_string().contains("\\u001b") && !part.to_string().contains("SECRET"), "{part}");
     }
 
     #[test]
-    fn a_service_wants_as_many_tasks_as_its_mode_says() {
+    fn the_desired_task_count_depends_on_the_mode() {
         let wanted = |mode: Value| service(&json!({ "Spec": { "Mode": mode } }))["wanted"].clone();
         assert_eq!(wanted(json!({ "Replicated": { "Replicas": 3 } })), 3);
         assert_eq!(wanted(json!({ "Replicated": {}, "Global": null })), 1);
@@ -198,9 +201,9 @@ mod tests {
 
     #[test]
     fn an_event_says_what_changed() {
-        let told = event(&json!({ "Type": "node", "Action": "update", "time": 7,
+        let sample = event(&json!({ "Type": "node", "Action": "update", "time": 7,
             "Actor": { "ID": "n", "Attributes": { "name": "worker1", "state.new": "down", "state.old": "ready" } } }));
-        assert_eq!((&told["name"], &told["what"]), (&json!("worker1"), &json!("state: ready → down")));
+        assert_eq!((&sample["name"], &sample["what"]), (&json!("worker1"), &json!("state: ready → down")));
         let attributes =
             json!({ "name": "agent.n.t", "com.docker.swarm.task.id": "t", "com.docker.swarm.node.id": "n" });
         assert_eq!(event(&json!({ "Type": "container", "Actor": { "Attributes": attributes } }))["name"], "agent");

@@ -11,9 +11,9 @@ use serde::Deserialize;
 use super::labels::Labels;
 
 /// The maximum size of a configuration or rule file, in bytes.
-const MOST: u64 = 1 << 20;
+const MAX_FILE_SIZE: u64 = 1 << 20;
 /// The minimum scrape and evaluation interval. Anything shorter would only waste CPU time.
-const SHORTEST: Duration = Duration::from_millis(500);
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The contents of `prometheus.yml`.
 #[derive(Debug, Default, Deserialize)]
@@ -116,7 +116,7 @@ pub struct Relabel {
     #[serde(default = "semicolon")]
     pub separator: String,
     #[serde(default)]
-    pub regex: Whole,
+    pub regex: AnchoredRegex,
     pub target_label: Option<String>,
     #[serde(default = "first_group")]
     pub replacement: String,
@@ -165,9 +165,9 @@ impl Relabel {
 /// A regex that is anchored at both ends.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
-pub struct Whole(pub Regex);
+pub struct AnchoredRegex(pub Regex);
 
-impl TryFrom<String> for Whole {
+impl TryFrom<String> for AnchoredRegex {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
@@ -176,7 +176,7 @@ impl TryFrom<String> for Whole {
     }
 }
 
-impl Default for Whole {
+impl Default for AnchoredRegex {
     fn default() -> Self {
         // The pattern is a constant that a test covers, so this can't fail.
         Self::try_from("(.*)".to_owned()).unwrap_or_else(|error| unreachable!("{error}"))
@@ -221,7 +221,7 @@ pub fn span(text: &str) -> Option<Duration> {
 pub fn yaml<T: for<'de> Deserialize<'de>>(path: &Path) -> Result<T, String> {
     let failed = |error: &dyn fmt::Display| format!("{}: {error}", path.display());
     let size = std::fs::metadata(path).map_err(|error| failed(&error))?.len();
-    if size > MOST {
+    if size > MAX_FILE_SIZE {
         return Err(failed(&"the file is larger than 1 MiB"));
     }
     let text = std::fs::read_to_string(path).map_err(|error| failed(&error))?;
@@ -237,7 +237,7 @@ impl Config {
         if spans
             .iter()
             .chain(config.scrape_configs.iter().flat_map(|job| &job.scrape_interval))
-            .any(|one| one.0 < SHORTEST)
+            .any(|one| one.0 < MIN_INTERVAL)
         {
             return wrong("intervals must be at least 500ms".to_owned());
         }
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_need_a_unit() {
+    fn durations_need_a_unit() {
         assert_eq!(span("1m30s"), Some(Duration::from_secs(90)));
         assert_eq!(span("500ms"), Some(Duration::from_millis(500)));
         for wrong in ["", "5", "s", "5 s", "1y", "99999999999999999999s"] {
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused_by_name() {
+    fn invalid_configuration_is_rejected_with_a_reason() {
         let dir = std::env::temp_dir().join(format!("monitor-config-{}", std::process::id()));
         let read = |text: &str| {
             std::fs::write(&dir, text).unwrap();

@@ -31,7 +31,7 @@ const CONFIG: &str = "/etc/prometheus/prometheus.yml";
 /// The port of the API and the web page.
 const PORT: u16 = 9090;
 /// How long samples are kept.
-const KEPT: Duration = Duration::from_secs(3600);
+const RETENTION: Duration = Duration::from_secs(3600);
 
 /// The monitor's shared state.
 struct Monitor {
@@ -72,19 +72,19 @@ fn begin(args: Vec<String>) -> Result<(), String> {
     }
     let config = Config::read(&path)?;
     let rules = Rules::read(&config, &path)?;
-    server::end_when_stopped(|_| 0)?;
+    server::exit_on_stop_signal(|_| 0)?;
     let listener = server::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;
     let (jobs, alerts) = (config.scrape_configs.len(), rules.count());
     println!("monitor listening on port {PORT}; jobs: {jobs}, rules: {alerts}");
     let monitor = Arc::new(Monitor {
         targets: Targets::new(&config),
         config,
-        store: RwLock::new(Store::new(KEPT)),
+        store: RwLock::new(Store::new(RETENTION)),
         rules: Mutex::new(rules),
     });
     for job in 0..monitor.config.scrape_configs.len() {
         let monitor = monitor.clone();
-        std::thread::spawn(move || scrape::keep_scraping(&monitor, job));
+        std::thread::spawn(move || scrape::scrape_forever(&monitor, job));
     }
     let ruling = monitor.clone();
     std::thread::spawn(move || {

@@ -12,13 +12,13 @@ use crate::server::{self, Connections, Request};
 
 const PAGE: &str = include_str!("page.html");
 /// The maximum number of concurrent connections.
-const MOST_CLIENTS: usize = 32;
+const MAX_CLIENTS: usize = 32;
 /// The maximum number of steps in a range query, as in Prometheus.
-const MOST_STEPS: i64 = 11_000;
+const MAX_STEPS: i64 = 11_000;
 
 /// Serves requests forever.
 pub fn serve(monitor: &Arc<Monitor>, listener: &TcpListener) {
-    let connections = Connections::new(MOST_CLIENTS, 2 << 20);
+    let connections = Connections::new(MAX_CLIENTS, 2 << 20);
     let monitor = monitor.clone();
     // Ignore I/O errors, because they mean that the client has disconnected.
     connections.serve(listener, server::too_many, move |stream| drop(answer(&monitor, stream)));
@@ -68,11 +68,11 @@ fn query(request: &Request) -> Result<Query, String> {
 }
 
 fn point(at: i64, value: f64) -> Json {
-    json!([at as f64 / 1000.0, written(value)])
+    json!([at as f64 / 1000.0, format_value(value)])
 }
 
 /// Formats a sample value as Go does.
-pub fn written(value: f64) -> String {
+pub fn format_value(value: f64) -> String {
     match value {
         f64::INFINITY => "+Inf".to_owned(),
         f64::NEG_INFINITY => "-Inf".to_owned(),
@@ -107,8 +107,8 @@ fn range(monitor: &Monitor, request: &Request) -> Result<Json, String> {
     if end < start {
         return Err("invalid parameter \"end\": end timestamp must not be before start time".to_owned());
     }
-    if (end - start) / step > MOST_STEPS {
-        return Err(format!("exceeded maximum resolution of {MOST_STEPS} points per timeseries"));
+    if (end - start) / step > MAX_STEPS {
+        return Err(format!("exceeded maximum resolution of {MAX_STEPS} points per timeseries"));
     }
     let store = monitor.store.read().unwrap_or_else(PoisonError::into_inner);
     let mut series: std::collections::BTreeMap<Labels, Vec<Json>> = std::collections::BTreeMap::new();
@@ -152,7 +152,7 @@ fn alerts(monitor: &Monitor) -> Json {
     let all = lock(&monitor.rules).alerts().into_iter().map(|alert| {
         json!({
             "labels": alert.labels.0, "annotations": alert.annotations, "state": alert.state(),
-            "activeAt": date(alert.since), "value": written(alert.value),
+            "activeAt": date(alert.since), "value": format_value(alert.value),
         })
     });
     json!({ "alerts": all.collect::<Vec<_>>() })

@@ -66,7 +66,7 @@ pub struct Rules {
     all: Vec<(Rule, Query)>,
     alerts: BTreeMap<Labels, Alert>,
     /// The series that the last evaluation wrote, so that they can be marked as stale later.
-    made: BTreeSet<Labels>,
+    written: BTreeSet<Labels>,
 }
 
 impl Rules {
@@ -122,7 +122,7 @@ impl Rules {
                 let since = self.alerts.get(&labels).map_or(now, |known| known.since);
                 let lasts = rule.lasts.map_or(0, |lasts| i64::try_from(lasts.0.as_millis()).unwrap_or(i64::MAX));
                 let annotations =
-                    rule.annotations.iter().map(|(name, text)| (name.clone(), told(text, &labels, value)));
+                    rule.annotations.iter().map(|(name, text)| (name.clone(), expand_template(text, &labels, value)));
                 let annotations = annotations.collect();
                 let alert = Alert { labels: labels.clone(), annotations, since, value, firing: now - since >= lasts };
                 let mut shown = labels.clone();
@@ -140,34 +140,34 @@ impl Rules {
         for alert in self.alerts.values().filter(|alert| alert.firing && !fires(&alerts, &alert.labels)) {
             lines.push(format!("RESOLVED {}", alert.labels));
         }
-        let made: BTreeSet<Labels> = series.iter().map(|(labels, _)| labels.clone()).collect();
-        self.made.difference(&made).for_each(|gone| store.end(gone, now));
+        let written: BTreeSet<Labels> = series.iter().map(|(labels, _)| labels.clone()).collect();
+        self.written.difference(&written).for_each(|gone| store.end(gone, now));
         for (labels, value) in series {
             store.add(&labels, now, value);
         }
-        (self.alerts, self.made) = (alerts, made);
+        (self.alerts, self.written) = (alerts, written);
         lines
     }
 }
 
 /// Expands `{{ $value }}`, `{{ $value | humanizeDuration }}` and `{{ $labels.NAME }}`. Other template syntax is left
 /// unchanged.
-fn told(text: &str, labels: &Labels, value: f64) -> String {
-    let (mut told, mut rest) = (String::new(), text);
+fn expand_template(text: &str, labels: &Labels, value: f64) -> String {
+    let (mut expanded, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once("{{") {
         let Some((inside, after)) = after.split_once("}}") else { break };
-        told.push_str(before);
+        expanded.push_str(before);
         match inside.trim() {
-            "$value" => told.push_str(&value.to_string()),
-            "$value | humanizeDuration" => told.push_str(&duration(value)),
+            "$value" => expanded.push_str(&value.to_string()),
+            "$value | humanizeDuration" => expanded.push_str(&duration(value)),
             other => match other.strip_prefix("$labels.") {
-                Some(name) => told.push_str(labels.get(name)),
-                None => told.push_str(&format!("{{{{{inside}}}}}")),
+                Some(name) => expanded.push_str(labels.get(name)),
+                None => expanded.push_str(&format!("{{{{{inside}}}}}")),
             },
         }
         rest = after;
     }
-    told + rest
+    expanded + rest
 }
 
 /// Formats seconds to four significant digits. Unlike in Prometheus, long durations are not converted to minutes.
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alert_waits_fires_once_and_ends() {
+    fn an_alert_is_pending_then_fires_once_then_resolves() {
         let mut rules = rules(
             "{alert: Down, expr: up == 0, for: 10s, labels: {level: page}, annotations: {summary: '{{ $labels.node }} is gone'}}",
         );
@@ -214,11 +214,14 @@ mod tests {
     }
 
     #[test]
-    fn what_a_template_cannot_fill_in_stays() {
+    fn unsupported_template_syntax_is_left_unchanged() {
         let labels = Labels::of(&[("node", "a")]);
         for (seconds, text) in [(0.93333, "933.3ms"), (1.5, "1.5s"), (12.0, "12s"), (0.0, "0ms")] {
-            assert_eq!(told("{{ $value | humanizeDuration }}", &labels, seconds), text);
+            assert_eq!(expand_template("{{ $value | humanizeDuration }}", &labels, seconds), text);
         }
-        assert_eq!(told("{{ $labels.node }}: {{$value}} {{ humanize }} {{", &labels, 0.5), "a: 0.5 {{ humanize }} {{");
+        assert_eq!(
+            expand_template("{{ $labels.node }}: {{$value}} {{ humanize }} {{", &labels, 0.5),
+            "a: 0.5 {{ humanize }} {{"
+        );
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::labels::Labels;
 
 /// The maximum number of series. A lab has a few hundred.
-const MOST_SERIES: usize = 5000;
+const MAX_SERIES: usize = 5000;
 
 /// A timestamped value.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -20,20 +20,20 @@ pub struct Sample {
 /// The samples of all series.
 #[derive(Debug)]
 pub struct Store {
-    kept: i64,
+    retention: i64,
     series: BTreeMap<Labels, VecDeque<Sample>>,
 }
 
 impl Store {
     /// Creates a store that keeps samples for `retention`.
-    pub fn new(kept: Duration) -> Self {
-        Self { kept: i64::try_from(kept.as_millis()).unwrap_or(i64::MAX), series: BTreeMap::new() }
+    pub fn new(retention: Duration) -> Self {
+        Self { retention: i64::try_from(retention.as_millis()).unwrap_or(i64::MAX), series: BTreeMap::new() }
     }
 
     /// Adds a sample. Returns `false` if the series is new and the store is full.
     pub fn add(&mut self, labels: &Labels, at: i64, value: f64) -> bool {
         if !self.series.contains_key(labels) {
-            if self.series.len() >= MOST_SERIES {
+            if self.series.len() >= MAX_SERIES {
                 return false;
             }
             self.series.insert(labels.clone(), VecDeque::new());
@@ -55,7 +55,7 @@ impl Store {
         if samples.back().is_some_and(|last| last.at >= sample.at) {
             return;
         }
-        while samples.front().is_some_and(|first| first.at < sample.at.saturating_sub(self.kept)) {
+        while samples.front().is_some_and(|first| first.at < sample.at.saturating_sub(self.retention)) {
             samples.pop_front();
         }
         samples.push_back(sample);
@@ -63,7 +63,7 @@ impl Store {
 
     /// Removes the series that have no samples within the retention period.
     pub fn forget(&mut self, now: i64) {
-        let since = now.saturating_sub(self.kept);
+        let since = now.saturating_sub(self.retention);
         self.series.retain(|_, samples| samples.back().is_some_and(|last| last.at >= since));
     }
 
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_samples_and_series_go_and_time_never_runs_back() {
+    fn expired_and_out_of_order_samples_are_dropped() {
         let mut store = Store::new(Duration::from_secs(1));
         let labels = Labels::of(&[("a", "b")]);
         for at in [0, 500, 400, 1200] {

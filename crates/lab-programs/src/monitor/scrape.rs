@@ -10,17 +10,17 @@ use super::{Monitor, now};
 use crate::fetch::{self, Server};
 
 /// The maximum number of samples per scrape. More than this indicates a mistake or an attack.
-const MOST_SAMPLES: usize = 2000;
+const MAX_SAMPLES: usize = 2000;
 /// The maximum number of targets scraped per job.
-const MOST_TARGETS: usize = 200;
+const MAX_TARGETS: usize = 200;
 
 /// Discovers and scrapes a job's targets forever.
-pub fn keep_scraping(monitor: &Monitor, job: usize) {
+pub fn scrape_forever(monitor: &Monitor, job: usize) {
     let interval = monitor.config.interval(job);
     loop {
         let began = Instant::now();
         let mut found = monitor.targets.find(&monitor.config.scrape_configs[job]);
-        found.truncate(MOST_TARGETS);
+        found.truncate(MAX_TARGETS);
         // Scrape in parallel, so that a slow target doesn't delay the others.
         std::thread::scope(|scope| {
             for target in &mut found {
@@ -82,8 +82,8 @@ fn read(text: &str) -> Result<Vec<(Labels, f64)>, String> {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let mut samples = Vec::new();
     for line in lines {
-        if samples.len() == MOST_SAMPLES {
-            return Err(format!("the target returned more than {MOST_SAMPLES} samples"));
+        if samples.len() == MAX_SAMPLES {
+            return Err(format!("the target returned more than {MAX_SAMPLES} samples"));
         }
         samples.push(sample(line).ok_or_else(|| format!("expected a sample, got {:?}", cut(line)))?);
     }
@@ -152,7 +152,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_that_a_target_says_is_fatal(text in "[a-z{}=\", \\\\\n0-9.#é]{0,60}") {
+        fn arbitrary_scrape_output_does_not_panic(text in "[a-z{}=\", \\\\\n0-9.#é]{0,60}") {
             let _ = read(&text);
         }
     }

@@ -14,7 +14,7 @@ use crate::docker::Docker;
 use crate::resolve::{Kind, Resolver};
 
 /// The timeout for requests to a manager.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The prefix of internal labels, which are removed after relabelling.
 const META: &str = "__";
 const SWARM: &str = "__meta_dockerswarm_";
@@ -125,10 +125,10 @@ fn target(job: &Job, mut labels: Labels) -> Option<Target> {
 }
 
 fn ask(swarm: &Swarm, path: &str) -> Result<Vec<Value>, String> {
-    match Docker::at(&swarm.host)?.get(path, PATIENCE) {
+    match Docker::at(&swarm.host)?.get(path, TIMEOUT) {
         Ok(Value::Array(all)) => Ok(all),
         Ok(_) => Err(format!("the response to {path} is not a JSON array")),
-        Err(trouble) => Err(trouble.to_string()),
+        Err(api_error) => Err(api_error.to_string()),
     }
 }
 
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn a_target_is_called_by_its_address_unless_the_job_names_it() {
+    fn the_instance_label_defaults_to_the_address() {
         let job = |more: &str| -> Job { serde_saphyr::from_str(&format!("{{job_name: shop{more}}}")).unwrap() };
         let labels = Labels::of(&[("__address__", "10.0.1.3:80"), ("__meta_a", "worker1")]);
         let plain = target(&job(""), labels.clone()).unwrap();

@@ -13,7 +13,7 @@ use super::rules::Rules;
 use crate::fetch::{self, Server};
 
 const USAGE: &str = "usage: promtool query instant http://HOST:PORT QUERY\n       promtool check config FILE";
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) fn main(args: Vec<String>) -> ExitCode {
     let args: Vec<&str> = args.iter().map(String::as_str).collect();
@@ -42,7 +42,7 @@ fn instant(server: &str, query: &str) -> Result<String, String> {
     let query: String = form_urlencoded::byte_serialize(query.as_bytes()).collect();
     let target = format!("/api/v1/query?query={query}");
     let failed = |error: &dyn std::fmt::Display| format!("query error: {error}");
-    let (_, body) = fetch::get(Server::Host(host), &target, PATIENCE).map_err(|error| failed(&error))?;
+    let (_, body) = fetch::get(Server::Host(host), &target, TIMEOUT).map_err(|error| failed(&error))?;
     let answer: Value = serde_json::from_slice(&body).map_err(|error| failed(&error))?;
     if answer["status"] != "success" {
         return Err(failed(&format!("{}: {}", text(&answer["errorType"]), text(&answer["error"]))));

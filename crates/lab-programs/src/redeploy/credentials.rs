@@ -9,7 +9,7 @@ use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use serde_json::{Value, json};
 
 /// The maximum number of bytes read from the file.
-const MOST: u64 = 1 << 20;
+const MAX_FILE_SIZE: u64 = 1 << 20;
 /// The name of Docker Hub in `config.json`.
 const HUB: &str = "index.docker.io";
 
@@ -32,7 +32,7 @@ impl Credentials {
     /// Reads the file. A missing file is not an error.
     pub fn read(path: &Path) -> Result<Self, String> {
         let mut text = String::new();
-        let read = std::fs::File::open(path).and_then(|file| file.take(MOST).read_to_string(&mut text));
+        let read = std::fs::File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_string(&mut text));
         match read {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(format!("failed to read {}: {error}", path.display())),
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_image_has_the_password_of_its_own_registry() {
+    fn an_image_uses_the_credentials_of_its_registry() {
         let hub = json!({ "auth": BASE64_STANDARD.encode("carol:hub") });
         let own = json!({ "auth": BASE64_STANDARD.encode("alice:a:b") });
         let all = Credentials(json!({ "auths": { "https://index.docker.io/v1/": hub, "registry:5000": own } }));

@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tag_is_followed_to_what_is_new_and_never_back() {
+    fn tags_are_followed_to_new_images_but_not_to_old_ones() {
         let task = |digest: &str, desired: &str| json!({ "DesiredState": desired, "Spec": { "ContainerSpec": { "Image": format!("r:5000/shop:1@{digest}") } } });
         let tasks = Tasks::read(&json!([task("old", "shutdown"), task("bad", "shutdown"), task("now", "running")]));
         let step = |digest: &str, update, back| {
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn an_image_without_a_tag_means_the_latest_and_a_digest_alone_is_left() {
+    fn the_tag_defaults_to_latest_and_a_bare_digest_is_not_followed() {
         let image = |image: &str| service(image, "").map(|service| (service.image, service.digest));
         assert_eq!(image("r:5000/shop"), Some(("r:5000/shop:latest".into(), None)));
         assert_eq!(image("shop:1@d"), Some(("shop:1".into(), Some("d".into()))));

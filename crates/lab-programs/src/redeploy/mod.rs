@@ -18,17 +18,17 @@ use serde_json::{Value, json};
 use credentials::Credentials;
 use follow::{Followed, Step, Tasks};
 
-use crate::docker::{Docker, SOCKET, Trouble, printable, query};
+use crate::docker::{ApiError, Docker, SOCKET, printable, query};
 use crate::server;
 
 /// Swarmpit's autoredeploy label, as a filter.
 const LABEL: &str = "swarmpit.service.deployment.autoredeploy=true";
 /// The timeout for requests to the engine, which may itself be waiting for a registry.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The polling interval while waiting for an update to finish.
-const MOMENT: Duration = Duration::from_millis(500);
+const UPDATE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The length of a shortened digest: `sha256:` and twelve digits.
-const SHOWN: usize = 19;
+const SHORT_DIGEST_LENGTH: usize = 19;
 const USAGE: &str = "usage: redeploy [OPTIONS] [SERVICE...]
 
 Updates services when their image tag points to a new image. Follows the named services, or else all services with
@@ -97,28 +97,28 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
     };
     let once = options.once;
     // It is safe to exit at any time, because the managers finish any update in progress.
-    if let Err(error) = server::end_when_stopped(move |_| i32::from(once)) {
+    if let Err(error) = server::exit_on_stop_signal(move |_| i32::from(once)) {
         eprintln!("redeploy: {error}");
     }
     let mut redeploy = Redeploy {
         docker,
         back: options.back,
         services: options.services,
-        said: BTreeMap::new(),
-        meant: BTreeMap::new(),
+        last_logged: BTreeMap::new(),
+        last_digests: BTreeMap::new(),
     };
     if options.once {
         return if redeploy.once(options.timeout) { ExitCode::SUCCESS } else { ExitCode::FAILURE };
     }
     println!("redeploy polls every {} s", options.interval.as_secs());
     loop {
-        redeploy.look(&mut BTreeMap::new());
+        redeploy.poll(&mut BTreeMap::new());
         std::thread::sleep(options.interval);
     }
 }
 
 /// The digest of each tag, or the error from resolving it.
-type Meanings = BTreeMap<String, Result<String, String>>;
+type ResolvedTags = BTreeMap<String, Result<String, String>>;
 
 struct Redeploy {
     docker: Docker,
@@ -126,16 +126,16 @@ struct Redeploy {
     /// The services to follow. If empty, all services with the label are followed.
     services: Vec<String>,
     /// The last message logged for each service, used to suppress repeats.
-    said: BTreeMap<String, String>,
+    last_logged: BTreeMap<String, String>,
     /// For each service, its tag's digest at the last poll, and whether the tag has moved since the last update.
-    meant: BTreeMap<String, (String, bool)>,
+    last_digests: BTreeMap<String, (String, bool)>,
 }
 
 impl Redeploy {
-    fn say(&mut self, about: &str, what: String) {
-        if self.said.get(about) != Some(&what) {
+    fn log(&mut self, about: &str, what: String) {
+        if self.last_logged.get(about) != Some(&what) {
             println!("{}: {what}", printable(about));
-            self.said.insert(about.to_owned(), what);
+            self.last_logged.insert(about.to_owned(), what);
         }
     }
 
@@ -143,15 +143,15 @@ impl Redeploy {
     fn once(&mut self, timeout: Duration) -> bool {
         let (end, mut tags) = (Instant::now() + timeout, BTreeMap::new());
         loop {
-            match self.look(&mut tags) {
+            match self.poll(&mut tags) {
                 Some(Outcome::Done) => {
-                    if self.said.is_empty() {
+                    if self.last_logged.is_empty() {
                         println!("no service has the label {LABEL}");
                     }
                     return true;
                 }
-                Some(Outcome::UnderWay) if Instant::now() < end => std::thread::sleep(MOMENT),
-                Some(Outcome::UnderWay) => {
+                Some(Outcome::InProgress) if Instant::now() < end => std::thread::sleep(UPDATE_POLL_INTERVAL),
+                Some(Outcome::InProgress) => {
                     println!("updates are still in progress after {} seconds", timeout.as_secs());
                     return false;
                 }
@@ -162,37 +162,37 @@ impl Redeploy {
 
     /// Checks every service once and updates those that are out of date. `tags` caches resolved digests. Returns `None`
     /// if the services could not be listed.
-    fn look(&mut self, tags: &mut Meanings) -> Option<Outcome> {
+    fn poll(&mut self, tags: &mut ResolvedTags) -> Option<Outcome> {
         let services = match self.followed() {
             Ok(services) => services,
             Err(why) => {
-                self.say("swarm", why);
+                self.log("swarm", why);
                 return None;
             }
         };
-        self.said.remove("swarm");
+        self.last_logged.remove("swarm");
         let credentials = Credentials::read(&credentials_file()).unwrap_or_else(|why| {
-            self.say("credentials", why);
+            self.log("credentials", why);
             Credentials::default()
         });
         // Remember unreachable registries, so that each causes only one timeout per poll.
-        let mut away = BTreeSet::new();
+        let mut unavailable = BTreeSet::new();
         let mut all = Outcome::Done;
         for service in &services {
             let registry = credentials::registry(&service.image).to_owned();
-            let now = tags.entry(service.image.clone()).or_insert_with(|| match away.contains(&registry) {
+            let now = tags.entry(service.image.clone()).or_insert_with(|| match unavailable.contains(&registry) {
                 true => Err(format!("registry {registry} is unavailable")),
-                false => self.meant(&service.image, &credentials).map_err(|trouble| {
-                    if matches!(trouble.status, 0 | 500..) {
-                        away.insert(registry);
+                false => self.resolve(&service.image, &credentials).map_err(|api_error| {
+                    if matches!(api_error.status, 0 | 500..) {
+                        unavailable.insert(registry);
                     }
-                    format!("failed to resolve {}: {trouble}", service.image)
+                    format!("failed to resolve {}: {api_error}", service.image)
                 }),
             });
             let outcome = match now.clone() {
                 Ok(now) => self.follow(service, &now, &credentials),
                 Err(why) => {
-                    self.say(&service.name, why);
+                    self.log(&service.name, why);
                     Outcome::Failed
                 }
             };
@@ -206,8 +206,8 @@ impl Redeploy {
             true => json!({ "label": [LABEL] }),
             false => json!({ "name": self.services }),
         };
-        let found = self.docker.get(&format!("/services{}", query(&[("filters", &filters.to_string())])), PATIENCE);
-        let found = found.map_err(|trouble| trouble.to_string())?;
+        let found = self.docker.get(&format!("/services{}", query(&[("filters", &filters.to_string())])), TIMEOUT);
+        let found = found.map_err(|api_error| api_error.to_string())?;
         let mut all = Vec::new();
         for service in found.as_array().into_iter().flatten() {
             let name = service["Spec"]["Name"].as_str().unwrap_or_default();
@@ -217,7 +217,7 @@ impl Redeploy {
             }
             match follow::read(service) {
                 Some(service) => all.push(service),
-                None => self.say(name, "its image has no tag to follow".to_owned()),
+                None => self.log(name, "its image has no tag to follow".to_owned()),
             }
         }
         let missing = |name: &&String| !all.iter().any(|service| service.name == **name);
@@ -228,41 +228,40 @@ impl Redeploy {
     }
 
     /// Resolves a tag to its digest.
-    fn meant(&self, image: &str, credentials: &Credentials) -> Result<String, Trouble> {
+    fn resolve(&self, image: &str, credentials: &Credentials) -> Result<String, ApiError> {
         let headers: Vec<String> = credentials.header(image).into_iter().collect();
         let target = format!("/distribution/{image}/json");
-        let question = crate::fetch::Question { method: "GET", target: &target, headers: &headers, body: b"" };
-        let answer = self.docker.ask(question, PATIENCE)?;
+        let client_request =
+            crate::fetch::ClientRequest { method: "GET", target: &target, headers: &headers, body: b"" };
+        let answer = self.docker.send(client_request, TIMEOUT)?;
         let digest = answer.pointer("/Descriptor/digest").and_then(Value::as_str);
         let digest = digest.filter(|digest| digest.len() < 256 && !digest.chars().any(char::is_control));
         digest
             .map(str::to_owned)
-            .ok_or(Trouble { status: 500, message: "the registry returned no valid digest".to_owned() })
+            .ok_or(ApiError { status: 500, message: "the registry returned no valid digest".to_owned() })
     }
 
-    fn tasks(&self, service: &Followed) -> Result<Tasks, Trouble> {
+    fn tasks(&self, service: &Followed) -> Result<Tasks, ApiError> {
         let filters = json!({ "service": [service.id] }).to_string();
-        self.docker
-            .get(&format!("/tasks{}", query(&[("filters", &filters)])), PATIENCE)
-            .map(|tasks| Tasks::read(&tasks))
+        self.docker.get(&format!("/tasks{}", query(&[("filters", &filters)])), TIMEOUT).map(|tasks| Tasks::read(&tasks))
     }
 
     fn follow(&mut self, service: &Followed, now: &str, credentials: &Credentials) -> Outcome {
         let tasks = match self.tasks(service) {
             Ok(tasks) => tasks,
-            Err(trouble) => {
-                self.say(&service.name, format!("failed to list tasks: {trouble}"));
+            Err(api_error) => {
+                self.log(&service.name, format!("failed to list tasks: {api_error}"));
                 return Outcome::Failed;
             }
         };
         let (image, name) = (&service.image, &service.name);
         // Shorten the digest to the length of Docker's short IDs.
-        let short = now.get(..SHOWN).unwrap_or(now);
-        let (before, moved) = self.meant.remove(name).unwrap_or_else(|| (now.to_owned(), false));
+        let short = now.get(..SHORT_DIGEST_LENGTH).unwrap_or(now);
+        let (before, moved) = self.last_digests.remove(name).unwrap_or_else(|| (now.to_owned(), false));
         let mut moved = moved || before != now;
         let (what, outcome) = match service.step(now, &tasks, self.back, moved) {
             Step::Nothing => (format!("runs {image} and is up to date ({short})"), Outcome::Done),
-            Step::Wait => ("an update is in progress".to_owned(), Outcome::UnderWay),
+            Step::Wait => ("an update is in progress".to_owned(), Outcome::InProgress),
             Step::Stuck => {
                 let what = format!("the update to {short} is paused; run `docker service ps {name}` for details");
                 (what, Outcome::Failed)
@@ -281,19 +280,19 @@ impl Redeploy {
             Step::Update => match self.update(service, now, credentials) {
                 Ok(()) => {
                     moved = false;
-                    (format!("{image} has moved: updating to {short}"), Outcome::UnderWay)
+                    (format!("{image} has moved: updating to {short}"), Outcome::InProgress)
                 }
                 // Another client updated the service first. The next poll will see that change.
-                Err(trouble) if trouble.message.contains("out of sequence") => return Outcome::UnderWay,
-                Err(trouble) => (format!("failed to update to {short}: {trouble}"), Outcome::Failed),
+                Err(api_error) if api_error.message.contains("out of sequence") => return Outcome::InProgress,
+                Err(api_error) => (format!("failed to update to {short}: {api_error}"), Outcome::Failed),
             },
         };
-        self.meant.insert(name.clone(), (now.to_owned(), moved));
-        self.say(name, what);
+        self.last_digests.insert(name.clone(), (now.to_owned(), moved));
+        self.log(name, what);
         outcome
     }
 
-    fn update(&self, service: &Followed, digest: &str, credentials: &Credentials) -> Result<(), Trouble> {
+    fn update(&self, service: &Followed, digest: &str, credentials: &Credentials) -> Result<(), ApiError> {
         // Send the whole spec back. The engine rejects it if the service's version has changed.
         let mut spec = service.spec.clone();
         spec["TaskTemplate"]["ContainerSpec"]["Image"] = format!("{}@{digest}", service.image).into();
@@ -301,7 +300,7 @@ impl Redeploy {
         let target =
             format!("/services/{}/update{}", service.id, query(&[("version", &version), ("registryAuthFrom", "spec")]));
         let headers: Vec<String> = credentials.header(&service.image).into_iter().collect();
-        self.docker.change("POST", &target, &headers, &spec, PATIENCE).map(drop)
+        self.docker.change("POST", &target, &headers, &spec, TIMEOUT).map(drop)
     }
 }
 
@@ -311,7 +310,7 @@ impl Redeploy {
 enum Outcome {
     Done,
     Failed,
-    UnderWay,
+    InProgress,
 }
 
 fn credentials_file() -> PathBuf {

@@ -68,11 +68,11 @@ impl Store {
     }
 
     /// Moves a completed upload into the store as a blob.
-    pub fn take_blob(&self, name: &Name, digest: &Digest, file: &Path) -> io::Result<()> {
+    pub fn commit_blob(&self, name: &Name, digest: &Digest, file: &Path) -> io::Result<()> {
         let path = self.blob_file(digest);
         fs::create_dir_all(path.parent().unwrap_or(&self.root))?;
         fs::rename(file, path)?;
-        name_it(&self.layer(name, digest), digest)
+        write_link(&self.layer(name, digest), digest)
     }
 
     /// Mounts a blob from another repository into this one. Returns whether the blob exists.
@@ -80,7 +80,7 @@ impl Store {
         if self.blob(from, digest)?.is_none() {
             return Ok(false);
         }
-        name_it(&self.layer(name, digest), digest)?;
+        write_link(&self.layer(name, digest), digest)?;
         Ok(true)
     }
 
@@ -112,7 +112,7 @@ impl Store {
         }
         let Some(file) = found(File::open(self.blob_file(&digest)))? else { return Ok(None) };
         let mut bytes = Vec::new();
-        file.take(manifest::LONGEST).read_to_end(&mut bytes)?;
+        file.take(manifest::MAX_SIZE).read_to_end(&mut bytes)?;
         Ok(Some((digest, bytes)))
     }
 
@@ -123,11 +123,11 @@ impl Store {
         if !path.exists() {
             write(&path, bytes)?;
         }
-        name_it(&self.revision(name, &digest), &digest)?;
+        write_link(&self.revision(name, &digest), &digest)?;
         if let Some(tag) = tag {
             let tag = self.tag(name, tag);
-            name_it(&tag.join("index/sha256").join(digest.hex()), &digest)?;
-            name_it(&tag.join("current"), &digest)?;
+            write_link(&tag.join("index/sha256").join(digest.hex()), &digest)?;
+            write_link(&tag.join("current"), &digest)?;
         }
         Ok(digest)
     }
@@ -188,7 +188,7 @@ impl Store {
 }
 
 /// Writes the `link` file that marks the digest as present.
-fn name_it(folder: &Path, digest: &Digest) -> io::Result<()> {
+fn write_link(folder: &Path, digest: &Digest) -> io::Result<()> {
     write(&folder.join("link"), digest.as_str().as_bytes())
 }
 

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use super::names::Digest;
 
 /// The maximum size of a manifest in bytes, as in Docker's registry.
-pub const LONGEST: u64 = 4 << 20;
+pub const MAX_SIZE: u64 = 4 << 20;
 
 const IMAGES: [&str; 2] =
     ["application/vnd.docker.distribution.manifest.v2+json", "application/vnd.oci.image.manifest.v1+json"];
@@ -25,7 +25,7 @@ pub struct Manifest {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Written {
+struct RawManifest {
     schema_version: u64,
     media_type: Option<String>,
     config: Option<Descriptor>,
@@ -44,13 +44,13 @@ struct Descriptor {
 impl Manifest {
     /// Parses and validates a manifest. `claimed` is the media type that the client sent.
     pub fn parse(bytes: &[u8], claimed: Option<&str>) -> Result<Self, String> {
-        let written: Written = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-        if written.schema_version != 2 {
-            return Err(format!("schema version {} is not supported; expected 2", written.schema_version));
+        let raw: RawManifest = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+        if raw.schema_version != 2 {
+            return Err(format!("schema version {} is not supported; expected 2", raw.schema_version));
         }
         // Reject a document that is both an image and an index, because different clients could resolve it to different
         // images.
-        let (known, blobs, manifests) = match (written.config, written.layers, written.manifests) {
+        let (known, blobs, manifests) = match (raw.config, raw.layers, raw.manifests) {
             (Some(config), Some(layers), None) => {
                 let pushed = layers.into_iter().filter(|layer| layer.urls.is_empty());
                 (IMAGES, std::iter::once(config).chain(pushed).collect(), vec![])
@@ -58,7 +58,7 @@ impl Manifest {
             (None, None, Some(manifests)) => (INDEXES, vec![], manifests),
             _ => return Err("the manifest is neither an image (config, layers) nor an index (manifests)".to_owned()),
         };
-        let kind = written.media_type.unwrap_or_else(|| known[1].to_owned());
+        let kind = raw.media_type.unwrap_or_else(|| known[1].to_owned());
         if !known.contains(&kind.as_str()) {
             return Err(format!("media type {kind:?} does not match the manifest's contents"));
         }

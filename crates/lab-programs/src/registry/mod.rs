@@ -4,10 +4,10 @@
 //! Not supported: signatures, referrers, storage backends other than the filesystem, mirroring and garbage collection.
 //! Deleted content is no longer served, but stays on disk until Docker's registry collects it.
 
-mod answer;
 mod disk;
 mod manifest;
 mod names;
+mod response;
 mod routes;
 mod settings;
 #[cfg(test)]
@@ -27,8 +27,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::json;
 
-use answer::{Answer, Code};
 use disk::Store;
+use response::{Code, Response};
 use routes::{Failed, Payload};
 use settings::Settings;
 use uploads::Uploads;
@@ -38,12 +38,12 @@ use crate::http::host_and_port;
 use crate::server::{self, Connections, Head};
 
 /// The maximum number of concurrent connections. Each engine pulls three layers at a time and pushes five.
-const MOST_CLIENTS: usize = 256;
+const MAX_CLIENTS: usize = 256;
 /// The interval between purges of abandoned uploads.
-const CLEANING: Duration = Duration::from_secs(24 * 3600);
+const PURGE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// The limits on time and bytes for draining a rejected request, so that the client can read the error.
-const FAREWELL: Duration = Duration::from_secs(5);
-const MOST_UNWANTED: u64 = 64 << 20;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const MAX_DRAIN_BYTES: u64 = 64 << 20;
 
 /// The registry's shared state.
 struct Registry {
@@ -81,11 +81,11 @@ fn begin(args: &[String]) -> Result<(), String> {
         }
         None => None,
     };
-    let tls = settings.tls.map(|(certificate, key)| encryption(&certificate, &key)).transpose()?;
+    let tls = settings.tls.map(|(certificate, key)| tls_config(&certificate, &key)).transpose()?;
     let store = Store::open(&settings.folder)
         .map_err(failed(format!("failed to open the storage directory {}", settings.folder.display())))?;
     // It is safe to exit at any time, because uploads can be resumed after a restart.
-    server::end_when_stopped(|_| 0)?;
+    server::exit_on_stop_signal(|_| 0)?;
     let listener = listen(&settings.address).map_err(failed(format!("failed to listen on {}", settings.address)))?;
     println!("registry listening on {}, images in {}", settings.address, settings.folder.display());
     let registry = Arc::new(Registry { store, uploads: Uploads::default(), users, deletes: settings.deletes });
@@ -93,14 +93,14 @@ fn begin(args: &[String]) -> Result<(), String> {
     std::thread::spawn(move || {
         loop {
             Uploads::clean(&cleaned.store);
-            std::thread::sleep(CLEANING);
+            std::thread::sleep(PURGE_INTERVAL);
         }
     });
     serve(&registry, &listener, tls);
     Ok(())
 }
 
-fn encryption(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
+fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
     let wrong = |path: &Path, why: String| format!("failed to load {}: {why}", path.display());
     let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
     let chain: Vec<CertificateDer<'_>> = chain.map_err(|error| wrong(certificate, error.to_string()))?;
@@ -123,29 +123,29 @@ fn listen(address: &str) -> io::Result<TcpListener> {
 
 /// Serves requests forever.
 fn serve(registry: &Arc<Registry>, listener: &TcpListener, tls: Option<Arc<ServerConfig>>) {
-    let connections = Connections::new(MOST_CLIENTS, 1 << 20);
+    let connections = Connections::new(MAX_CLIENTS, 1 << 20);
     let registry = registry.clone();
     // Ignore I/O errors, because they affect only this client's connection.
     connections.serve(listener, server::too_many, move |stream| drop(connection(&registry, stream, tls.clone())));
 }
 
 fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerConfig>>) -> io::Result<()> {
-    server::limit_patience(stream)?;
-    let taken = match tls {
+    server::set_timeouts(stream)?;
+    let consumed = match tls {
         Some(config) => {
             let session = ServerConnection::new(config).map_err(io::Error::other)?;
             let mut secured = StreamOwned::new(session, stream.try_clone()?);
-            let taken = exchange(registry, &mut secured, stream)?;
+            let consumed = exchange(registry, &mut secured, stream)?;
             secured.conn.send_close_notify();
             secured.flush()?;
-            taken
+            consumed
         }
         None => exchange(registry, &mut stream.try_clone()?, stream)?,
     };
-    if !taken {
+    if !consumed {
         // Drain the request first. Closing while the client is still sending could discard the response.
         stream.shutdown(Shutdown::Write)?;
-        let (end, mut stream) = (Instant::now() + FAREWELL, stream.take(MOST_UNWANTED));
+        let (end, mut stream) = (Instant::now() + DRAIN_TIMEOUT, stream.take(MAX_DRAIN_BYTES));
         let mut piece = vec![0; 16 << 10];
         while Instant::now() < end && stream.read(&mut piece)? > 0 {}
     }
@@ -153,9 +153,9 @@ fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerCon
 }
 
 /// Shares a connection between a buffered reader and direct writes.
-struct Both<'a, S>(&'a std::cell::RefCell<&'a mut S>);
+struct SharedStream<'a, S>(&'a std::cell::RefCell<&'a mut S>);
 
-impl<S: Read> Read for Both<'_, S> {
+impl<S: Read> Read for SharedStream<'_, S> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         self.0.borrow_mut().read(bytes)
     }
@@ -164,45 +164,45 @@ impl<S: Read> Read for Both<'_, S> {
 /// Handles one request. Returns whether its body was read completely.
 fn exchange(registry: &Registry, stream: &mut (impl Read + Write), peer: &TcpStream) -> io::Result<bool> {
     let stream = std::cell::RefCell::new(stream);
-    let mut reader = BufReader::with_capacity(64 << 10, Both(&stream));
+    let mut reader = BufReader::with_capacity(64 << 10, SharedStream(&stream));
     let head = match server::read_head(&mut reader)? {
         Ok(head) => head,
         Err(status) => {
-            Answer::new(status).write(*stream.borrow_mut(), false)?;
+            Response::new(status).write(*stream.borrow_mut(), false)?;
             return Ok(false);
         }
     };
     let admitted = registry.users.as_ref().map_or(Ok(true), |users| users.admits(head.header("authorization")));
     let payload = Payload::new(&head, &mut reader);
-    let (answer, taken) = match (admitted, payload) {
+    let (response, consumed) = match (admitted, payload) {
         (Ok(true), Some(mut payload)) => {
             if head.header("expect").is_some_and(|what| what.eq_ignore_ascii_case("100-continue")) {
                 stream.borrow_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
             }
-            let answer = routes::answer(registry, &head, &mut payload).unwrap_or_else(|failed| match failed {
-                Failed::Told(answer) => *answer,
-                Failed::Here(error) => broken(&head, &error),
+            let response = routes::handle(registry, &head, &mut payload).unwrap_or_else(|failed| match failed {
+                Failed::Client(response) => *response,
+                Failed::Internal(error) => internal_error(&head, &error),
             });
-            (answer, payload.taken)
+            (response, payload.consumed)
         }
         (Ok(false), payload) => {
             let realm = registry.users.as_ref().map_or("", |users| &users.realm);
-            let answer = Code::Unauthorized.about(json!(null));
+            let response = Code::Unauthorized.about(json!(null));
             (
-                answer.with("WWW-Authenticate", format!("Basic realm=\"{realm}\"")),
-                payload.is_some_and(|body| body.taken),
+                response.with("WWW-Authenticate", format!("Basic realm=\"{realm}\"")),
+                payload.is_some_and(|body| body.consumed),
             )
         }
-        (Err(error), _) => (broken(&head, &error), false),
-        (_, None) => (Answer::new(400), false),
+        (Err(error), _) => (internal_error(&head, &error), false),
+        (_, None) => (Response::new(400), false),
     };
-    println!("{}", line(peer, &head, answer.status));
-    answer.write(*stream.borrow_mut(), head.method == "HEAD")?;
-    Ok(taken)
+    println!("{}", line(peer, &head, response.status));
+    response.write(*stream.borrow_mut(), head.method == "HEAD")?;
+    Ok(consumed)
 }
 
 /// Logs an internal error and returns a generic response that hides the details from the client.
-fn broken(head: &Head, error: &io::Error) -> Answer {
+fn internal_error(head: &Head, error: &io::Error) -> Response {
     eprintln!("registry: {} {}: {error}", head.method.escape_debug(), head.path().escape_debug());
     Code::Unknown.about(json!(null))
 }

@@ -9,9 +9,9 @@ use ring::digest::{Context, SHA256};
 use crate::random_name;
 
 /// The maximum length of a repository name, as in Docker's registry.
-const LONGEST_NAME: usize = 255;
+const MAX_NAME_LENGTH: usize = 255;
 /// The maximum length of a tag (OCI distribution specification).
-const LONGEST_TAG: usize = 128;
+const MAX_TAG_LENGTH: usize = 128;
 
 macro_rules! checked_text {
     ($name:ident, $what:literal) => {
@@ -40,7 +40,7 @@ checked_text!(UploadId, "The ID of an upload.");
 
 impl Name {
     pub fn new(text: &str) -> Option<Self> {
-        let fits = text.len() <= LONGEST_NAME && text.split('/').all(is_part);
+        let fits = text.len() <= MAX_NAME_LENGTH && text.split('/').all(is_part);
         fits.then(|| Self(text.to_owned()))
     }
 }
@@ -61,7 +61,7 @@ pub fn by_parts(a: &str, b: &str) -> Ordering {
 impl Tag {
     pub fn new(text: &str) -> Option<Self> {
         let word = |c: char| c.is_ascii_alphanumeric() || c == '_';
-        let fits = text.len() <= LONGEST_TAG && text.starts_with(word);
+        let fits = text.len() <= MAX_TAG_LENGTH && text.starts_with(word);
         (fits && text.chars().all(|c| word(c) || matches!(c, '.' | '-'))).then(|| Self(text.to_owned()))
     }
 }
@@ -98,7 +98,7 @@ impl UploadId {
     }
 
     /// Generates an unguessable ID.
-    pub fn draw() -> io::Result<Self> {
+    pub fn generate() -> io::Result<Self> {
         random_name().map(Self)
     }
 }
@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_those_that_docker_knows_and_never_lead_elsewhere() {
+    fn names_follow_dockers_grammar_and_cannot_traverse_paths() {
         for good in ["shop", "team/shop", "a.b_c__d---e/f0", &"a".repeat(255)] {
             assert!(Name::new(good).is_some(), "{good}");
         }
@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn a_digest_is_that_of_the_bytes() {
+    fn digests_are_computed_and_validated() {
         let empty = "sha256:e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
         assert_eq!(Digest::of(b"").as_str(), empty);
         assert_eq!(Digest::new(empty), Some(Digest::of(b"")));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folders_repositories_stay_together() {
+    fn repositories_sort_by_path_component() {
         let mut names = ["a-b", "a/b", "a", "a0"];
         names.sort_by(|a, b| by_parts(a, b));
         assert_eq!(names, ["a", "a/b", "a-b", "a0"]);

@@ -6,23 +6,23 @@ use std::io::{self, BufRead, Seek, SeekFrom};
 use serde_json::{Value, json};
 
 use super::Registry;
-use super::answer::{Answer, Code};
 use super::manifest::{self, Manifest};
 use super::names::{Digest, Name, Reference, UploadId, by_parts};
-use super::uploads::{Refused, Upload};
+use super::response::{Code, Response};
+use super::uploads::{OpenError, Upload};
 use crate::http::{self, Body, BodyError};
 use crate::server::Head;
 
 /// The default and maximum page sizes for listings.
-const PAGE: usize = 100;
-const MOST_ON_A_PAGE: usize = 1000;
+const DEFAULT_PAGE_SIZE: usize = 100;
+const MAX_PAGE_SIZE: usize = 1000;
 
 /// The body of a request.
 pub struct Payload<'a> {
     reader: &'a mut dyn BufRead,
     body: Body,
     /// Whether the body was read completely. If not, the client may still be sending.
-    pub taken: bool,
+    pub consumed: bool,
 }
 
 impl<'a> Payload<'a> {
@@ -36,12 +36,12 @@ impl<'a> Payload<'a> {
             }
             _ => return None,
         };
-        Some(Self { reader, body, taken: body == Body::Length(0) })
+        Some(Self { reader, body, consumed: body == Body::Length(0) })
     }
 
     fn copy(&mut self, sink: impl FnMut(&[u8]) -> io::Result<()>) -> Result<(), BodyError> {
         http::copy(&mut self.reader, self.body, sink)?;
-        self.taken = true;
+        self.consumed = true;
         Ok(())
     }
 }
@@ -51,32 +51,32 @@ type Result<T, E = Failed> = std::result::Result<T, E>;
 /// The reason why a request failed.
 pub enum Failed {
     /// An error response to send to the client.
-    Told(Box<Answer>),
+    Client(Box<Response>),
     /// An internal error, which is logged.
-    Here(io::Error),
+    Internal(io::Error),
 }
 
 impl From<io::Error> for Failed {
     fn from(error: io::Error) -> Self {
-        Self::Here(error)
+        Self::Internal(error)
     }
 }
 
-impl From<Answer> for Failed {
-    fn from(answer: Answer) -> Self {
-        Self::Told(Box::new(answer))
+impl From<Response> for Failed {
+    fn from(response: Response) -> Self {
+        Self::Client(Box::new(response))
     }
 }
 
 /// Routes and handles a request.
-pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Result<Answer> {
+pub fn handle(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Result<Response> {
     let (method, path) = (head.method.as_str(), head.path());
     let reads = matches!(method, "GET" | "HEAD");
     let Some(path) = path.strip_prefix("/v2/") else {
         return Ok(match path {
-            "/" if reads => Answer::new(200),
-            "/v2" if reads => Answer::new(301).with("Location", "/v2/"),
-            _ => Answer::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec()),
+            "/" if reads => Response::new(200),
+            "/v2" if reads => Response::new(301).with("Location", "/v2/"),
+            _ => Response::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec()),
         });
     };
     let parts: Vec<&str> = path.split('/').collect();
@@ -85,7 +85,7 @@ pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
         Name::new(&name).ok_or_else(|| Failed::from(Code::NameInvalid.about(json!({ "name": name }))))
     };
     match (method, parts.as_slice()) {
-        ("GET" | "HEAD", [""]) => Ok(Answer::json(&json!({}))),
+        ("GET" | "HEAD", [""]) => Ok(Response::json(&json!({}))),
         ("GET", ["_catalog"]) => catalogue(registry, head),
         ("GET", [name @ .., "tags", "list"]) => tags(registry, head, &named(name)?),
         (_, [name @ .., "manifests", reference]) => {
@@ -95,10 +95,10 @@ pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
                 return Ok(code.about(json!({ "reference": reference })));
             };
             match method {
-                "GET" | "HEAD" => show_manifest(registry, &name, &reference),
-                "PUT" => take_manifest(registry, head, payload, &name, &reference),
+                "GET" | "HEAD" => get_manifest(registry, &name, &reference),
+                "PUT" => put_manifest(registry, head, payload, &name, &reference),
                 "DELETE" if registry.deletes => match registry.store.remove_manifest(&name, &reference)? {
-                    true => Ok(Answer::new(202)),
+                    true => Ok(Response::new(202)),
                     false => Ok(Code::ManifestUnknown.about(of(&reference))),
                 },
                 _ => Ok(Code::Unsupported.about(Value::Null)),
@@ -112,13 +112,13 @@ pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
             let id = UploadId::new(id).ok_or_else(unknown)?;
             let upload = match registry.uploads.open(&registry.store, &name, &id) {
                 Ok(upload) => upload,
-                Err(Refused::Unknown) => return Ok(unknown()),
-                Err(Refused::Busy) => {
+                Err(OpenError::Unknown) => return Ok(unknown()),
+                Err(OpenError::Busy) => {
                     return Ok(Code::UploadInvalid.about(json!("another request is writing to this upload")));
                 }
-                Err(Refused::Failed(error)) => return Err(error.into()),
+                Err(OpenError::Failed(error)) => return Err(error.into()),
             };
-            go_on(registry, head, payload, &name, &id, upload)
+            continue_upload(registry, head, payload, &name, &id, upload)
         }
         (_, [name @ .., "blobs", digest]) => {
             let name = named(name)?;
@@ -127,13 +127,13 @@ pub fn answer(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
             match method {
                 "GET" | "HEAD" => blob(registry, head, &name, &digest),
                 "DELETE" if registry.deletes => match registry.store.remove_blob(&name, &digest)? {
-                    true => Ok(Answer::new(202)),
+                    true => Ok(Response::new(202)),
                     false => Ok(Code::BlobUnknown.about(json!(digest.as_str()))),
                 },
                 _ => Ok(Code::Unsupported.about(Value::Null)),
             }
         }
-        _ => Ok(Answer::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec())),
+        _ => Ok(Response::new(404).with("Content-Type", "text/plain").bytes(b"404 page not found\n".to_vec())),
     }
 }
 
@@ -154,9 +154,9 @@ fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> 
     let size = match parameter(head, "n") {
         Some(text) => {
             let wrong = || Code::PageInvalid.about(json!({ "n": text }));
-            text.parse().ok().filter(|n| *n <= MOST_ON_A_PAGE).ok_or_else(wrong)?
+            text.parse().ok().filter(|n| *n <= MAX_PAGE_SIZE).ok_or_else(wrong)?
         }
-        None => PAGE,
+        None => DEFAULT_PAGE_SIZE,
     };
     let last = parameter(head, "last").unwrap_or_default();
     let mut rest = all.into_iter().filter(|name| last.is_empty() || follows(name, &last));
@@ -171,45 +171,45 @@ fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> 
     Ok((shown, next))
 }
 
-fn listed(list: &Value, next: Option<String>) -> Answer {
-    let answer = Answer::json(list);
+fn listed(list: &Value, next: Option<String>) -> Response {
+    let response = Response::json(list);
     match next {
-        Some(next) => answer.with("Link", next),
-        None => answer,
+        Some(next) => response.with("Link", next),
+        None => response,
     }
 }
 
-fn catalogue(registry: &Registry, head: &Head) -> Result<Answer> {
+fn catalogue(registry: &Registry, head: &Head) -> Result<Response> {
     let (names, next) = page(head, registry.store.repositories(), |name, last| by_parts(name, last).is_gt())?;
     Ok(listed(&json!({ "repositories": names }), next))
 }
 
-fn tags(registry: &Registry, head: &Head, name: &Name) -> Result<Answer> {
+fn tags(registry: &Registry, head: &Head, name: &Name) -> Result<Response> {
     let unknown = || Code::NameUnknown.about(json!({ "name": name.as_str() }));
     let tags = registry.store.tags(name)?.ok_or_else(unknown)?;
     let (tags, next) = page(head, tags, |tag, last| tag > last)?;
     Ok(listed(&json!({ "name": name.as_str(), "tags": tags }), next))
 }
 
-fn show_manifest(registry: &Registry, name: &Name, reference: &Reference) -> Result<Answer> {
+fn get_manifest(registry: &Registry, name: &Name, reference: &Reference) -> Result<Response> {
     let Some((digest, bytes)) = registry.store.manifest(name, reference)? else {
         return Ok(Code::ManifestUnknown.about(of(reference)));
     };
     let manifest = Manifest::parse(&bytes, None).map_err(io::Error::other)?;
-    let answer = Answer::new(200).with("Content-Type", manifest.kind).with("Etag", format!("\"{digest}\""));
-    Ok(answer.about(&digest).bytes(bytes))
+    let response = Response::new(200).with("Content-Type", manifest.kind).with("Etag", format!("\"{digest}\""));
+    Ok(response.about(&digest).bytes(bytes))
 }
 
-fn take_manifest(
+fn put_manifest(
     registry: &Registry,
     head: &Head,
     payload: &mut Payload<'_>,
     name: &Name,
     reference: &Reference,
-) -> Result<Answer> {
+) -> Result<Response> {
     let mut bytes = Vec::new();
     let read = payload.copy(|piece| {
-        if (bytes.len() + piece.len()) as u64 > manifest::LONGEST {
+        if (bytes.len() + piece.len()) as u64 > manifest::MAX_SIZE {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
         bytes.extend_from_slice(piece);
@@ -242,22 +242,22 @@ fn take_manifest(
         return Ok(Code::ManifestBlobUnknown.about(json!({ "digest": missing.as_str() })));
     }
     let digest = registry.store.put_manifest(name, tag, &bytes)?;
-    Ok(Answer::new(201).with("Location", format!("/v2/{name}/manifests/{digest}")).about(&digest))
+    Ok(Response::new(201).with("Location", format!("/v2/{name}/manifests/{digest}")).about(&digest))
 }
 
-fn blob(registry: &Registry, head: &Head, name: &Name, digest: &Digest) -> Result<Answer> {
+fn blob(registry: &Registry, head: &Head, name: &Name, digest: &Digest) -> Result<Response> {
     let unknown = || Code::BlobUnknown.about(json!(digest.as_str()));
     let (mut file, length) = registry.store.blob(name, digest)?.ok_or_else(unknown)?;
-    let answer = |status| {
-        let answer = Answer::new(status).with("Content-Type", "application/octet-stream").about(digest);
-        answer.with("Accept-Ranges", "bytes").with("Etag", format!("\"{digest}\""))
+    let response = |status| {
+        let response = Response::new(status).with("Content-Type", "application/octet-stream").about(digest);
+        response.with("Accept-Ranges", "bytes").with("Etag", format!("\"{digest}\""))
     };
     match head.header("range").and_then(|range| wanted(range, length)) {
-        None => Ok(answer(200).file(file, length)),
+        None => Ok(response(200).file(file, length)),
         Some(Ok((first, last))) => {
             file.seek(SeekFrom::Start(first))?;
-            let answer = answer(206).with("Content-Range", format!("bytes {first}-{last}/{length}"));
-            Ok(answer.file(file, last - first + 1))
+            let response = response(206).with("Content-Range", format!("bytes {first}-{last}/{length}"));
+            Ok(response.file(file, last - first + 1))
         }
         Some(Err(())) => Ok(Code::RangeInvalid.about(Value::Null).with("Content-Range", format!("bytes */{length}"))),
     }
@@ -279,7 +279,7 @@ fn wanted(range: &str, length: u64) -> Option<Result<(u64, u64), ()>> {
     Some(if first < length { Ok((first, last)) } else { Err(()) })
 }
 
-fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name) -> Result<Answer> {
+fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Name) -> Result<Response> {
     if let (Some(mount), Some(from)) = (parameter(head, "mount"), parameter(head, "from"))
         && let (Some(digest), Some(from)) = (Digest::new(&mount), Name::new(&from))
         && registry.store.mount(name, &digest, &from)?
@@ -298,27 +298,27 @@ fn begin(registry: &Registry, head: &Head, payload: &mut Payload<'_>, name: &Nam
     }
 }
 
-fn go_on(
+fn continue_upload(
     registry: &Registry,
     head: &Head,
     payload: &mut Payload<'_>,
     name: &Name,
     id: &UploadId,
     mut upload: Upload<'_>,
-) -> Result<Answer> {
+) -> Result<Response> {
     match head.method.as_str() {
         "GET" | "HEAD" => Ok(state(204, name, id, upload.length())),
         "DELETE" => {
             upload.remove();
-            Ok(Answer::new(204))
+            Ok(Response::new(204))
         }
         "PATCH" | "PUT" => {
             let range = head.header("content-range").map(|range| range.trim_start_matches("bytes "));
             let first = range.and_then(|range| range.split('-').next());
             if first.is_some_and(|first| first.parse() != Ok(upload.length())) {
-                let mut answer = state(416, name, id, upload.length());
-                answer.status = 416;
-                return Ok(answer);
+                let mut response = state(416, name, id, upload.length());
+                response.status = 416;
+                return Ok(response);
             }
             if head.method == "PUT" {
                 return finish(registry, head, payload, name, upload);
@@ -357,7 +357,7 @@ fn finish(
     payload: &mut Payload<'_>,
     name: &Name,
     mut upload: Upload<'_>,
-) -> Result<Answer> {
+) -> Result<Response> {
     let claimed = parameter(head, "digest");
     let Some(digest) = claimed.as_deref().and_then(Digest::new) else {
         return Ok(Code::DigestInvalid.about(json!({ "digest": claimed })));
@@ -369,11 +369,11 @@ fn finish(
     }
 }
 
-fn stored(name: &Name, digest: &Digest) -> Answer {
-    Answer::new(201).with("Location", format!("/v2/{name}/blobs/{digest}")).about(digest)
+fn stored(name: &Name, digest: &Digest) -> Response {
+    Response::new(201).with("Location", format!("/v2/{name}/blobs/{digest}")).about(digest)
 }
 
-fn state(status: u16, name: &Name, id: &UploadId, length: u64) -> Answer {
-    let answer = Answer::new(status).with("Location", format!("/v2/{name}/blobs/uploads/{id}"));
-    answer.with("Range", format!("0-{}", length.saturating_sub(1))).with("Docker-Upload-Uuid", id)
+fn state(status: u16, name: &Name, id: &UploadId, length: u64) -> Response {
+    let response = Response::new(status).with("Location", format!("/v2/{name}/blobs/uploads/{id}"));
+    response.with("Range", format!("0-{}", length.saturating_sub(1))).with("Docker-Upload-Uuid", id)
 }

@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_registry_is_never_more_open_than_was_asked_for() {
+    fn incomplete_security_settings_are_rejected() {
         let (realm, path) = (("REGISTRY_AUTH_HTPASSWD_REALM", "a \"lab\""), ("REGISTRY_AUTH_HTPASSWD_PATH", "/auth"));
         let users = read(&[realm, path]).unwrap().users;
         assert_eq!(users, Some(("a lab".to_owned(), PathBuf::from("/auth"))));

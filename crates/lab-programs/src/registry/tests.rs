@@ -111,7 +111,7 @@ fn manifest(config: &Digest, layer: &Digest) -> String {
 }
 
 #[test]
-fn what_was_pushed_is_handed_out_until_it_is_deleted() {
+fn a_pushed_manifest_is_served_until_it_is_deleted() {
     let lab = Lab::new();
     let digest = lab.push_image("team/shop", "1.0", "a layer");
     for reference in ["1.0", digest.as_str()] {
@@ -129,7 +129,7 @@ fn what_was_pushed_is_handed_out_until_it_is_deleted() {
 }
 
 #[test]
-fn a_blob_comes_in_pieces_and_goes_out_in_ranges() {
+fn blobs_support_chunked_uploads_and_range_requests() {
     let lab = Lab::new();
     let place = lab.begin("shop");
     let first = lab.ask("PATCH", &place, "Transfer-Encoding: chunked\r\n", b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n");
@@ -150,7 +150,7 @@ fn a_blob_comes_in_pieces_and_goes_out_in_ranges() {
 }
 
 #[test]
-fn an_upload_that_was_cut_off_goes_on_after_a_new_start() {
+fn an_interrupted_upload_resumes_after_a_restart() {
     let mut lab = Lab::new();
     let place = lab.begin("shop");
     {
@@ -170,7 +170,7 @@ fn an_upload_that_was_cut_off_goes_on_after_a_new_start() {
 }
 
 #[test]
-fn nothing_is_kept_that_is_not_what_it_claims() {
+fn invalid_content_is_not_stored() {
     let lab = Lab::new();
     let (right, wrong) = (Digest::of(b"right"), Digest::of(b"wrong"));
     let place = lab.begin("shop");
@@ -202,7 +202,7 @@ fn blobs_belong_to_repositories_and_can_be_mounted_into_others() {
 }
 
 #[test]
-fn lists_come_in_pages() {
+fn listings_are_paginated() {
     let lab = Lab::new();
     for name in ["a-b", "a/b", "a"] {
         for tag in ["1", "2", "3"] {
@@ -230,7 +230,7 @@ fn lists_come_in_pages() {
 }
 
 #[test]
-fn no_path_leads_out_of_the_folder() {
+fn path_traversal_is_rejected() {
     let lab = Lab::new();
     std::fs::write(lab.folder.path().join("secret"), "x").unwrap();
     for target in ["/v2/../../secret", "/v2/a/../../manifests/1", "/v2/a/manifests/..", "/v2/a/blobs/uploads/../../x"] {

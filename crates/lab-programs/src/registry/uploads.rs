@@ -14,9 +14,9 @@ use super::disk::Store;
 use super::names::{Digest, Name, UploadId};
 
 /// The maximum number of cached hash states. Other uploads are rehashed from their files.
-const MOST_REMEMBERED: usize = 1000;
+const MAX_CACHED: usize = 1000;
 /// Uploads that have been idle for this long are purged, as in Docker's registry.
-const ABANDONED: Duration = Duration::from_secs(7 * 24 * 3600);
+const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The hash state and length of the data received so far.
 type Progress = (Context, u64);
@@ -30,14 +30,14 @@ pub struct Uploads {
 
 /// Why an upload cannot be written to.
 #[derive(Debug)]
-pub enum Refused {
+pub enum OpenError {
     Unknown,
     /// Another request is writing to it.
     Busy,
     Failed(io::Error),
 }
 
-impl From<io::Error> for Refused {
+impl From<io::Error> for OpenError {
     fn from(error: io::Error) -> Self {
         if error.kind() == ErrorKind::NotFound { Self::Unknown } else { Self::Failed(error) }
     }
@@ -66,7 +66,7 @@ impl Uploads {
 
     /// Starts a new upload.
     pub fn begin(&self, store: &Store, name: &Name) -> io::Result<UploadId> {
-        let id = UploadId::draw()?;
+        let id = UploadId::generate()?;
         let folder = folder(store, name, &id);
         fs::create_dir_all(&folder)?;
         File::create(folder.join("data"))?;
@@ -74,16 +74,16 @@ impl Uploads {
     }
 
     /// Opens an upload for appending.
-    pub fn open(&self, store: &Store, name: &Name, id: &UploadId) -> Result<Upload<'_>, Refused> {
+    pub fn open(&self, store: &Store, name: &Name, id: &UploadId) -> Result<Upload<'_>, OpenError> {
         let folder = folder(store, name, id);
         let file = OpenOptions::new().read(true).write(true).open(folder.join("data"))?;
         let known = {
             let mut known = self.known();
-            if known.len() >= MOST_REMEMBERED {
+            if known.len() >= MAX_CACHED {
                 known.retain(|_, progress| progress.is_none());
             }
             match known.insert(id.clone(), None) {
-                Some(None) => return Err(Refused::Busy),
+                Some(None) => return Err(OpenError::Busy),
                 Some(progress) => progress,
                 None => None,
             }
@@ -107,7 +107,7 @@ impl Uploads {
             // The data file is missing if the registry was killed just after moving it into the blob store.
             let data = fs::metadata(folder.join("data")).or_else(|_| fs::metadata(folder));
             let touched = data.and_then(|data| data.modified());
-            touched.is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > ABANDONED))
+            touched.is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > MAX_IDLE_TIME))
         };
         store.visit(&mut |_, repository| {
             let uploads = fs::read_dir(repository.join("_uploads")).into_iter().flatten().flatten();
@@ -150,7 +150,7 @@ impl Upload<'_> {
         let right = Digest::from_hash(self.progress.0.clone()) == *digest;
         if right {
             self.file.sync_data()?;
-            store.take_blob(name, digest, &self.folder.join("data"))?;
+            store.commit_blob(name, digest, &self.folder.join("data"))?;
         }
         self.remove();
         Ok(right)

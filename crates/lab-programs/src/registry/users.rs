@@ -13,10 +13,10 @@ use base64::prelude::BASE64_STANDARD;
 use super::names::Digest;
 
 /// The maximum size of the htpasswd file, and the maximum length of a username or password, in bytes.
-const MOST: usize = 1 << 20;
-const LONGEST: usize = 1024;
+const MAX_FILE_SIZE: usize = 1 << 20;
+const MAX_CREDENTIAL_LENGTH: usize = 1024;
 /// A dummy hash, so that an unknown user takes as long to reject as a wrong password.
-const NOBODY: &str = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+const DUMMY_HASH: &str = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 /// The bcrypt cost factor, as in Apache's `htpasswd -B`.
 const COST: u32 = 5;
 
@@ -39,7 +39,7 @@ impl Users {
 
     fn read(&self) -> io::Result<String> {
         let text = fs::read_to_string(&self.path)?;
-        if text.len() > MOST {
+        if text.len() > MAX_FILE_SIZE {
             return Err(io::Error::other("the file is larger than 1 MiB"));
         }
         Ok(text)
@@ -56,7 +56,7 @@ impl Users {
         if known().contains(&entry) {
             return Ok(true);
         }
-        let right = bcrypt::verify(&password, hash.unwrap_or(NOBODY)).unwrap_or(false) && hash.is_some();
+        let right = bcrypt::verify(&password, hash.unwrap_or(DUMMY_HASH)).unwrap_or(false) && hash.is_some();
         if right {
             let mut known = known();
             // Clear the cache so that entries for old passwords don't accumulate.
@@ -74,7 +74,9 @@ fn credentials(authorization: &str) -> Option<(String, String)> {
     let (scheme, words) = authorization.split_once(' ')?;
     let words = BASE64_STANDARD.decode(words.trim()).ok()?;
     let (name, password) = std::str::from_utf8(&words).ok()?.split_once(':')?;
-    let fits = scheme.eq_ignore_ascii_case("basic") && name.len() <= LONGEST && password.len() <= LONGEST;
+    let fits = scheme.eq_ignore_ascii_case("basic")
+        && name.len() <= MAX_CREDENTIAL_LENGTH
+        && password.len() <= MAX_CREDENTIAL_LENGTH;
     fits.then(|| (name.to_owned(), password.to_owned()))
 }
 
@@ -97,8 +99,10 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    if name.is_empty() || name.contains([':', '\n']) || name.len() > LONGEST {
-        eprintln!("htpasswd: the username must be 1 to {LONGEST} bytes long and contain no colon or newline");
+    if name.is_empty() || name.contains([':', '\n']) || name.len() > MAX_CREDENTIAL_LENGTH {
+        eprintln!(
+            "htpasswd: the username must be 1 to {MAX_CREDENTIAL_LENGTH} bytes long and contain no colon or newline"
+        );
         return ExitCode::from(6);
     }
     match bcrypt::hash_with_result(password, COST) {
@@ -119,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn users_are_those_of_the_file_as_it_is_now() {
+    fn changes_to_the_htpasswd_file_apply_immediately() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("htpasswd");
         let basic = |words: &str| Some(format!("Basic {}", BASE64_STANDARD.encode(words)));
@@ -134,6 +138,9 @@ mod tests {
         fs::write(&path, line("other")).unwrap();
         assert!(!admits("alice:secret") && admits("alice:other"));
         assert!(Users::new("lab".into(), folder.path().join("none")).is_err());
-        assert!(bcrypt::verify("", NOBODY).is_ok(), "the dummy hash must be valid, or checking it would return early");
+        assert!(
+            bcrypt::verify("", DUMMY_HASH).is_ok(),
+            "the dummy hash must be valid, or checking it would return early"
+        );
     }
 }

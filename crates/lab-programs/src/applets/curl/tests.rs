@@ -9,19 +9,19 @@ use super::url::parse;
 use super::*;
 use crate::http::{Body, BodyError, copy, read_head, request};
 
-fn url(text: &str) -> Result<(String, u16, String), Failure> {
+fn url(text: &str) -> Result<(String, u16, String), CurlError> {
     parse(text).map(|url| (url.host, url.port, url.target))
 }
 
 #[test]
-fn urls_are_taken_apart() {
+fn urls_are_parsed() {
     let ok = |host: &str, port, target: &str| Ok((host.to_owned(), port, target.to_owned()));
     assert_eq!(url("web"), ok("web", 80, "/"));
     assert_eq!(url("http://web:8080/a/b?c=d#e"), ok("web", 8080, "/a/b?c=d"));
     assert_eq!(url("HTTP://web?x"), ok("web", 80, "/?x"));
     assert_eq!(url("[fd00::1]:81/"), ok("[fd00::1]", 81, "/"));
     assert_eq!(url("http://[fd00::1]"), ok("[fd00::1]", 80, "/"));
-    assert_eq!(url("https://web"), Err(Failure(1, "Protocol \"https\" not supported".into())));
+    assert_eq!(url("https://web"), Err(CurlError(1, "Protocol \"https\" not supported".into())));
     for bad in ["http://", "web:port", "web:70000", "a b", "http://web/\r\nX: y", "user@web"] {
         assert_eq!(url(bad).unwrap_err().0, 3, "{bad}");
     }
@@ -62,7 +62,7 @@ fn bodies_end_by_length_by_chunks_or_with_the_connection() {
 }
 
 #[test]
-fn bodies_that_end_too_early_are_told() {
+fn truncated_bodies_are_reported() {
     let get = |reply: &str| fetch(reply, "GET").1.unwrap_err();
     assert_eq!(get("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nok"), "Short(3)");
     assert_eq!(get("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nok"), "Short(3)");
@@ -71,7 +71,7 @@ fn bodies_that_end_too_early_are_told() {
 }
 
 #[test]
-fn replies_without_a_head_are_told() {
+fn invalid_response_heads_are_reported() {
     let kind = |reply: &str| read_head(&mut reply.as_bytes(), "GET").unwrap_err().kind();
     assert_eq!(kind(""), io::ErrorKind::UnexpectedEof);
     assert_eq!(kind("HTTP/1.1 200 OK\r\n"), io::ErrorKind::UnexpectedEof);
@@ -83,13 +83,14 @@ fn replies_without_a_head_are_told() {
 #[test]
 fn write_out_knows_its_variables() {
     let transfer = Transfer { code: 200, remote: Some("10.0.1.2:80".parse().unwrap()), size: 7 };
-    let text = written_out("%{http_code} 100%% %{remote_ip}:%{remote_port}\\t%{size_download}\\n%x%{nope}.", &transfer);
+    let text =
+        expand_write_out("%{http_code} 100%% %{remote_ip}:%{remote_port}\\t%{size_download}\\n%x%{nope}.", &transfer);
     assert_eq!(text, "200 100% 10.0.1.2:80\t7\n%x.");
-    assert_eq!(written_out("%{response_code}%{remote_ip}", &Transfer::default()), "000");
+    assert_eq!(expand_write_out("%{response_code}%{remote_ip}", &Transfer::default()), "000");
 }
 
 #[test]
-fn options_are_read_or_refused() {
+fn options_are_parsed_or_rejected() {
     let read = |line: &str| read(line.split(' ').map(str::to_owned).collect());
     let options = read("-fsSm 2 -o /dev/null -w %{http_code} --connect-timeout 0.5 web other").unwrap();
     assert!(options.fail && options.silent && options.show_error && !options.head);
@@ -129,25 +130,25 @@ fn transfers_end_with_curls_codes() {
     let fail = Options { fail: true, ..Options::default() };
     let (transfer, result) = to_null(&fail, &server("HTTP/1.1 503 x\r\n\r\nsorry"));
     assert_eq!(transfer.size, 0);
-    assert_eq!(result, Err(Failure(22, "The requested URL returned error: 503".into())));
+    assert_eq!(result, Err(CurlError(22, "The requested URL returned error: 503".into())));
     assert_eq!(to_null(&plain, &server("")).1.unwrap_err().0, 52);
     assert_eq!(to_null(&plain, &server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n")).1.unwrap_err().0, 18);
     let nowhere = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let message = format!("Failed to connect to 127.0.0.1 port {}: Connection refused", nowhere.port());
-    assert_eq!(to_null(&plain, &nowhere.to_string()).1, Err(Failure(7, message)));
+    assert_eq!(to_null(&plain, &nowhere.to_string()).1, Err(CurlError(7, message)));
 }
 
 #[test]
-fn a_transfer_ends_when_its_time_is_over() {
+fn a_transfer_times_out() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let options = Options { max_time: Some(Duration::from_millis(50)), ..Options::default() };
     let (_, result) = run(&options, &listener.local_addr().unwrap().to_string(), None);
-    assert_eq!(result, Err(Failure(28, "Operation timed out".into())));
+    assert_eq!(result, Err(CurlError(28, "Operation timed out".into())));
 }
 
 proptest! {
     #[test]
-    fn any_bytes_are_a_reply_or_not(bytes in proptest::collection::vec(any::<u8>(), 0..300), chunked in any::<bool>()) {
+    fn arbitrary_responses_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), chunked in any::<bool>()) {
         let _ = read_head(&mut bytes.as_slice(), "GET");
         let body = if chunked { Body::Chunks } else { Body::Close };
         let mut size = 0;
@@ -158,7 +159,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_url_or_not(text in ".{0,60}") {
+    fn arbitrary_urls_do_not_panic(text in ".{0,60}") {
         if let Ok(url) = parse(&text) {
             prop_assert!(!url.host.is_empty() && url.target.starts_with('/'));
             prop_assert!(!request("GET", &url, &[]).lines().next().unwrap().contains(['\r', '\n']));

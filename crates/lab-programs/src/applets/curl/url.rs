@@ -1,14 +1,14 @@
 //! The URL syntax that `curl` accepts.
 
-use super::Failure;
+use super::CurlError;
 use crate::http::{Url, host_and_port};
 
 /// Parses `[http://]host[:port][/path][?query]`.
-pub(super) fn parse(text: &str) -> Result<Url, Failure> {
-    let bad = |what: &str| Failure(3, format!("URL rejected: {what}"));
+pub(super) fn parse(text: &str) -> Result<Url, CurlError> {
+    let bad = |what: &str| CurlError(3, format!("URL rejected: {what}"));
     let rest = match text.split_once("://") {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
-        Some((scheme, _)) => return Err(Failure(1, format!("Protocol \"{scheme}\" not supported"))),
+        Some((scheme, _)) => return Err(CurlError(1, format!("Protocol \"{scheme}\" not supported"))),
         None => text,
     };
     if rest.bytes().any(|byte| byte <= b' ' || byte == 0x7f) {

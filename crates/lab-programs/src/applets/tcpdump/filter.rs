@@ -7,9 +7,9 @@ use std::net::IpAddr;
 use super::packet::{ESP, ICMP, Packet, TCP, UDP};
 
 /// The maximum nesting depth.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 /// The maximum number of tokens.
-const LONGEST: usize = 100;
+const MAX_TOKENS: usize = 100;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Filter {
@@ -41,22 +41,22 @@ impl Filter {
     /// Parses a filter. The error names the offending token.
     pub fn read(text: &str) -> Result<Self, String> {
         let spaced = text.replace('(', " ( ").replace(')', " ) ");
-        let mut words = Words { rest: spaced.split_whitespace().collect(), depth: 0 };
+        let mut words = Tokens { rest: spaced.split_whitespace().collect(), depth: 0 };
         words.rest.reverse();
         if words.rest.is_empty() {
             return Ok(Self::All);
         }
-        if words.rest.len() > LONGEST {
+        if words.rest.len() > MAX_TOKENS {
             return Err("the filter is too long".into());
         }
         let filter = words.filter()?;
         match words.rest.last() {
             None => Ok(filter),
-            Some(word) => Err(not_read(word)),
+            Some(word) => Err(syntax_error(word)),
         }
     }
 
-    pub fn takes(&self, packet: &Packet<'_>) -> bool {
+    pub fn matches(&self, packet: &Packet<'_>) -> bool {
         let ip = match packet {
             Packet::Ip(ip) => Some(ip),
             _ => None,
@@ -68,31 +68,31 @@ impl Filter {
             Self::Protocol(number) => ip.is_some_and(|ip| ip.protocol == *number),
             Self::Host(side, host) => ip.is_some_and(|ip| side.fits((ip.from, ip.to), host)),
             Self::Port(side, port) => ip.and_then(|ip| ip.ports()).is_some_and(|ports| side.fits(ports, port)),
-            Self::Not(other) => !other.takes(packet),
-            Self::And(one, other) => one.takes(packet) && other.takes(packet),
-            Self::Or(one, other) => one.takes(packet) || other.takes(packet),
+            Self::Not(other) => !other.matches(packet),
+            Self::And(one, other) => one.matches(packet) && other.matches(packet),
+            Self::Or(one, other) => one.matches(packet) || other.matches(packet),
         }
     }
 }
 
-fn not_read(word: &str) -> String {
+fn syntax_error(word: &str) -> String {
     format!("syntax error in filter at {word:?}")
 }
 
-struct Words<'a> {
+struct Tokens<'a> {
     /// The remaining tokens, in reverse order.
     rest: Vec<&'a str>,
     depth: usize,
 }
 
-impl<'a> Words<'a> {
+impl<'a> Tokens<'a> {
     fn next(&mut self) -> Result<&'a str, String> {
         self.rest.pop().ok_or_else(|| "unexpected end of filter".to_owned())
     }
 
     fn value<T: std::str::FromStr>(&mut self) -> Result<T, String> {
         let word = self.next()?;
-        word.parse().map_err(|_| not_read(word))
+        word.parse().map_err(|_| syntax_error(word))
     }
 
     fn filter(&mut self) -> Result<Filter, String> {
@@ -111,7 +111,7 @@ impl<'a> Words<'a> {
 
     fn part(&mut self) -> Result<Filter, String> {
         self.depth += 1;
-        if self.depth > DEEPEST {
+        if self.depth > MAX_DEPTH {
             return Err("the filter is nested too deeply".into());
         }
         let word = self.next()?;
@@ -121,7 +121,7 @@ impl<'a> Words<'a> {
                 let inner = self.filter()?;
                 match self.next()? {
                     ")" => inner,
-                    other => return Err(not_read(other)),
+                    other => return Err(syntax_error(other)),
                 }
             }
             "src" => self.end(Side::Source)?,
@@ -137,7 +137,7 @@ impl<'a> Words<'a> {
             "ip6" => Filter::Ip(6),
             "arp" => Filter::Arp,
             _ => {
-                let protocol = Filter::Protocol(by_name(word).ok_or_else(|| not_read(word))?);
+                let protocol = Filter::Protocol(by_name(word).ok_or_else(|| syntax_error(word))?);
                 // A protocol may be followed by a qualifier, as in `udp port 4789`.
                 match self.rest.last() {
                     Some(&("port" | "src" | "dst")) => Filter::And(Box::new(protocol), Box::new(self.part()?)),
@@ -166,7 +166,7 @@ impl<'a> Words<'a> {
 
     fn protocol(&mut self) -> Result<Filter, String> {
         let word = self.next()?;
-        word.parse().ok().or_else(|| by_name(word)).map(Filter::Protocol).ok_or_else(|| not_read(word))
+        word.parse().ok().or_else(|| by_name(word)).map(Filter::Protocol).ok_or_else(|| syntax_error(word))
     }
 }
 
@@ -187,16 +187,16 @@ mod tests {
     use super::super::packet::Ip;
     use super::*;
 
-    fn takes(filter: &str, protocol: u8, ports: [u8; 4]) -> bool {
+    fn matches(filter: &str, protocol: u8, ports: [u8; 4]) -> bool {
         let (from, to) = ([10, 77, 0, 12].into(), [10, 77, 0, 13].into());
-        Filter::read(filter).unwrap().takes(&Packet::Ip(Ip { from, to, protocol, payload: &ports }))
+        Filter::read(filter).unwrap().matches(&Packet::Ip(Ip { from, to, protocol, payload: &ports }))
     }
 
     #[test]
-    fn filters_choose_as_tcpdumps_do() {
+    fn filters_match_like_tcpdump() {
         // Port 4789 is 0x12b5.
-        let vxlan = |filter| takes(filter, UDP, [200, 0, 0x12, 0xb5]);
-        let esp = |filter| takes(filter, ESP, [0x12, 0xb5, 0, 0]);
+        let vxlan = |filter| matches(filter, UDP, [200, 0, 0x12, 0xb5]);
+        let esp = |filter| matches(filter, ESP, [0x12, 0xb5, 0, 0]);
         for filter in ["", "port 4789", "udp port 4789", "dst port 4789", "udp", "host 10.77.0.13", "src 10.77.0.12"] {
             assert!(vxlan(filter), "{filter}");
         }
@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_filter_is_refused_where_it_goes_wrong() {
+    fn invalid_filters_are_rejected_with_a_reason() {
         let refused = |text: &str| Filter::read(text).unwrap_err();
         assert_eq!(refused("port http"), "syntax error in filter at \"http\"");
         assert_eq!(refused("udp 4789"), "syntax error in filter at \"4789\"");

@@ -19,7 +19,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::{Argument, Arguments, reason};
-use crate::server::end_when_stopped;
+use crate::server::exit_on_stop_signal;
 use filter::Filter;
 use packet::Packet;
 
@@ -45,11 +45,11 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     };
     let captured = Arc::new(AtomicU64::new(0));
     let so_far = Arc::clone(&captured);
-    let sum_up = move |_| {
+    let print_summary = move |_| {
         eprint!("{}", summary(&so_far));
         0
     };
-    if let Err(error) = end_when_stopped(sum_up) {
+    if let Err(error) = exit_on_stop_signal(print_summary) {
         eprintln!("tcpdump: {error}");
         return ExitCode::FAILURE;
     }
@@ -147,10 +147,10 @@ fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Resul
         };
         let bytes = &buffer[..size];
         let packet = Packet::read(kind, bytes);
-        if !options.filter.takes(&packet) {
+        if !options.filter.matches(&packet) {
             continue;
         }
-        let mut line = format!("{} {}\n", clock(), show::words(&packet));
+        let mut line = format!("{} {}\n", clock(), show::describe(&packet));
         if options.text {
             line.push_str(&show::text(bytes));
             line.push('\n');
@@ -189,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_read_or_refused() {
+    fn options_are_parsed_or_rejected() {
         let read = |line: &str| read(line.split(' ').map(str::to_owned).collect());
         let options = read("-nAc3 -i lo port 4789").unwrap();
         assert_eq!((options.interface.as_str(), options.count, options.text), ("lo", Some(3), true));

@@ -49,7 +49,7 @@ impl<'a> Packet<'a> {
     /// Parses an Ethernet frame, such as the one inside a VXLAN packet.
     pub fn of_frame(frame: &'a [u8]) -> Option<Self> {
         let (head, rest) = frame.split_first_chunk::<14>()?;
-        Some(Self::read(number(head, 12)?, rest))
+        Some(Self::read(read_u16(head, 12)?, rest))
     }
 }
 
@@ -59,7 +59,7 @@ impl<'a> Ip<'a> {
             4 => {
                 let address = |at: usize| Some(IpAddr::V4(Ipv4Addr::from(*bytes.get(at..)?.first_chunk::<4>()?)));
                 let head = usize::from(bytes.first()? & 15) * 4;
-                let end = usize::from(number(bytes, 2)?).min(bytes.len());
+                let end = usize::from(read_u16(bytes, 2)?).min(bytes.len());
                 let payload = bytes.get(head..end)?;
                 Some(Self { from: address(12)?, to: address(16)?, protocol: *bytes.get(9)?, payload })
             }
@@ -74,16 +74,16 @@ impl<'a> Ip<'a> {
     /// Returns the source and destination ports of a TCP or UDP packet.
     pub fn ports(&self) -> Option<(u16, u16)> {
         let has = matches!(self.protocol, TCP | UDP);
-        has.then(|| Some((number(self.payload, 0)?, number(self.payload, 2)?)))?
+        has.then(|| Some((read_u16(self.payload, 0)?, read_u16(self.payload, 2)?)))?
     }
 }
 
 /// Reads a big-endian `u16` at offset `at`.
-pub fn number(bytes: &[u8], at: usize) -> Option<u16> {
+pub fn read_u16(bytes: &[u8], at: usize) -> Option<u16> {
     Some(u16::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }
 
 /// Reads a big-endian `u32` at offset `at`.
-pub fn long(bytes: &[u8], at: usize) -> Option<u32> {
+pub fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(*bytes.get(at..)?.first_chunk()?))
 }

@@ -2,17 +2,17 @@
 
 use std::net::Ipv4Addr;
 
-use super::packet::{ESP, ICMP, ICMP6, Ip, Packet, TCP, UDP, long, number};
+use super::packet::{ESP, ICMP, ICMP6, Ip, Packet, TCP, UDP, read_u16, read_u32};
 
 /// The UDP port of VXLAN.
 const VXLAN: u16 = 4789;
 /// The ports on which tcpdump decodes HTTP.
 const HTTP: [u16; 2] = [80, 8080];
 /// The maximum depth of encapsulation to decode.
-const DEEPEST: usize = 4;
+const MAX_DEPTH: usize = 4;
 
 /// Formats a packet, with one more line for each encapsulated packet.
-pub fn words(packet: &Packet<'_>) -> String {
+pub fn describe(packet: &Packet<'_>) -> String {
     wrapped(packet, 0)
 }
 
@@ -20,7 +20,7 @@ fn wrapped(packet: &Packet<'_>, depth: usize) -> String {
     match packet {
         Packet::Ip(ip) => {
             let family = if ip.from.is_ipv4() { "IP" } else { "IP6" };
-            let (from, to, what) = (ip.from, ip.to, carried(ip, depth).unwrap_or_else(|| "[|ip]".into()));
+            let (from, to, what) = (ip.from, ip.to, describe_payload(ip, depth).unwrap_or_else(|| "[|ip]".into()));
             match ip.ports() {
                 Some((source, destination)) => format!("{family} {from}.{source} > {to}.{destination}: {what}"),
                 None => format!("{family} {from} > {to}: {what}"),
@@ -31,7 +31,7 @@ fn wrapped(packet: &Packet<'_>, depth: usize) -> String {
     }
 }
 
-fn carried(ip: &Ip<'_>, depth: usize) -> Option<String> {
+fn describe_payload(ip: &Ip<'_>, depth: usize) -> Option<String> {
     let length = ip.payload.len();
     Some(match ip.protocol {
         UDP => {
@@ -45,13 +45,15 @@ fn carried(ip: &Ip<'_>, depth: usize) -> Option<String> {
         ICMP => match ip.payload.first()? {
             kind @ (0 | 8) => {
                 let what = if *kind == 8 { "request" } else { "reply" };
-                let (id, sequence) = (number(ip.payload, 4)?, number(ip.payload, 6)?);
+                let (id, sequence) = (read_u16(ip.payload, 4)?, read_u16(ip.payload, 6)?);
                 format!("ICMP echo {what}, id {id}, seq {sequence}, length {length}")
             }
             kind => format!("ICMP type-#{kind}, length {length}"),
         },
         ICMP6 => format!("ICMP6, length {length}"),
-        ESP => format!("ESP(spi=0x{:08x},seq=0x{:x}), length {length}", long(ip.payload, 0)?, long(ip.payload, 4)?),
+        ESP => {
+            format!("ESP(spi=0x{:08x},seq=0x{:x}), length {length}", read_u32(ip.payload, 0)?, read_u32(ip.payload, 4)?)
+        }
         other => format!("ip-proto-{other} {length}"),
     })
 }
@@ -59,9 +61,9 @@ fn carried(ip: &Ip<'_>, depth: usize) -> Option<String> {
 fn vxlan(data: &[u8], depth: usize) -> Option<String> {
     let (head, frame) = data.split_first_chunk::<8>()?;
     let sign = if head[0] & 8 == 0 { "." } else { "I" };
-    let (flags, vni) = (head[0], long(head, 4)? >> 8);
+    let (flags, vni) = (head[0], read_u32(head, 4)? >> 8);
     let inner = match Packet::of_frame(frame) {
-        Some(packet) if depth < DEEPEST => wrapped(&packet, depth + 1),
+        Some(packet) if depth < MAX_DEPTH => wrapped(&packet, depth + 1),
         _ => "[|ether]".to_owned(),
     };
     Some(format!("VXLAN, flags [{sign}] (0x{flags:02x}), vni {vni}\n{inner}"))
@@ -74,7 +76,7 @@ fn tcp(ip: &Ip<'_>) -> Option<String> {
     let named = [(1, 'F'), (2, 'S'), (4, 'R'), (8, 'P'), (16, '.'), (32, 'U'), (64, 'E'), (128, 'W')];
     let letters: String = named.iter().filter(|(bit, _)| flags & bit != 0).map(|(_, letter)| letter).collect();
     let letters = if letters.is_empty() { "none" } else { &letters };
-    let (first, length) = (long(segment, 4)?, data.len());
+    let (first, length) = (read_u32(segment, 4)?, data.len());
     let mut line = format!("Flags [{letters}]");
     if length > 0 {
         line.push_str(&format!(", seq {first}:{}", first.wrapping_add(length as u32)));
@@ -82,9 +84,9 @@ fn tcp(ip: &Ip<'_>) -> Option<String> {
         line.push_str(&format!(", seq {first}"));
     }
     if flags & 16 != 0 {
-        line.push_str(&format!(", ack {}", long(segment, 8)?));
+        line.push_str(&format!(", ack {}", read_u32(segment, 8)?));
     }
-    line.push_str(&format!(", win {}", number(segment, 14)?));
+    line.push_str(&format!(", win {}", read_u16(segment, 14)?));
     let options = options(segment.get(20..head)?);
     if !options.is_empty() {
         line.push_str(&format!(", options [{}]", options.join(",")));
@@ -93,11 +95,12 @@ fn tcp(ip: &Ip<'_>) -> Option<String> {
     let (from, to) = ip.ports()?;
     if length > 0 && (HTTP.contains(&from) || HTTP.contains(&to)) {
         line.push_str(": HTTP");
-        let said = data.split(|byte| *byte == b'\r' || *byte == b'\n').next().map(String::from_utf8_lossy);
-        let begins =
-            |said: &String| ["GET ", "POST ", "HEAD ", "PUT ", "HTTP/"].iter().any(|one| said.starts_with(one));
-        if let Some(said) = said.map(|said| said.into_owned()).filter(begins) {
-            line.push_str(&format!(": {}", said.escape_default()));
+        let line_text = data.split(|byte| *byte == b'\r' || *byte == b'\n').next().map(String::from_utf8_lossy);
+        let begins = |line_text: &String| {
+            ["GET ", "POST ", "HEAD ", "PUT ", "HTTP/"].iter().any(|one| line_text.starts_with(one))
+        };
+        if let Some(line_text) = line_text.map(|line_text| line_text.into_owned()).filter(begins) {
+            line.push_str(&format!(": {}", line_text.escape_default()));
         }
     }
     Some(line)
@@ -105,26 +108,25 @@ fn tcp(ip: &Ip<'_>) -> Option<String> {
 
 fn options(mut rest: &[u8]) -> Vec<String> {
     let mut found = Vec::new();
-    while let Some((&kind, behind)) = rest.split_first() {
+    while let Some((&kind, tail)) = rest.split_first() {
         if kind < 2 {
             found.push(if kind == 0 { "eol" } else { "nop" }.to_owned());
             if kind == 0 {
                 break;
             }
-            rest = behind;
+            rest = tail;
             continue;
         }
-        let Some((value, next)) = behind
-            .split_first()
-            .and_then(|(length, behind)| behind.split_at_checked(usize::from(*length).checked_sub(2)?))
+        let Some((value, next)) =
+            tail.split_first().and_then(|(length, tail)| tail.split_at_checked(usize::from(*length).checked_sub(2)?))
         else {
             break;
         };
         found.push(match (kind, value.len()) {
-            (2, 2) => format!("mss {}", number(value, 0).unwrap_or(0)),
+            (2, 2) => format!("mss {}", read_u16(value, 0).unwrap_or(0)),
             (3, 1) => format!("wscale {}", value[0]),
             (4, 0) => "sackOK".to_owned(),
-            (8, 8) => format!("TS val {} ecr {}", long(value, 0).unwrap_or(0), long(value, 4).unwrap_or(0)),
+            (8, 8) => format!("TS val {} ecr {}", read_u32(value, 0).unwrap_or(0), read_u32(value, 4).unwrap_or(0)),
             _ => format!("unknown-{kind}"),
         });
         rest = next;
@@ -135,7 +137,7 @@ fn options(mut rest: &[u8]) -> Vec<String> {
 fn arp(message: &[u8]) -> Option<String> {
     let ip = |at: usize| Some(Ipv4Addr::from(*message.get(at..)?.first_chunk::<4>()?));
     let length = message.len();
-    Some(match number(message, 6)? {
+    Some(match read_u16(message, 6)? {
         1 => format!("ARP, Request who-has {} tell {}, length {length}", ip(24)?, ip(14)?),
         2 => {
             let mac: Vec<String> = message.get(8..14)?.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -169,31 +171,31 @@ mod tests {
         [&head[..], payload].concat()
     }
 
-    fn said(packet: &[u8]) -> String {
-        words(&Packet::read(0x0800, packet))
+    fn line_text(packet: &[u8]) -> String {
+        describe(&Packet::read(0x0800, packet))
     }
 
     /// The expected output matches that of tcpdump 4.99.3 for the same packets.
     #[test]
-    fn packets_are_told_as_tcpdump_tells_them() {
+    fn packets_are_formatted_like_tcpdump() {
         let udp = ip(UDP, &[&[0x9c, 0x40, 0x1f, 0x40, 0, 17, 0, 0][..], b"card 4711"].concat());
-        assert_eq!(said(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
+        assert_eq!(line_text(&udp), "IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9");
         let frame = [&[0; 12][..], &[8, 0], &udp].concat();
         let vxlan = [&[0xe1, 0xf5, 0x12, 0xb5, 0, 0, 0, 0][..], &[8, 0, 0, 0, 0, 0x10, 1, 0], &frame].concat();
         assert_eq!(
-            said(&ip(UDP, &vxlan)),
+            line_text(&ip(UDP, &vxlan)),
             "IP 10.0.1.3.57845 > 10.0.1.4.4789: VXLAN, flags [I] (0x08), vni 4097\n\
              IP 10.0.1.3.40000 > 10.0.1.4.8000: UDP, length 9"
         );
         let esp = ip(ESP, &[&[0x8a, 0x1b, 0x2c, 0x3d, 0, 0, 0, 1][..], &[7; 80]].concat());
-        assert_eq!(said(&esp), "IP 10.0.1.3 > 10.0.1.4: ESP(spi=0x8a1b2c3d,seq=0x1), length 88");
+        assert_eq!(line_text(&esp), "IP 10.0.1.3 > 10.0.1.4: ESP(spi=0x8a1b2c3d,seq=0x1), length 88");
         let echo = ip(ICMP, &[&[8, 0, 0, 0, 0, 7, 0, 1][..], &[0; 56]].concat());
-        assert_eq!(said(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
+        assert_eq!(line_text(&echo), "IP 10.0.1.3 > 10.0.1.4: ICMP echo request, id 7, seq 1, length 64");
         let options = [1, 1, 8, 10, 0, 0, 0, 1, 0, 0, 0, 2];
         let head = [0xa9, 0x30, 0, 80, 0, 0, 3, 0xe9, 0, 0, 7, 0xd1, 0x80, 0x18, 1, 0xf6, 0, 0, 0, 0];
         let tcp = ip(TCP, &[&head[..], &options, b"GET /?card=4711 HTTP/1.1\r\nHost: bank\r\n\r\n"].concat());
         assert_eq!(
-            said(&tcp),
+            line_text(&tcp),
             "IP 10.0.1.3.43312 > 10.0.1.4.80: Flags [P.], seq 1001:1041, ack 2001, win 502, \
              options [nop,nop,TS val 1 ecr 2], length 40: HTTP: GET /?card=4711 HTTP/1.1"
         );
@@ -201,10 +203,10 @@ mod tests {
     }
 
     #[test]
-    fn packets_that_lie_are_told_as_far_as_they_go() {
+    fn malformed_packets_are_formatted_as_far_as_possible() {
         let whole = ip(TCP, &[0xff; 40]);
         for end in 0..whole.len() {
-            said(&whole[..end]);
+            line_text(&whole[..end]);
         }
         // Build a deeply nested VXLAN packet.
         let mut packet = ip(UDP, &[0; 8]);
@@ -212,6 +214,6 @@ mod tests {
             let frame = [&[0; 12][..], &[8, 0], &packet].concat();
             packet = ip(UDP, &[&[0, 0, 0x12, 0xb5, 0, 0, 0, 0, 8, 0, 0, 0, 0, 0, 1, 0][..], &frame].concat());
         }
-        assert!(said(&packet).ends_with("[|ether]"));
+        assert!(line_text(&packet).ends_with("[|ether]"));
     }
 }

@@ -10,7 +10,7 @@ use crate::monitor::samples::{Sample, Store};
 /// How long a series' last sample stays valid, in milliseconds. This is Prometheus's default lookback delta.
 const LOOK_BACK: i64 = 5 * 60 * 1000;
 /// The maximum number of series in a result. Nobody would read more.
-const MOST: usize = 10_000;
+const MAX_RESULT_SERIES: usize = 10_000;
 
 /// The result of a query.
 #[derive(Debug, Clone, PartialEq)]
@@ -37,8 +37,8 @@ pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, String> {
         }
         Expr::Binary(binary) => return operate(binary, store, at),
     };
-    if vector.len() > MOST {
-        return Err(format!("the result has more than {MOST} series"));
+    if vector.len() > MAX_RESULT_SERIES {
+        return Err(format!("the result has more than {MAX_RESULT_SERIES} series"));
     }
     Ok(Value::Vector(vector))
 }

@@ -8,7 +8,7 @@ mod tests;
 
 use std::time::Duration;
 
-use super::config::Whole;
+use super::config::AnchoredRegex;
 use super::labels::Labels;
 use super::samples::Store;
 
@@ -55,7 +55,7 @@ struct Matcher {
 #[derive(Debug, Clone)]
 enum Want {
     Text(String),
-    Pattern(Whole),
+    Pattern(AnchoredRegex),
 }
 
 impl Matcher {

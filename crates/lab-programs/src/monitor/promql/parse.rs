@@ -1,12 +1,12 @@
 //! Parses PromQL into an [`Expr`].
 
 use super::{Binary, Expr, Matcher, Selector, Want};
-use crate::monitor::config::{Whole, span};
+use crate::monitor::config::{AnchoredRegex, span};
 use crate::monitor::labels::NAME;
 
 /// The maximum length of a query in bytes, and its maximum nesting depth.
-const LONGEST: usize = 4096;
-const DEEPEST: usize = 40;
+const MAX_QUERY_LENGTH: usize = 4096;
+const MAX_DEPTH: usize = 40;
 
 /// The supported functions and their numbers of arguments.
 const FUNCTIONS: [(&str, usize); 16] = [
@@ -35,8 +35,8 @@ const OPERATORS: [&[&str]; 6] =
     [&["or"], &["and", "unless"], &["==", "!=", "<=", ">=", "<", ">"], &["+", "-"], &["*", "/", "%"], &["^"]];
 
 pub fn query(text: &str) -> Result<Expr, String> {
-    if text.len() > LONGEST {
-        return Err(format!("parse error: the query is longer than {LONGEST} bytes"));
+    if text.len() > MAX_QUERY_LENGTH {
+        return Err(format!("parse error: the query is longer than {MAX_QUERY_LENGTH} bytes"));
     }
     let mut parser = Parser { text, at: 0, depth: 0 };
     parser.space();
@@ -131,7 +131,7 @@ impl<'t> Parser<'t> {
 
     fn unary(&mut self) -> Result<Expr, String> {
         self.depth += 1;
-        if self.depth > DEEPEST {
+        if self.depth > MAX_DEPTH {
             return Err("parse error: the query is nested too deeply".to_owned());
         }
         let expr = if self.take("-") {
@@ -281,7 +281,7 @@ impl<'t> Parser<'t> {
         let (_, pattern, not) = found.ok_or_else(|| self.unexpected("one of = != =~ !~"))?;
         let text = self.text()?;
         let want = match pattern {
-            true => Want::Pattern(Whole::try_from(text).map_err(|error| format!("parse error: {error}"))?),
+            true => Want::Pattern(AnchoredRegex::try_from(text).map_err(|error| format!("parse error: {error}"))?),
             false => Want::Text(text),
         };
         Ok(Matcher { label, want, not })

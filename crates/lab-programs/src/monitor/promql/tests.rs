@@ -44,7 +44,7 @@ fn ask(query: &str) -> String {
 }
 
 #[test]
-fn selectors_find_what_matches_whole_values() {
+fn selectors_match_whole_label_values() {
     assert_eq!(ask("up"), r#"up{node="a"} 1; up{node="b"} 0"#);
     assert_eq!(ask(r#"up{node!="a"}"#), r#"up{node="b"} 0"#);
     assert_eq!(ask(r#"{__name__=~"u.", node=~"a|c"}"#), r#"up{node="a"} 1"#);
@@ -53,7 +53,7 @@ fn selectors_find_what_matches_whole_values() {
 }
 
 #[test]
-fn rates_reach_to_the_ends_of_their_range_and_survive_a_restart() {
+fn rates_are_extrapolated_and_handle_counter_resets() {
     assert_eq!(ask("rate(requests[45s])"), r#"{code="200", node="a"} 1; {code="200", node="b"} 1.5"#);
     assert_eq!(ask(r#"increase(requests{node="a"}[55s])"#), r#"{code="200", node="a"} 55"#);
     assert_eq!(ask("rate(requests[5s])"), "");
@@ -69,7 +69,7 @@ fn aggregations_group_by_labels() {
 }
 
 #[test]
-fn comparisons_keep_what_holds() {
+fn comparisons_filter_series() {
     assert_eq!(ask("up == 0"), r#"up{node="b"} 0"#);
     assert_eq!(ask("up == bool 0"), r#"{node="a"} 0; {node="b"} 1"#);
     assert_eq!(ask("requests > 100 and on (node) up == 1"), r#"requests{code="200", node="a"} 160"#);
@@ -79,7 +79,7 @@ fn comparisons_keep_what_holds() {
 }
 
 #[test]
-fn arithmetic_binds_as_in_school() {
+fn arithmetic_has_the_usual_precedence() {
     assert_eq!(ask("1 + 2 * 3 ^ 2 ^ 0 - -2"), "9");
     assert_eq!(ask("-2 ^ 2"), "-4");
     assert_eq!(ask("requests / ignoring (code) up"), r#"{node="a"} 160; {node="b"} inf"#);
@@ -95,7 +95,7 @@ fn a_quantile_lies_within_its_bucket() {
 }
 
 #[test]
-fn what_cannot_be_read_is_told_with_its_place() {
+fn parse_errors_report_their_position() {
     assert_eq!(ask("sum("), "error: 1:5: parse error: expected a metric, a number or a function, found the end");
     assert!(ask("up offset 5m").contains("offset is not supported by the lab's monitor"));
     assert!(ask("rate(up)").contains("expected type range vector"));
@@ -108,7 +108,7 @@ fn what_cannot_be_read_is_told_with_its_place() {
 
 proptest! {
     #[test]
-    fn no_query_is_fatal(text in "(sum|rate|up|by|on|[a-z(){}\\[\\]=~!\"'`<>+*/^%,.0-9 \\\\-]){0,24}") {
+    fn arbitrary_queries_do_not_panic(text in "(sum|rate|up|by|on|[a-z(){}\\[\\]=~!\"'`<>+*/^%,.0-9 \\\\-]){0,24}") {
         if let Ok(query) = Query::parse(&text) {
             let _ = query.at(&store(), 60_000);
         }

@@ -107,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_service_keeps_whatever_is_not_changed() {
+    fn a_change_preserves_the_rest_of_the_spec() {
         let current =
             json!({ "Spec": { "Name": "shop", "Mode": { "Replicated": { "Replicas": 1 } }, "Labels": { "a": "b" } } });
-        let wish = json!({ "do": "scale", "service": "s/../x", "version": 7, "replicas": 3 });
-        let request = serde_json::from_value::<Change>(wish).unwrap().request(&current).unwrap();
+        let api_request = json!({ "do": "scale", "service": "s/../x", "version": 7, "replicas": 3 });
+        let request = serde_json::from_value::<Change>(api_request).unwrap().request(&current).unwrap();
         assert_eq!(request.target, "/services/sx/update?version=7");
         assert_eq!(request.body["Mode"]["Replicated"]["Replicas"], 3);
         assert_eq!(request.body["Labels"], current["Spec"]["Labels"]);
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn only_known_wishes_are_read() {
+    fn unknown_changes_are_rejected() {
         assert!(serde_json::from_value::<Change>(json!({ "do": "exec", "service": "s" })).is_err());
         assert!(serde_json::from_value::<Change>(json!({ "do": "remove", "service": "s", "force": 1 })).is_err());
     }

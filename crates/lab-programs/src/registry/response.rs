@@ -10,7 +10,7 @@ use crate::server::reason;
 
 /// An HTTP response.
 #[derive(Debug)]
-pub struct Answer {
+pub struct Response {
     pub status: u16,
     headers: Vec<(&'static str, String)>,
     body: Body,
@@ -25,7 +25,7 @@ enum Body {
     File(File, u64),
 }
 
-impl Answer {
+impl Response {
     /// Creates a response without a body.
     pub fn new(status: u16) -> Self {
         Self { status, headers: Vec::new(), body: Body::Length(0) }
@@ -128,10 +128,11 @@ impl Code {
     }
 
     /// Builds the error response with the given `detail`.
-    pub fn about(self, detail: Value) -> Answer {
+    pub fn about(self, detail: Value) -> Response {
         let (status, code, message) = self.words();
-        let mut answer = Answer::json(&json!({ "errors": [{ "code": code, "message": message, "detail": detail }] }));
-        answer.status = status;
-        answer
+        let mut response =
+            Response::json(&json!({ "errors": [{ "code": code, "message": message, "detail": detail }] }));
+        response.status = status;
+        response
     }
 }
