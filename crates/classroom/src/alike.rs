@@ -27,17 +27,17 @@ pub struct Alike {
 }
 
 /// The minimum number of sheets needed to estimate rarity.
-const SHEETS: usize = 5;
+const MIN_SHEETS: usize = 5;
 /// The shared weight, in bits, that a pair needs on top of log2 of the number of pairs.
-const BITS: u32 = 18;
+const MIN_EXTRA_BITS: u32 = 18;
 /// The minimum percentage of the shorter sheet that must be shared.
-const PERCENT: u32 = 33;
+const MIN_PERCENT: u32 = 33;
 
 /// A line or word of a submission: whether it's a whole line, its exercise id (`""` for attached files), and its text.
-type Trait<'a> = (bool, &'a str, String);
+type Feature<'a> = (bool, &'a str, String);
 
 /// One student's features.
-struct Own<'a> {
+struct StudentFeatures<'a> {
     student: &'a str,
     /// The sorted indexes of the features that have a nonzero weight and also appear in other sheets.
     shared: Vec<usize>,
@@ -52,45 +52,45 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
     for submission in submissions.iter().filter(|submission| submission.sheet.is_some()) {
         last.insert(&submission.student.id, submission);
     }
-    if last.len() < SHEETS {
+    if last.len() < MIN_SHEETS {
         return Vec::new();
     }
     let known = known(edition);
-    let traits = last.into_iter().map(|(id, submission)| {
-        let own = traits(assignment, submission).into_iter().filter(|one| !known.contains(&one.2));
+    let features = last.into_iter().map(|(id, submission)| {
+        let own = features(assignment, submission).into_iter().filter(|one| !known.contains(&one.2));
         (id, own.collect::<BTreeSet<_>>())
     });
-    let traits: Vec<(&str, BTreeSet<Trait<'_>>)> = traits.collect();
-    let all = weigh(&traits);
-    let own: Vec<Own<'_>> = traits
+    let features: Vec<(&str, BTreeSet<Feature<'_>>)> = features.collect();
+    let all = weigh(&features);
+    let own: Vec<StudentFeatures<'_>> = features
         .iter()
-        .map(|(student, traits)| {
-            let known = |one: &Trait<'_>| all.binary_search_by(|(other, _, _)| (*other).cmp(one)).ok();
-            let indexes: Vec<usize> = traits.iter().filter_map(known).collect();
+        .map(|(student, features)| {
+            let known = |one: &Feature<'_>| all.binary_search_by(|(other, _, _)| (*other).cmp(one)).ok();
+            let indexes: Vec<usize> = features.iter().filter_map(known).collect();
             let get = |at: &usize| all.get(*at).copied();
             let weight = indexes.iter().filter_map(get).filter(|(one, _, _)| one.0).map(|(_, weight, _)| weight).sum();
             let shared =
                 indexes.into_iter().filter(|at| get(at).is_some_and(|(_, weight, having)| weight > 0 && having > 1));
-            Own { student, shared: shared.collect(), weight }
+            StudentFeatures { student, shared: shared.collect(), weight }
         })
         .collect();
     let pairs = (own.len() * (own.len() - 1) / 2) as u64;
-    let enough = BITS * 4 + quarter_bits(pairs, 1);
+    let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pairs, 1);
     let mut found = Vec::new();
     for (at, first) in own.iter().enumerate() {
         for second in own.iter().skip(at + 1) {
             let shared = common(&first.shared, &second.shared).filter_map(|at| all.get(at));
-            let shared: Vec<&(&Trait<'_>, u32, u64)> = shared.collect();
-            if shared.iter().map(|(_, weight, _)| weight).sum::<u32>() < enough {
+            let shared: Vec<&(&Feature<'_>, u32, u64)> = shared.collect();
+            if shared.iter().map(|(_, weight, _)| weight).sum::<u32>() < threshold {
                 continue;
             }
             let (mut lines, words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|(one, _, _)| one.0);
             // Don't count a word again if it's part of a shared line.
-            let told: BTreeSet<&str> = lines.iter().flat_map(|(line, _, _)| line.2.split(' ')).collect();
-            let words = words.into_iter().filter(|(word, _, _)| !told.contains(word.2.as_str()));
+            let in_shared_lines: BTreeSet<&str> = lines.iter().flat_map(|(line, _, _)| line.2.split(' ')).collect();
+            let words = words.into_iter().filter(|(word, _, _)| !in_shared_lines.contains(word.2.as_str()));
             let sum = lines.iter().copied().chain(words).map(|(_, weight, _)| weight).sum::<u32>();
             let percent = (sum * 100 / first.weight.min(second.weight).max(1)).min(100);
-            if sum >= enough && percent >= PERCENT {
+            if sum >= threshold && percent >= MIN_PERCENT {
                 lines.sort_by_key(|(_, weight, _)| core::cmp::Reverse(*weight));
                 let lines = lines.into_iter().take(5).map(|(line, _, _)| cut(&line.2, 200)).collect();
                 let students = [first.student.to_owned(), second.student.to_owned()];
@@ -103,8 +103,8 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
 }
 
 /// Returns all features in order, each with its weight in quarter bits and the number of sheets that contain it.
-fn weigh<'t, 'a>(sheets: &'t [(&str, BTreeSet<Trait<'a>>)]) -> Vec<(&'t Trait<'a>, u32, u64)> {
-    let mut having: BTreeMap<&Trait<'_>, u64> = BTreeMap::new();
+fn weigh<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec<(&'t Feature<'a>, u32, u64)> {
+    let mut having: BTreeMap<&Feature<'_>, u64> = BTreeMap::new();
     let mut answering: BTreeMap<&str, u64> = BTreeMap::new();
     for (_, own) in sheets {
         own.iter().for_each(|one| *having.entry(one).or_default() += 1);
@@ -137,7 +137,7 @@ fn quarter_bits(of: u64, having: u64) -> u32 {
 }
 
 /// Returns the lines and words of a submission, with its variant's values replaced by their placeholders.
-fn traits<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Trait<'a>> {
+fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feature<'a>> {
     let values = assignment.values(&submission.student.id);
     // Short values such as `3` also occur by coincidence.
     let names: Vec<(String, &String)> =
@@ -148,15 +148,15 @@ fn traits<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Trait<
     let answers =
         answers.flat_map(|(id, commands)| commands.iter().map(move |command| (id.as_str(), command.line.as_str())));
     let files = submission.files.iter().filter_map(|(_, content)| Some(("", core::str::from_utf8(content).ok()?)));
-    let mut traits = Vec::new();
+    let mut features = Vec::new();
     for (part, text) in answers.chain(files) {
         for line in plain(text).lines() {
             let words = words(line);
-            traits.push((true, part, words.join(" ")));
-            traits.extend(words.into_iter().map(|word| (false, part, word.to_owned())));
+            features.push((true, part, words.join(" ")));
+            features.extend(words.into_iter().map(|word| (false, part, word.to_owned())));
         }
     }
-    traits
+    features
 }
 
 /// Returns the lines and words of the assignment's own tasks, solutions, hints and demos.

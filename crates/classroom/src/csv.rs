@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cell_that_is_never_closed_is_told_with_its_line() {
+    fn an_unclosed_quote_is_reported_with_its_line() {
         let (_, found) = read("x.csv", "id,name\n1,\"Ada\n2,Bob\n");
         assert_eq!((found.len(), found.first().map(|d| d.line)), (1, Some(2)));
     }

@@ -131,7 +131,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     #[test]
-    fn a_due_moment_is_meant_in_its_zone() {
+    fn a_deadline_is_interpreted_in_its_time_zone() {
         let due = Due::read("2026-10-05 23:59", Some("Europe/Berlin")).unwrap();
         assert_eq!(due.at.to_string(), "2026-10-05T21:59:00Z");
         assert_eq!(due.shown(), "Monday, 5 October 2026, 23:59 (Europe/Berlin)");
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn lateness_costs_by_each_begun_day_up_to_a_bound() {
+    fn the_late_penalty_grows_per_started_day_up_to_a_cap() {
         let due = Due::read("2026-10-05T12:00", Some("UTC")).unwrap();
         let rule = LateRule { grace: HOUR, each: 24 * HOUR, costs: 10, most: 25, closes: Some(100 * HOUR) };
         let percent = |hours| rule.judge(&due, after(&due, hours)).map(|late| (late.percent, late.closed));

@@ -29,10 +29,10 @@ impl Files {
     ///
     /// `within` names the archive or folder in diagnostics.
     pub fn add(&mut self, within: &str, path: &str, content: Vec<u8>) -> Result<(), Diagnostic> {
-        let say = |found: String, expected: &str| Err(Diagnostic::new(within, 1, found, expected));
+        let reject = |found: String, expected: &str| Err(Diagnostic::new(within, 1, found, expected));
         let shown = shown(path);
         let Some(parts) = parts(path) else {
-            return say(
+            return reject(
                 format!("the path `{shown}` is empty or points outside the folder"),
                 "files inside the folder only",
             );
@@ -40,21 +40,21 @@ impl Files {
         if parts.iter().any(|part| JUNK.contains(part) || part.starts_with("._")) {
             return Ok(());
         }
-        if parts.iter().any(|part| part.chars().any(odd)) {
-            return say(
+        if parts.iter().any(|part| part.chars().any(is_invisible)) {
+            return reject(
                 format!("the name `{shown}` contains invisible characters"),
                 "letters, digits, `-`, `_` and `.`",
             );
         }
         let path = parts.join("/");
         if path.len() > limits::PATH_BYTES || parts.len() > limits::DEPTH {
-            return say(
+            return reject(
                 format!("the path `{shown}` is too long or too deep"),
                 "a shorter path with fewer nested folders",
             );
         }
         if content.len() > limits::FILE_BYTES {
-            return say(
+            return reject(
                 format!("`{shown}` is larger than {} MiB", limits::FILE_BYTES >> 20),
                 "only the files written for the exercises, without images or binaries",
             );
@@ -62,7 +62,7 @@ impl Files {
         let before = self.all.get(&path).map_or(0, Vec::len);
         if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
             let most = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
-            return say(format!("`{shown}` exceeds the limit on file count or total size"), &most);
+            return reject(format!("`{shown}` exceeds the limit on file count or total size"), &most);
         }
         self.bytes = self.bytes - before + content.len();
         self.all.insert(path, content);
@@ -138,14 +138,14 @@ fn parts(path: &str) -> Option<Vec<&str>> {
 }
 
 /// Returns whether `c` is a control, bidirectional or zero-width character, which could disguise a name.
-fn odd(c: char) -> bool {
+fn is_invisible(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{200b}'..='\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{feff}' | '\u{fffd}')
 }
 
 /// Sanitizes an untrusted path for use in messages.
 pub(crate) fn shown(path: &str) -> String {
-    let seen: String = path.chars().map(|c| if odd(c) || c == '`' { '?' } else { c }).collect();
+    let seen: String = path.chars().map(|c| if is_invisible(c) || c == '`' { '?' } else { c }).collect();
     crate::text::cut(&seen, 100)
 }
 
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_below_a_folder_has_paths_of_its_own() {
+    fn below_returns_relative_paths() {
         let mut files = Files::new();
         files.text("a/b.md", "1");
         files.text("ab/c.md", "2");

@@ -164,7 +164,7 @@ impl Assignment {
             })
             .collect();
         let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
-        notes.extend(commands.filter_map(|ran| remedy(&submission.sheet_path, ran)));
+        notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
         let late = self.lateness(submission.submitted);
         let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
         // A skipped exercise isn't the student's fault either, so it's treated like an infrastructure error.
@@ -179,23 +179,23 @@ impl Assignment {
             exercises,
             notes,
             fits,
-            ..self.without(edition, submission.student.clone(), Standing::Graded, Some(submission))
+            ..self.empty_grade(edition, submission.student.clone(), Standing::Graded, Some(submission))
         }
     }
 
     /// Returns the grade of a student who submitted nothing.
     pub fn missing(&self, edition: &Edition, student: &Student) -> Grade {
-        self.without(edition, student.clone(), Standing::Missing, None)
+        self.empty_grade(edition, student.clone(), Standing::Missing, None)
     }
 
     /// Returns the grade of a student whose submissions were all unreadable or too late.
     pub fn refused(&self, edition: &Edition, submission: &Submission) -> Grade {
         let standing = if submission.sheet.is_some() { Standing::Missing } else { Standing::Unreadable };
         let late = self.lateness(submission.submitted);
-        Grade { late, ..self.without(edition, submission.student.clone(), standing, Some(submission)) }
+        Grade { late, ..self.empty_grade(edition, submission.student.clone(), standing, Some(submission)) }
     }
 
-    fn without(&self, edition: &Edition, student: Student, standing: Standing, from: Option<&Submission>) -> Grade {
+    fn empty_grade(&self, edition: &Edition, student: Student, standing: Standing, from: Option<&Submission>) -> Grade {
         Grade {
             student,
             standing,
@@ -234,7 +234,7 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
         None => Some("the answer was not replayed".to_owned()),
         Some(replay) => replay.trouble.clone(),
     };
-    let (mut held, mut all, mut said, mut skipped) = (0u64, 0u64, false, None);
+    let (mut passed, mut all, mut has_real_pass, mut skipped) = (0u64, 0u64, false, None);
     for weighed in &exercise.checks {
         let report = replay.and_then(|replay| replay.checks.iter().find(|report| report.id == weighed.check.id));
         let Some(report) = report else {
@@ -244,9 +244,9 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
         let weight = u64::from(weighed.weight);
         match report.status {
             Status::Pass => {
-                held += weight;
+                passed += weight;
                 all += weight;
-                said |= weighed.check.always.is_none() && weight > 0;
+                has_real_pass |= weighed.check.always.is_none() && weight > 0;
             }
             Status::Fail => all += weight,
             Status::Error => drop(trouble.get_or_insert_with(|| report.seen.clone())),
@@ -267,12 +267,12 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
     grade.status = match (&trouble, all) {
         (Some(_), _) => Status::Error,
         (None, 0) => Status::Skip,
-        (None, _) if said && held == all => Status::Pass,
+        (None, _) if has_real_pass && passed == all => Status::Pass,
         (None, _) => Status::Fail,
     };
     grade.points = match grade.status {
         Status::Error | Status::Skip => None,
-        _ if said => Some(exercise.points.share(held, all).less_percent(cost)),
+        _ if has_real_pass => Some(exercise.points.share(passed, all).less_percent(cost)),
         _ => Some(Points::NONE),
     };
     grade.trouble = trouble.or(skipped.filter(|_| grade.status == Status::Skip));
@@ -280,7 +280,7 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
 }
 
 /// Returns advice for a command that had to be stopped.
-fn remedy(name: &str, ran: &Ran) -> Option<Diagnostic> {
+fn advice_for(name: &str, ran: &Ran) -> Option<Diagnostic> {
     let command = cut(ran.command.lines().next().unwrap_or_default(), 80);
     let has = |words: &[&str]| ran.command.split_whitespace().any(|word| words.contains(&word));
     let (found, expected) = match &ran.end {

@@ -190,7 +190,7 @@ impl Roster {
         }
         let words = words(name);
         let mut best: Option<(&Student, usize)> = None;
-        let mut twice = false;
+        let mut ambiguous = false;
         for student in &self.students {
             let (first, last) = (&student.first_name, &student.last_name);
             // Canvas writes `lovelaceada`, Moodle `Ada Lovelace`, and others `Lovelace, Ada`.
@@ -206,18 +206,19 @@ impl Roster {
             ];
             // Ignore short numeric keys, because file names also contain participant numbers, submission numbers and
             // dates.
-            let sound = |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
-            let keys = keys.iter().filter(sound).map(|key| self::words(key));
+            let is_distinctive =
+                |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
+            let keys = keys.iter().filter(is_distinctive).map(|key| self::words(key));
             let length = keys.filter(|key| key.len() > 2 && words.contains(key.as_str())).map(|key| key.len()).max();
             match (length, best) {
-                (Some(length), Some((_, most))) if length == most => twice = true,
-                (Some(length), most) if most.is_none_or(|(_, most)| length > most) => {
-                    (best, twice) = (Some((student, length)), false);
+                (Some(length), Some((_, best_length))) if length == best_length => ambiguous = true,
+                (Some(length), best_length) if best_length.is_none_or(|(_, best_length)| length > best_length) => {
+                    (best, ambiguous) = (Some((student, length)), false);
                 }
                 _ => {}
             }
         }
-        best.filter(|_| !twice).map(|(student, _)| student)
+        best.filter(|_| !ambiguous).map(|(student, _)| student)
     }
 }
 
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_with_a_row_is_told_and_the_others_stay() {
+    fn invalid_rows_are_reported_and_skipped() {
         let (roster, found) = Roster::read("roster.csv", b"id,name\na,Ada\n,Bob\nA,Eve\nc,Cy\n");
         assert_eq!(ids(&roster), ["a", "c"]);
         let lines: Vec<_> = found.iter().map(|d| (d.line, d.found.as_str())).collect();
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn names_of_files_tell_whose_they_are() {
+    fn file_names_are_matched_to_students() {
         let (roster, _) = Roster::read("roster.csv", MOODLE.as_bytes());
         let whose = |name| roster.named_in(name).map(|student| student.id.as_str());
         assert_eq!(whose("Ada Lovelace_4711_assignsubmission_file_"), Some("al1"));
@@ -277,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn names_for_files_are_sound_and_differ() {
+    fn student_file_names_are_safe_and_unique() {
         let name = |id: &str| Student::unknown(id).file_name();
         assert_eq!(name("ada-1"), "ada-1");
         assert!(name("../../etc").starts_with("______etc-"));

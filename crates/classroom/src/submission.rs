@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use lab::Diagnostic;
 
-use crate::archive::{is_archive, no_file, unpack};
+use crate::archive::{is_archive, not_regular_file, unpack};
 use crate::assignment::sheet::{self, Sheet};
 use crate::assignment::{Assignment, Edition, Keep};
 use crate::{Files, Roster, Student, digest, limits, text};
 
 /// One unprocessed entry in the submissions folder: a folder, an archive or a single sheet.
 #[derive(Debug, Clone)]
-pub struct Parcel {
+pub struct RawSubmission {
     /// The entry's name, which course management systems derive from the student's.
     pub name: String,
     /// The submission time, if known. A copied file's modification time isn't reliable.
@@ -21,6 +21,10 @@ pub struct Parcel {
     /// The entry's content.
     pub content: Content,
 }
+
+/// The former name of [`RawSubmission`].
+#[deprecated(since = "0.2.0", note = "renamed to `RawSubmission`")]
+pub type Parcel = RawSubmission;
 
 /// The content of a [`RawSubmission`]. Callers don't need to read more than [`limits::FILES_BYTES`] of any file.
 #[derive(Debug, Clone)]
@@ -75,11 +79,13 @@ pub fn collect(
     assignment: &Assignment,
     edition: &Edition,
     roster: &Roster,
-    parcels: impl IntoIterator<Item = Parcel>,
+    uploads: impl IntoIterator<Item = RawSubmission>,
 ) -> Vec<Submission> {
-    let print = assignment.fingerprint();
-    let mut all: Vec<(Submission, bool)> =
-        parcels.into_iter().map(|parcel| look_into(assignment, edition, roster, &print, parcel)).collect();
+    let assignment_digest = assignment.fingerprint();
+    let mut all: Vec<(Submission, bool)> = uploads
+        .into_iter()
+        .map(|upload| parse_submission(assignment, edition, roster, &assignment_digest, upload))
+        .collect();
     let ranks: BTreeMap<&str, usize> = roster.students.iter().enumerate().map(|(at, s)| (s.id.as_str(), at)).collect();
     let rank = |student: &Student| ranks.get(student.id.as_str()).copied().unwrap_or(usize::MAX);
     all.sort_by_cached_key(|(one, _)| (rank(&one.student), one.student.id.clone(), one.submitted, one.name.clone()));
@@ -98,24 +104,24 @@ pub fn collect(
                 submission.notes.push(Diagnostic::new(&submission.name, 1, what, "a unique id for each student"));
             }
         }
-        number(assignment, own.iter_mut().map(|(one, _)| one));
+        number_attempts(assignment, own.iter_mut().map(|(one, _)| one));
         start = end;
     }
     all.into_iter().map(|(submission, _)| submission).collect()
 }
 
 /// Numbers one student's submissions and marks the ones to grade.
-fn number<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submission>) {
+fn number_attempts<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submission>) {
     let mut readable: Vec<&mut Submission> = own.filter(|one| one.sheet.is_some()).collect();
     for (at, submission) in readable.iter_mut().enumerate() {
         submission.attempt = u32::try_from(at + 1).unwrap_or(u32::MAX);
         let late = assignment.lateness(submission.submitted);
-        let most = assignment.attempts.unwrap_or(u32::MAX);
-        submission.counts = submission.attempt <= most && !late.as_ref().is_some_and(|late| late.closed);
+        let max_attempts = assignment.attempts.unwrap_or(u32::MAX);
+        submission.counts = submission.attempt <= max_attempts && !late.as_ref().is_some_and(|late| late.closed);
         let what = match late {
             _ if submission.counts => continue,
             Some(late) if late.closed => format!("submitted {} late, after submissions had closed", late.shown()),
-            _ => format!("this is submission {}, but the limit is {most}", submission.attempt),
+            _ => format!("this is submission {}, but the limit is {max_attempts}", submission.attempt),
         };
         submission.notes.push(Diagnostic::new(
             &submission.name,
@@ -133,18 +139,18 @@ fn number<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submiss
 }
 
 /// Unpacks and parses one submission. The flag is true if only the sheet identifies the student.
-fn look_into(
+fn parse_submission(
     assignment: &Assignment,
     edition: &Edition,
     roster: &Roster,
-    print: &str,
-    parcel: Parcel,
+    assignment_digest: &str,
+    upload: RawSubmission,
 ) -> (Submission, bool) {
-    let Parcel { name, submitted, content } = parcel;
+    let RawSubmission { name, submitted, content } = upload;
     let (files, mut notes) = open(&name, content);
     let mut sheet = None;
     let mut sheet_path = name.clone();
-    let mut beside = Files::new();
+    let mut attachments = Files::new();
     match find_sheet(&files) {
         None => {
             let expected = format!("`{}` with the answers, either on its own or in a folder or .zip", sheet::FILE);
@@ -159,10 +165,11 @@ fn look_into(
                     let (read, found) = Sheet::read(&sheet_path, &text, assignment, edition);
                     notes.extend(found);
                     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-                    beside = files.below(folder);
+                    attachments = files.below(folder);
                     let own = path.rsplit('/').next().unwrap_or_default();
                     // Files from the handout aren't part of the answers.
-                    beside.keep(|path| path != own && path != "assignment.toml" && !path.starts_with("exercises/"));
+                    attachments
+                        .keep(|path| path != own && path != "assignment.toml" && !path.starts_with("exercises/"));
                     sheet = Some(read);
                 }
                 Err(error) => notes.push(error),
@@ -193,11 +200,11 @@ fn look_into(
     // A sheet for another assignment answers different questions.
     let other = |sheet: &Sheet| sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);
     let sheet = sheet.filter(|sheet| !other(sheet));
-    let mut parts: Vec<&[u8]> = vec![print.as_bytes(), student.id.as_bytes()];
+    let mut parts: Vec<&[u8]> = vec![assignment_digest.as_bytes(), student.id.as_bytes()];
     parts.extend(files.iter().flat_map(|(path, content)| [path.as_bytes(), content]));
     let fingerprint = digest::hex(&parts);
     let claimed_only = named.is_none() && claimed.is_some();
-    let (attempt, counts, files) = (0, false, beside);
+    let (attempt, counts, files) = (0, false, attachments);
     (
         Submission { name, student, submitted, attempt, counts, sheet_path, sheet, files, notes, fingerprint },
         claimed_only,
@@ -222,8 +229,8 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
                         }
                     }
                     Entry::File(bytes) => notes.extend(files.add(name, &path, bytes).err()),
-                    Entry::Link => notes.push(no_file(name, &path, "a link")),
-                    Entry::NoFile => notes.push(no_file(name, &path, "not a readable file")),
+                    Entry::Link => notes.push(not_regular_file(name, &path, "a link")),
+                    Entry::NoFile => notes.push(not_regular_file(name, &path, "not a readable file")),
                 }
             }
             (files, notes)

@@ -53,9 +53,9 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> String {
     char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).map(|c| c.unwrap_or(char::REPLACEMENT_CHARACTER)).collect()
 }
 
-/// Truncates `text` to `most` characters, adding an ellipsis if it was longer.
-pub(crate) fn cut(text: &str, most: usize) -> String {
-    match text.char_indices().nth(most) {
+/// Truncates `text` to `max` characters, adding an ellipsis if it was longer.
+pub(crate) fn cut(text: &str, max: usize) -> String {
+    match text.char_indices().nth(max) {
         Some((at, _)) => format!("{}…", text.get(..at).unwrap_or_default()),
         None => text.to_owned(),
     }
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_refused_with_its_line() {
+    fn binary_input_is_rejected_with_its_line() {
         let error = decode("sheet.md", b"a\nb\x00\x01\x02").unwrap_err();
         assert_eq!((error.line, error.found.as_str()), (2, "not a text file: it contains control characters"));
         assert!(decode("sheet.md", &vec![b'a'; limits::TEXT_BYTES + 1]).is_err());

@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_student_s_variant_is_always_the_same_and_others_differ() {
+    fn variants_are_deterministic_and_differ_between_students() {
         let of = |student: &str| draw(&choices(), b"secret", "a1", student);
         assert_eq!(of("ada"), of("Ada"));
         assert_ne!(of("ada"), draw(&choices(), b"another", "a1", "ada"));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_neighbour_s_sheet_is_known_and_a_mistake_is_not_taken_for_one() {
+    fn a_copied_variant_is_detected_but_a_mistake_is_not() {
         let of = |student: &str| draw(&choices(), b"secret", "a1", student);
         let sheet =
             |values: &Values| format!("docker service create --name {} -p {}:80 web", values["shop"], values["port"]);

@@ -3,7 +3,7 @@
 
 mod class;
 
-use class::made_up::{parcel, sheet};
+use class::made_up::{sheet, upload};
 use classroom::alike::alike;
 use classroom::submission::{Submission, collect};
 use classroom::{Roster, assignment::Assignment};
@@ -22,7 +22,7 @@ const MAILER: &[&str] = &[
     "docker service create -d --name mailer --replicas=8 --constraint node.hostname!=manager1 swarmlab/tools:1.0 sleep infinity",
 ];
 /// Typical commands that students run while working.
-const LOOKS: &[&str] = &[
+const EXTRA_COMMANDS: &[&str] = &[
     "docker service ls",
     "docker service ps mailer",
     "docker service ps once",
@@ -46,46 +46,46 @@ const LOOKS: &[&str] = &[
 ];
 
 /// A small Lehmer generator, which makes every run deterministic.
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn of(&mut self, all: &[&'static str]) -> &'static str {
         self.0 = self.0 * 48_271 % 0x7fff_ffff;
         all[self.0 as usize % all.len()]
     }
 }
 
-fn answers(chance: &mut Chance, looks: usize) -> [String; 2] {
+fn answers(rng: &mut Rng, extras: usize) -> [String; 2] {
     [ONCE, MAILER].map(|ways| {
-        let mut lines: Vec<&str> = (0..looks).map(|_| chance.of(LOOKS)).collect();
-        lines.push(chance.of(ways));
+        let mut lines: Vec<&str> = (0..extras).map(|_| rng.of(EXTRA_COMMANDS)).collect();
+        lines.push(rng.of(ways));
         lines.join(" && ")
     })
 }
 
 fn collected(assignment: &Assignment, sheets: &[(String, [String; 2])]) -> Vec<Submission> {
     let any = assignment.edition_of("").unwrap();
-    let parcels = sheets.iter().map(|(id, [once, mailer])| {
-        parcel(
+    let uploads = sheets.iter().map(|(id, [once, mailer])| {
+        upload(
             &format!("{id}.md"),
             "2026-10-05T20:00:00Z",
             sheet(&any, id, &[("restart-never", once), ("mailer", mailer)]),
         )
     });
-    collect(assignment, &any, &Roster::default(), parcels)
+    collect(assignment, &any, &Roster::default(), uploads)
 }
 
 #[test]
-fn a_class_that_does_the_exercises_is_left_in_peace() {
+fn honest_work_is_not_flagged() {
     let assignment = class::assignment();
     let any = assignment.edition_of("").unwrap();
-    for (seed, size, looks) in
+    for (seed, size, extras) in
         [(1, 40, 0), (2, 40, 2), (3, 40, 6), (4, 120, 0), (5, 120, 4), (6, 6, 0), (7, 6, 3), (8, 5, 8)]
     {
-        let mut chance = Chance(seed);
-        let sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut chance, looks))).collect();
+        let mut rng = Rng(seed);
+        let sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut rng, extras))).collect();
         let found = alike(&assignment, &any, &collected(&assignment, &sheets));
-        assert!(found.is_empty(), "{size} sheets with {looks} extra commands: {found:#?}");
+        assert!(found.is_empty(), "{size} sheets with {extras} extra commands: {found:#?}");
     }
 }
 
@@ -94,8 +94,8 @@ fn a_copy_is_found_even_where_it_was_changed_a_little() {
     let assignment = class::assignment();
     let any = assignment.edition_of("").unwrap();
     for size in [20, 120] {
-        let mut chance = Chance(9);
-        let mut sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut chance, 3))).collect();
+        let mut rng = Rng(9);
+        let mut sheets: Vec<_> = (0..size).map(|n| (format!("s{n}"), answers(&mut rng, 3))).collect();
         let own = "docker service create --name onec swarmlab/tools:1.0 echo done && docker service rm onec && \
                    docker service create --name once --restart-max-attempts 0 swarmlab/tools:1.0 echo done && \
                    echo why does it start again && docker service update --restart-condition nothing once && \

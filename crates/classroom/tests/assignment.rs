@@ -10,7 +10,7 @@ use classroom::sheet::{self, Sheet, Typed};
 use lab::StepKind;
 
 #[test]
-fn an_assignment_is_read_whole() {
+fn the_sample_assignment_parses() {
     let assignment = class::assignment();
     assert_eq!(assignment.exercises().collect::<Vec<_>>(), ["restart-never", "mailer", "open"]);
     assert_eq!(assignment.due.as_ref().unwrap().shown(), "Monday, 5 October 2026, 23:59 (Europe/Berlin)");
@@ -25,7 +25,7 @@ fn an_assignment_is_read_whole() {
 }
 
 #[test]
-fn every_mistake_is_told_with_file_and_line() {
+fn every_error_is_reported_with_file_and_line() {
     let cases: &[(&str, &str, &str)] = &[
         ("id = \"week-3\"", "id = \"Week 3\"", "assignment.toml:2: `id = \"Week 3\"`"),
         ("keep", "kep", ""),
@@ -54,11 +54,11 @@ fn every_mistake_is_told_with_file_and_line() {
         ("format_version = 1", "format_version = ", "assignment.toml:1: invalid TOML"),
     ];
     for (from, to, expected) in cases {
-        let said = match Assignment::read(&class::folder(from, to), &class::book()) {
+        let message = match Assignment::read(&class::folder(from, to), &class::book()) {
             Ok(_) => String::new(),
             Err(found) => found.iter().map(|diagnostic| format!("{diagnostic}\n")).collect(),
         };
-        assert!(said.contains(expected), "{from} -> {to}: expected {expected:?} in:\n{said}");
+        assert!(message.contains(expected), "{from} -> {to}: expected {expected:?} in:\n{message}");
     }
 }
 
@@ -94,7 +94,7 @@ fn a_handout_holds_no_hidden_check_no_solution_and_no_secret() {
 }
 
 #[test]
-fn what_is_handed_out_is_an_assignment_again() {
+fn a_handout_parses_as_an_assignment() {
     let assignment = class::assignment();
     let edition = assignment.edition_of("ada").unwrap();
     let (files, _) = assignment.handout(&edition, Some("ada"));
@@ -119,22 +119,22 @@ fn what_is_handed_out_is_an_assignment_again() {
 }
 
 #[test]
-fn a_solution_in_a_teacher_s_text_is_found_before_it_is_handed_out() {
+fn a_solution_leaked_in_the_task_text_is_reported() {
     let folder = class::folder(
         "Open the shop:",
         "Open the shop by `docker service create --name @shop@ --replicas @count@ --network @shop@-net --publish @port@:80 swarmlab/web:1.0`:",
     );
     let assignment = Assignment::read(&folder, &class::book()).unwrap();
     let (_, found) = assignment.handout(&assignment.edition_of("ada").unwrap(), None);
-    let said: Vec<String> = found.iter().map(ToString::to_string).collect();
+    let message: Vec<String> = found.iter().map(ToString::to_string).collect();
     assert!(
-        said.iter().any(|line| line.starts_with("exercises/teahouse/chapter.md:15: the solution of `open`")),
-        "{said:?}"
+        message.iter().any(|line| line.starts_with("exercises/teahouse/chapter.md:15: the solution of `open`")),
+        "{message:?}"
     );
 }
 
 #[test]
-fn a_new_assignment_can_be_read_at_once() {
+fn a_new_assignment_is_valid_without_edits() {
     let book = class::book();
     let chapters: Vec<_> = book.iter().collect();
     let new = New {
@@ -152,7 +152,7 @@ fn a_new_assignment_can_be_read_at_once() {
 }
 
 #[test]
-fn an_exercise_of_the_book_becomes_an_own_one_with_placeholders() {
+fn a_copied_book_exercise_can_use_placeholders() {
     let book = class::book();
     let mut folder = class::folder("chapter-3/workers-only", "post/workers-only");
     for (path, content) in copy(&book[0], "workers-only", "post").unwrap().iter() {
@@ -176,7 +176,7 @@ fn an_exercise_of_the_book_becomes_an_own_one_with_placeholders() {
 }
 
 #[test]
-fn what_was_typed_is_read_back_from_the_sheet() {
+fn typed_commands_round_trip_through_the_sheet() {
     let (assignment, edition) = (class::assignment(), class::edition("ada"));
     let typed = |node: &str, line: &str| Typed { node: node.into(), line: line.into() };
     let answers = BTreeMap::from([(
@@ -195,12 +195,12 @@ fn what_was_typed_is_read_back_from_the_sheet() {
 }
 
 #[test]
-fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
+fn sheet_problems_are_reported_with_their_line() {
     let (assignment, edition) = (class::assignment(), class::edition("ada"));
     let read = |text: &str| {
         let (sheet, found) = Sheet::read("sheet.md", text, &assignment, &edition);
-        let said: Vec<String> = found.iter().map(|d| format!("{}: {}", d.line, d.found)).collect();
-        (sheet, said)
+        let message: Vec<String> = found.iter().map(|d| format!("{}: {}", d.line, d.found)).collect();
+        (sheet, message)
     };
     assert_eq!(read("# Hello\n").1, ["1: the sheet contains no answers"]);
     assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this block has no exercise id"]);
@@ -212,11 +212,11 @@ fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
         ["1: this sheet is from another edition, `old`, so its tasks may differ"]
     );
-    let (sheet, said) = read(
+    let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
     );
     assert_eq!(
-        said,
+        message,
         [
             "1: no exercise `opne` in this assignment",
             "5: the command contains `“`, probably from a word processor, which the shell doesn't understand",
@@ -225,13 +225,13 @@ fn what_is_wrong_with_a_sheet_is_told_with_its_line() {
     );
     assert_eq!(sheet.answers["open"].iter().map(|c| c.line.as_str()).collect::<Vec<_>>(), ["b “x”", "c"]);
     for lost in ["```console\nmanager1$ b\n```\n", "\n$ b\n"] {
-        let (_, said) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
-        assert_eq!(said, ["5: this command is outside the exercise blocks, so it is not run"]);
+        let (_, message) = read(&format!("```console {{step=open}}\nmanager1$ a\n```\n{lost}"));
+        assert_eq!(message, ["5: this command is outside the exercise blocks, so it is not run"]);
     }
 }
 
 #[test]
-fn a_forgotten_fence_costs_nobody_the_next_answer() {
+fn a_missing_fence_does_not_swallow_the_next_answer() {
     let (assignment, edition) = (class::assignment(), class::edition("ada"));
     let text =
         "```console {step=mailer}\nmanager1$ a\n\n## 3. Open the shop\n\ntext\n\n```console {step=open}\nmanager1$ b\n";

@@ -3,10 +3,10 @@
 
 mod class;
 
-use class::made_up::{grade, parcel, sheet, submissions};
+use class::made_up::{grade, sheet, submissions, upload};
 use classroom::Files;
 use classroom::grade::Standing;
-use classroom::submission::{Content, Entry, Parcel};
+use classroom::submission::{Content, Entry, RawSubmission};
 use lab::Status;
 
 const IN_TIME: &str = "2026-10-05T20:00:00Z";
@@ -19,7 +19,7 @@ fn ada(answers: &[(&str, &str)]) -> String {
 #[test]
 fn points_follow_the_weights_of_the_checks_that_hold() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
     let points = |checks: &[&str]| {
         let grade = grade(&assignment, &one, checks);
         (grade.points.map(|points| points.to_string()), grade.standing)
@@ -36,10 +36,10 @@ fn points_follow_the_weights_of_the_checks_that_hold() {
 }
 
 #[test]
-fn what_held_before_earns_nothing_by_itself() {
+fn always_checks_earn_nothing_on_their_own() {
     let folder = class::folder("riddle = true", "riddle = true\nalways = \"a test\"");
     let assignment = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
     let points = |open: &str| grade(&assignment, &one, &["f", "fff", open]).points.unwrap().to_string();
     assert_eq!((points("fpf"), points("ppf"), points("ppp")), ("0".into(), "3.33".into(), "5".into()));
 }
@@ -49,7 +49,7 @@ fn lateness_and_hints_cost_their_percentage() {
     let assignment = class::assignment();
     let text = ada(ALL).replace("- Student: `ada`\n", "- Student: `ada`\n- Hints: `open` 2\n");
     let points = |submitted: &str| {
-        let one = submissions(&assignment, vec![parcel("ada.md", submitted, text.clone())]).remove(0);
+        let one = submissions(&assignment, vec![upload("ada.md", submitted, text.clone())]).remove(0);
         let grade = grade(&assignment, &one, &["p", "ppp", "ppp"]);
         (one.counts, grade.points.unwrap().to_string(), grade.late.map(|late| late.shown()))
     };
@@ -62,7 +62,7 @@ fn lateness_and_hints_cost_their_percentage() {
 #[test]
 fn an_exercise_without_an_answer_needs_no_replay() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(&[("mailer", "b")]))]).remove(0);
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("mailer", "b")]))]).remove(0);
     let edition = class::edition("ada");
     let replays = [class::made_up::replay(&edition.exercises[1], &one, "ppp")];
     let grade = assignment.grade(&edition, &assignment.variants(&class::roster()), &one, &replays);
@@ -72,11 +72,11 @@ fn an_exercise_without_an_answer_needs_no_replay() {
 }
 
 #[test]
-fn attempts_are_numbered_by_their_time_and_those_too_many_are_left_out() {
+fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
     let assignment = class::assignment();
-    let parcels =
-        (1..=5).rev().map(|hour| parcel(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
-    let all = submissions(&assignment, parcels.collect());
+    let uploads =
+        (1..=5).rev().map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
+    let all = submissions(&assignment, uploads.collect());
     let seen: Vec<_> = all.iter().map(|one| (one.name.as_str(), one.attempt, one.counts)).collect();
     assert_eq!(
         seen,
@@ -90,13 +90,13 @@ fn attempts_are_numbered_by_their_time_and_those_too_many_are_left_out() {
     );
     let folder = class::folder("attempts = 3", "attempts = 3\nkeep = \"last\"");
     let last = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
-    let parcels = [1, 2].map(|hour| parcel(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
-    let counts: Vec<_> = submissions(&last, parcels.to_vec()).iter().map(|one| one.counts).collect();
+    let uploads = [1, 2].map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
+    let counts: Vec<_> = submissions(&last, uploads.to_vec()).iter().map(|one| one.counts).collect();
     assert_eq!(counts, [false, true]);
 }
 
 #[test]
-fn a_sheet_is_found_in_whatever_it_was_packed() {
+fn a_sheet_is_found_in_any_packaging() {
     let assignment = class::assignment();
     let mut files = Files::new();
     files.add("x", "week-3/sheet.md", ada(ALL).into_bytes()).unwrap();
@@ -111,8 +111,8 @@ fn a_sheet_is_found_in_whatever_it_was_packed() {
         ("work.zip".to_owned(), Entry::File(zip.clone())),
     ];
     for content in [Content::File(zip), Content::Folder(folder), Content::Folder(nested)] {
-        let parcel = Parcel { name: "Ada Lovelace_12_assignsubmission_file".into(), submitted: None, content };
-        let one = submissions(&assignment, vec![parcel]).remove(0);
+        let upload = RawSubmission { name: "Ada Lovelace_12_assignsubmission_file".into(), submitted: None, content };
+        let one = submissions(&assignment, vec![upload]).remove(0);
         assert_eq!(one.notes, []);
         assert_eq!((one.student.id.as_str(), one.counts), ("ada", true));
         assert_eq!(one.sheet.unwrap().answers.len(), 3);
@@ -122,15 +122,15 @@ fn a_sheet_is_found_in_whatever_it_was_packed() {
 
 /// Each kind of bad input is reported with file, line and fix, and other submissions are still graded.
 #[test]
-fn bad_input_is_told_and_keeps_nobody_from_being_graded() {
+fn bad_input_is_reported_and_does_not_block_other_grades() {
     let assignment = class::assignment();
-    let file = |name: &str, bytes: &[u8]| Parcel {
+    let file = |name: &str, bytes: &[u8]| RawSubmission {
         name: name.into(),
         submitted: None,
         content: Content::File(bytes.to_vec()),
     };
     let link = Content::Folder(vec![("sheet.md".into(), Entry::Link), ("fifo".into(), Entry::NoFile)]);
-    let cases: Vec<(Parcel, &str)> = vec![
+    let cases: Vec<(RawSubmission, &str)> = vec![
         (file("bob.md", b"# Week 3\n"), "bob.md:1: the sheet contains no answers"),
         (
             file("bob.md", b"```console {step=zzz}\nmanager1$ a\n```\n"),
@@ -150,37 +150,37 @@ fn bad_input_is_told_and_keeps_nobody_from_being_graded() {
             file("bob.md", b"- Student: ada\n```console {step=open}\nmanager1$ a\n```"),
             "bob.md:1: submitted as `bob`, but the sheet says `ada`",
         ),
-        (Parcel { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
+        (RawSubmission { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
     ];
     for (bad, expected) in cases {
-        let all = submissions(&assignment, vec![bad, parcel("ada.md", IN_TIME, ada(ALL))]);
-        let said: Vec<String> = all.iter().flat_map(|one| &one.notes).map(ToString::to_string).collect();
-        assert!(said.iter().any(|line| line.starts_with(expected)), "{expected}: {said:#?}");
+        let all = submissions(&assignment, vec![bad, upload("ada.md", IN_TIME, ada(ALL))]);
+        let message: Vec<String> = all.iter().flat_map(|one| &one.notes).map(ToString::to_string).collect();
+        assert!(message.iter().any(|line| line.starts_with(expected)), "{expected}: {message:#?}");
         let ada = all.iter().find(|one| one.student.id == "ada").unwrap();
         assert_eq!(grade(&assignment, ada, &["p", "ppp", "ppp"]).points.unwrap().to_string(), "10");
     }
 }
 
 #[test]
-fn a_command_that_never_ends_is_told_with_its_line_and_a_remedy() {
+fn a_command_that_times_out_is_reported_with_advice() {
     let assignment = class::assignment();
     let answers = [("open", "docker service create never"), ("mailer", "docker run -it never")];
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(&answers))]).remove(0);
-    let said: Vec<String> =
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&answers))]).remove(0);
+    let message: Vec<String> =
         grade(&assignment, &one, &["", "fff", "fff"]).notes.iter().map(ToString::to_string).collect();
     assert!(
-        said[0].contains("`docker run -it never` did not finish within 60 s\n  expected: a non-interactive command"),
-        "{said:?}"
+        message[0].contains("`docker run -it never` did not finish within 60 s\n  expected: a non-interactive command"),
+        "{message:?}"
     );
-    assert!(said[1].contains("`--detach`"), "{said:?}");
+    assert!(message[1].contains("`--detach`"), "{message:?}");
 }
 
 #[test]
-fn a_neighbour_s_sheet_is_told_to_the_teacher() {
+fn a_sheet_for_another_variant_is_reported_to_the_teacher() {
     let assignment = class::assignment();
     let theirs = class::edition("cy");
     let open = theirs.exercises[2].step().solution[0].line.clone();
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(&[("open", &open)]))]).remove(0);
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("open", &open)]))]).remove(0);
     assert_eq!(grade(&assignment, &one, &["", "", "fff"]).fits, ["cy"]);
 }
 
@@ -188,7 +188,7 @@ fn a_neighbour_s_sheet_is_told_to_the_teacher() {
 fn equal_submissions_have_equal_fingerprints_until_a_check_changes() {
     let assignment = class::assignment();
     let print = |assignment: &classroom::assignment::Assignment| {
-        submissions(assignment, vec![parcel("ada.md", IN_TIME, ada(ALL))]).remove(0).fingerprint
+        submissions(assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0).fingerprint
     };
     let other = classroom::assignment::Assignment::read(&class::folder("expect = 200", "expect = 201"), &class::book())
         .unwrap();
@@ -199,7 +199,7 @@ fn equal_submissions_have_equal_fingerprints_until_a_check_changes() {
 #[test]
 fn two_runs_that_differ_in_ids_and_times_have_the_same_grade() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![parcel("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
     let edition = class::edition("ada");
     let graded = |id: &str, age: &str| {
         let mut replay = class::made_up::replay(&edition.exercises[1], &one, "ppf");
@@ -211,11 +211,11 @@ fn two_runs_that_differ_in_ids_and_times_have_the_same_grade() {
 }
 
 #[test]
-fn a_folder_full_of_mistakes_is_told_in_a_few_lines() {
+fn the_number_of_notes_is_capped() {
     let assignment = class::assignment();
     let links = (0..4000).map(|n| (format!("link-{n}"), Entry::Link)).collect();
-    let parcel = Parcel { name: "ada".into(), submitted: None, content: Content::Folder(links) };
-    let notes = submissions(&assignment, vec![parcel]).remove(0).notes;
+    let upload = RawSubmission { name: "ada".into(), submitted: None, content: Content::Folder(links) };
+    let notes = submissions(&assignment, vec![upload]).remove(0).notes;
     assert_eq!(notes.len(), classroom::limits::NOTES + 1);
     assert!(notes.last().unwrap().found.ends_with("more problems"));
 }

@@ -12,14 +12,14 @@ use classroom::report::{ClassGrades, teacher};
 use classroom::submission::collect;
 
 #[test]
-fn everybody_gets_what_stands_beside_their_answers() {
+fn every_student_gets_the_expected_grade() {
     let assignment = forty::assignment(&class::book());
     let (roster, found) = Roster::read("roster.csv", forty::folder().get("roster.csv").unwrap());
     let students = forty::students();
     assert_eq!((found, roster.students.len()), (vec![], 40));
     let any = assignment.edition_of("").unwrap();
-    let parcels = students.iter().filter_map(|student| forty::parcel(student, &assignment));
-    let submissions = collect(&assignment, &any, &roster, parcels);
+    let uploads = students.iter().filter_map(|student| forty::upload(student, &assignment));
+    let submissions = collect(&assignment, &any, &roster, uploads);
     let variants = assignment.variants(&roster);
     let grades = submissions.iter().filter(|one| one.counts).map(|submission| {
         let edition = assignment.edition_of(&submission.student.id).unwrap();
@@ -38,12 +38,12 @@ fn everybody_gets_what_stands_beside_their_answers() {
         let points = grade.points.map(|points| points.to_string().parse::<f64>().unwrap());
         assert_eq!(points, student.points, "{student:?}: {grade:#?}");
         assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
-        let said: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
+        let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
         // Notes about a command's behaviour only appear when it's really run.
-        let told =
+        let expected_note =
             student.says.as_ref().filter(|_| !student.form.is_empty() || student.standing.as_deref() != Some("graded"));
-        assert!(told.is_none_or(|says| said.contains(says)), "{student:?}: {said}");
-        assert!(told.is_some() || said.is_empty(), "{student:?}: {said}");
+        assert!(expected_note.is_none_or(|says| message.contains(says)), "{student:?}: {message}");
+        assert!(expected_note.is_some() || message.is_empty(), "{student:?}: {message}");
     }
     class.alike = alike(&assignment, &any, &submissions);
     assert_eq!(class.alike, []);

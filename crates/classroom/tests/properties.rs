@@ -9,7 +9,7 @@ use classroom::archive::{pack, unpack};
 use classroom::assignment::Assignment;
 use classroom::report::{html, markdown};
 use classroom::sheet::{self, Sheet, Typed};
-use classroom::submission::{Content, Entry, Parcel};
+use classroom::submission::{Content, Entry, RawSubmission};
 use classroom::{Files, Roster, csv, decode, limits, variant};
 use proptest::prelude::*;
 
@@ -24,8 +24,8 @@ fn some_files() -> impl Strategy<Value = Files> {
     })
 }
 
-fn parcel_of(content: Content) -> Parcel {
-    Parcel { name: "ada".into(), submitted: None, content }
+fn upload_of(content: Content) -> RawSubmission {
+    RawSubmission { name: "ada".into(), submitted: None, content }
 }
 
 proptest! {
@@ -40,7 +40,7 @@ proptest! {
     }
 
     #[test]
-    fn a_damaged_archive_is_told_or_read_within_the_limits(
+    fn a_damaged_archive_never_exceeds_the_limits(
         files in some_files(),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..8),
         cut in any::<prop::sample::Index>(),
@@ -57,17 +57,17 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_a_submission_that_is_told_about(start in prop::sample::select(vec![&b""[..], b"PK\x03\x04", b"\x1f\x8b\x08\0", b"```console {step=open}\n"]), rest in prop::collection::vec(any::<u8>(), 0..600)) {
+    fn any_submission_has_a_sheet_or_a_note(start in prop::sample::select(vec![&b""[..], b"PK\x03\x04", b"\x1f\x8b\x08\0", b"```console {step=open}\n"]), rest in prop::collection::vec(any::<u8>(), 0..600)) {
         let bytes = [start, &rest].concat();
         let assignment = class::assignment();
         let folder = vec![("../x".to_owned(), Entry::File(bytes.clone())), ("sheet.md".to_owned(), Entry::File(bytes.clone()))];
         let any = assignment.edition_of("").unwrap();
-        let all = classroom::submission::collect(&assignment, &any, &class::roster(), [parcel_of(Content::File(bytes)), parcel_of(Content::Folder(folder))]);
+        let all = classroom::submission::collect(&assignment, &any, &class::roster(), [upload_of(Content::File(bytes)), upload_of(Content::Folder(folder))]);
         prop_assert!(all.iter().all(|one| one.sheet.is_some() || !one.notes.is_empty()));
     }
 
     #[test]
-    fn any_bytes_are_a_roster_whose_ids_differ(bytes in prop::collection::vec(any::<u8>(), 0..400), text in "(id|name|[;,\t\"\n]|[a-c]){0,60}") {
+    fn any_roster_has_unique_ids(bytes in prop::collection::vec(any::<u8>(), 0..400), text in "(id|name|[;,\t\"\n]|[a-c]){0,60}") {
         for bytes in [bytes, format!("id,name\n{text}").into_bytes()] {
             let (roster, _) = Roster::read("roster.csv", &bytes);
             let ids: std::collections::BTreeSet<_> = roster.students.iter().map(|student| student.id.to_lowercase()).collect();
@@ -110,7 +110,7 @@ proptest! {
     }
 
     #[test]
-    fn any_text_is_a_sheet_and_an_assignment_that_are_told_about(text in "([`#\\-@= \n]|console|\\{step=|open|\\}|manager1\\$ |\\[\\[exercise\\]\\]|from|\"){0,80}") {
+    fn arbitrary_sheets_and_assignments_never_panic(text in "([`#\\-@= \n]|console|\\{step=|open|\\}|manager1\\$ |\\[\\[exercise\\]\\]|from|\"){0,80}") {
         let (assignment, edition) = (class::assignment(), class::edition("ada"));
         let _read = Sheet::read("sheet.md", &text, &assignment, &edition);
         let mut folder = class::folder("", "");

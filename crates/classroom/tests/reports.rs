@@ -3,7 +3,7 @@
 
 mod class;
 
-use class::made_up::{grade, graded_class as made_up, parcel, sheet, submissions};
+use class::made_up::{grade, graded_class as made_up, sheet, submissions, upload};
 use classroom::grade::Grade;
 use classroom::report::{ClassGrades, student, systems, table, teacher};
 use lab::Status;
@@ -35,7 +35,7 @@ fn a_class_has_a_grade_for_everybody() {
 }
 
 #[test]
-fn a_student_is_told_what_was_asked_what_was_seen_and_where_to_read_on() {
+fn a_student_report_has_the_task_the_results_and_further_reading() {
     let (assignment, class) = (class::assignment(), made_up());
     let text = student::markdown(&assignment, &class::edition("bob"), &of(&class, "bob"));
     for part in [
@@ -66,7 +66,7 @@ fn a_student_is_told_what_was_asked_what_was_seen_and_where_to_read_on() {
 }
 
 /// Asserts that a page has only expected, properly closed tags, and no unescaped student input in attributes.
-fn sound(html: &str) {
+fn assert_well_formed(html: &str) {
     let mut open: Vec<&str> = Vec::new();
     let known = [
         "html",
@@ -128,10 +128,10 @@ fn sound(html: &str) {
 }
 
 #[test]
-fn pages_hold_nothing_that_a_student_could_run() {
+fn pages_escape_student_input() {
     let (assignment, class) = (class::assignment(), made_up());
     let page = teacher::html(&class);
-    sound(&page);
+    assert_well_formed(&page);
     assert_eq!((page.matches("<script").count(), page.contains("&lt;script&gt;alert(1)")), (1, true));
     for part in [
         "Cy Twombly</a>: only `none`",
@@ -145,7 +145,7 @@ fn pages_hold_nothing_that_a_student_could_run() {
     }
     for id in ["ada", "bob", "cy", "di"] {
         let page = student::page(&assignment, &class::edition(id), &of(&class, id));
-        sound(&page);
+        assert_well_formed(&page);
         assert!(!page.contains("<script"), "{page}");
     }
 }
@@ -191,7 +191,7 @@ fn keys(value: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn gradescope_reads_a_score_for_each_exercise_and_nothing_in_trouble() {
+fn gradescope_gets_a_score_per_exercise_and_no_result_after_an_error() {
     let class = made_up();
     let bob = json(&systems::gradescope(&of(&class, "bob")).unwrap());
     assert_eq!(bob["score"], 2.48);
@@ -260,11 +260,11 @@ fn junit_has_a_suite_for_each_student() {
 }
 
 #[test]
-fn what_came_too_late_is_told_without_points() {
+fn a_submission_after_the_cutoff_is_reported_as_not_accepted() {
     let assignment = class::assignment();
     let all = submissions(
         &assignment,
-        vec![parcel("ada.md", "2026-11-05T20:00:00Z", sheet(&class::edition("ada"), "ada", &[("open", "a")]))],
+        vec![upload("ada.md", "2026-11-05T20:00:00Z", sheet(&class::edition("ada"), "ada", &[("open", "a")]))],
     );
     let class = ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &class::roster(), &all, vec![]);
     let text = student::markdown(&assignment, &class::edition("ada"), &of(&class, "ada"));
@@ -275,17 +275,17 @@ fn what_came_too_late_is_told_without_points() {
 }
 
 #[test]
-fn who_tries_again_and_again_is_told_to_the_teacher() {
+fn repeated_failures_are_reported_to_the_teacher() {
     let assignment = class::assignment();
     let text = |line: &str| sheet(&class::edition("ada"), "ada", &[("open", line)]);
-    let parcels = vec![
-        parcel("ada1.md", "2026-10-05T10:00:00Z", text("a")),
-        parcel("ada2.md", "2026-10-05T11:00:00Z", text("b")),
+    let uploads = vec![
+        upload("ada1.md", "2026-10-05T10:00:00Z", text("a")),
+        upload("ada2.md", "2026-10-05T11:00:00Z", text("b")),
     ];
-    let parcels = parcels
+    let uploads = uploads
         .into_iter()
-        .map(|parcel| classroom::submission::Parcel { name: format!("ada {}", parcel.name), ..parcel });
-    let all = submissions(&assignment, parcels.collect());
+        .map(|upload| classroom::submission::RawSubmission { name: format!("ada {}", upload.name), ..upload });
+    let all = submissions(&assignment, uploads.collect());
     let grades = all.iter().zip(["pff", "fff"]).map(|(one, open)| grade(&assignment, one, &["", "", open])).collect();
     let class = ClassGrades::new(&assignment, &assignment.edition_of("").unwrap(), &class::roster(), &all, grades);
     assert_eq!(

@@ -4,27 +4,27 @@
 use std::collections::BTreeMap;
 
 use classroom::room::help::Why;
-use classroom::room::message::{Is, Mark, Reply, State, Word, notice};
-use classroom::room::plan::{Plan, Stop};
+use classroom::room::message::{ClientMessage, Mark, Reply, State, StepStatus, notice};
+use classroom::room::plan::{Plan, PlanStep};
 use classroom::room::{BEAT, Position, Presence, Room, limits};
 use serde_json::Value;
 
 const CODE: &str = "swarmlab start --class 10.0.0.1:7788/Y00G-40R4-0M37-ZW01-2209";
 
 fn plan() -> Plan {
-    let stop = |at: usize| Stop {
+    let step_at = |at: usize| PlanStep {
         chapter: "chapter-3".into(),
         step: format!("step-{at}"),
         label: at.to_string(),
         title: format!("The <{at}th>"),
         exercise: at.is_multiple_of(2),
     };
-    Plan { title: "Services".into(), chapter: Some("chapter-3".into()), steps: (1..=6).map(stop).collect() }
+    Plan { title: "Services".into(), chapter: Some("chapter-3".into()), steps: (1..=6).map(step_at).collect() }
 }
 
 /// Returns the state of a student who has solved all steps before this one.
 fn at(student: &str, step: usize) -> State {
-    let solved = |at| (format!("step-{at}"), Mark { is: Is::Solved, ..Mark::default() });
+    let solved = |at| (format!("step-{at}"), Mark { is: StepStatus::Solved, ..Mark::default() });
     State {
         student: format!("word-of-{student}"),
         name: student.into(),
@@ -42,7 +42,7 @@ fn tried(state: State, step: usize, tries: u32) -> State {
 }
 
 fn here(room: &mut Room, state: State, now: i64) -> Reply {
-    room.hear(&Word::Here(state), now).unwrap()
+    room.handle_message(&ClientMessage::Here(state), now).unwrap()
 }
 
 fn calls(room: &Room, now: i64) -> Vec<(String, Why)> {
@@ -50,7 +50,7 @@ fn calls(room: &Room, now: i64) -> Vec<(String, Why)> {
 }
 
 #[test]
-fn raised_hands_come_first_and_then_who_is_stuck() {
+fn raised_hands_come_before_stuck_students() {
     let mut room = Room::new(plan());
     here(&mut room, State { hand: 1, ..at("Bob", 5) }, 50);
     here(&mut room, State { hand: 1, ..at("Ada", 5) }, 20);
@@ -79,26 +79,26 @@ fn a_hand_is_down_once_the_teacher_was_there_and_can_go_up_again() {
 }
 
 #[test]
-fn who_comes_back_is_the_same_and_two_of_one_name_are_two() {
+fn students_are_identified_by_id_not_by_name() {
     let mut room = Room::new(plan());
     here(&mut room, at("Ada", 1), 0);
     here(&mut room, State { student: "another".into(), ..at("ada", 2) }, 0);
-    room.hear(&Word::Gone { student: "word-of-Ada".into() }, 5).unwrap();
+    room.handle_message(&ClientMessage::Gone { student: "word-of-Ada".into() }, 5).unwrap();
     assert_eq!((room.present(), room.students().len()), (1, 2));
     here(&mut room, at("Ada", 3), 9);
     let names: Vec<String> = room.names().into_values().collect();
     assert_eq!((names, room.present()), (vec!["Ada".to_owned(), "ada (2)".to_owned()], 2));
-    room.look(9 + 5 * BEAT);
+    room.mark_silent(9 + 5 * BEAT);
     assert!(room.students().iter().all(|one| one.presence == Presence::Silent));
-    room.hear(&Word::Leave { student: "another".into() }, 10).unwrap();
+    room.handle_message(&ClientMessage::Leave { student: "another".into() }, 10).unwrap();
     assert_eq!(room.students().len(), 1, "the student who left is deleted");
     // A message that was in flight when the student left is rejected.
-    room.hear(&Word::Here(State { student: "another".into(), ..at("ada", 2) }), 11).unwrap_err();
+    room.handle_message(&ClientMessage::Here(State { student: "another".into(), ..at("ada", 2) }), 11).unwrap_err();
     assert_eq!(room.students().len(), 1);
 }
 
 #[test]
-fn whoever_is_through_or_elsewhere_is_told_so() {
+fn finished_students_and_those_in_other_chapters_have_their_own_positions() {
     let mut room = Room::new(plan());
     here(&mut room, at("Ada", 7), 0);
     here(&mut room, State { chapter: "chapter-4".into(), ..at("Bob", 2) }, 0);
@@ -113,20 +113,20 @@ fn whoever_is_through_or_elsewhere_is_told_so() {
 }
 
 #[test]
-fn a_class_holds_so_many_and_whoever_was_away_longest_makes_room() {
+fn a_full_class_evicts_the_longest_absent_student() {
     let mut room = Room::new(plan());
     for number in 0..limits::STUDENTS {
         here(&mut room, at(&format!("s{number}"), 1), 0);
     }
-    assert!(room.hear(&Word::Here(at("late", 1)), 1).unwrap_err().contains("full"));
-    room.hear(&Word::Gone { student: "word-of-s7".into() }, 2).unwrap();
+    assert!(room.handle_message(&ClientMessage::Here(at("late", 1)), 1).unwrap_err().contains("full"));
+    room.handle_message(&ClientMessage::Gone { student: "word-of-s7".into() }, 2).unwrap();
     here(&mut room, at("late", 1), 3);
     assert_eq!(room.students().len(), limits::STUDENTS);
     assert!(!room.students().iter().any(|one| one.name == "s7"));
 }
 
 #[test]
-fn what_no_swarmlab_would_say_is_refused() {
+fn invalid_messages_are_rejected() {
     let mut room = Room::new(plan());
     let many: BTreeMap<String, Mark> = (0..=limits::STEPS).map(|at| (at.to_string(), Mark::default())).collect();
     for wrong in [
@@ -136,7 +136,7 @@ fn what_no_swarmlab_would_say_is_refused() {
         State { steps: many, ..at("a", 1) },
         State { name: "\u{200b}".into(), ..at("a", 1) },
     ] {
-        room.hear(&Word::Here(wrong), 0).unwrap_err();
+        room.handle_message(&ClientMessage::Here(wrong), 0).unwrap_err();
     }
     here(&mut room, tried(at("a", 1), 1, u32::MAX), 0);
     assert_eq!((room.students().len(), room.students()[0].here().tries), (1, limits::COUNT));
@@ -167,8 +167,9 @@ fn the_page_is_sent_only_what_has_changed() {
     let mut room = Room::new(plan());
     here(&mut room, at("Ada", 1), 0);
     here(&mut room, at("Bob", 1), 0);
-    let rows =
-        |news: &Value| news["rows"].as_array().unwrap().iter().map(|row| row[0].as_u64().unwrap()).collect::<Vec<_>>();
+    let rows = |changes: &Value| {
+        changes["rows"].as_array().unwrap().iter().map(|row| row[0].as_u64().unwrap()).collect::<Vec<_>>()
+    };
     let all = room.changes(0, 0);
     let since = all["version"].as_u64().unwrap();
     assert_eq!((rows(&all), rows(&room.changes(since, 0))), (vec![1, 2], vec![]));
@@ -180,9 +181,9 @@ fn the_page_is_sent_only_what_has_changed() {
 }
 
 #[test]
-fn a_student_is_told_all_that_is_sent() {
+fn the_notice_discloses_every_field_that_is_sent() {
     let state = State { hand: 1, ..tried(at("Ada", 2), 2, 1) };
-    let told = notice("Services", "10.0.0.1:7788");
+    let text = notice("Services", "10.0.0.1:7788");
     let Value::Object(sent) = serde_json::to_value(&state).unwrap() else { panic!("no object") };
     // A new field must be disclosed in the notice and then listed here.
     let words = [
@@ -195,6 +196,6 @@ fn a_student_is_told_all_that_is_sent() {
     ];
     assert_eq!(sent.len(), words.len());
     for (field, words) in words {
-        assert!(sent.contains_key(field) && told.contains(words), "{field}: {words}");
+        assert!(sent.contains_key(field) && text.contains(words), "{field}: {words}");
     }
 }

@@ -81,7 +81,11 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
                 limits::ANSWER_COMMANDS,
                 limits::ANSWER_COMMAND_BYTES
             );
-            sink.say(source_line, found, "fewer or shorter commands; put long text in a file next to the answer sheet");
+            sink.report(
+                source_line,
+                found,
+                "fewer or shorter commands; put long text in a file next to the answer sheet",
+            );
             break;
         }
         let recording = Recording { text: String::new(), range: *offset..*offset };
@@ -118,21 +122,21 @@ mod tests {
     }
 
     #[test]
-    fn a_copied_terminal_is_its_commands() {
+    fn commands_are_extracted_from_a_pasted_terminal() {
         let terminal = "Last login: today\nmanager1$ docker ps\nID  NAME\nmanager1$ \nmanager2$ docker service create \\\n> --name a b\nabc";
         let commands = [on("manager1", "docker ps"), on("manager2", "docker service create \\\n--name a b")];
         assert_eq!(read(terminal), commands);
     }
 
     #[test]
-    fn lines_without_a_prompt_are_commands_of_the_exercise_s_node() {
+    fn lines_without_a_prompt_run_on_the_default_node() {
         assert_eq!(read("docker ps\n\n  docker info"), [on("worker1", "docker ps"), on("worker1", "docker info")]);
         assert_eq!(read("$ docker ps\nID  NAME"), [on("worker1", "docker ps")]);
         assert_eq!(read(""), []);
     }
 
     #[test]
-    fn a_here_document_and_a_backslash_go_on_by_themselves() {
+    fn here_documents_and_backslashes_continue_without_a_marker() {
         let text = "manager1$ cat > s.yml <<'EOF'\nservices:\n  a: b\nEOF\nmanager1$ docker ps \\\n  -a";
         let commands =
             [on("manager1", "cat > s.yml <<'EOF'\nservices:\n  a: b\nEOF"), on("manager1", "docker ps \\\n  -a")];

@@ -45,7 +45,7 @@ pub(crate) struct ConsoleCommand {
 
 /// A lenient parser for a `console` block that a learner wrote. It receives the step id, the line of the opening fence,
 /// and the block's lines with their byte offsets.
-pub(crate) type Learner<'a> = &'a dyn Fn(&str, usize, &[(usize, &str)], &mut Sink<'_>) -> Vec<ConsoleCommand>;
+pub(crate) type AnswerParser<'a> = &'a dyn Fn(&str, usize, &[(usize, &str)], &mut Sink<'_>) -> Vec<ConsoleCommand>;
 
 pub(crate) fn has_steps(text: &str) -> bool {
     Parser::new(text).any(|event| {
@@ -57,12 +57,12 @@ pub(crate) fn has_steps(text: &str) -> bool {
 pub(crate) fn read(
     file: &str,
     text: &str,
-    learner: Option<Learner<'_>>,
+    answer_parser: Option<AnswerParser<'_>>,
     found: &mut Vec<Diagnostic>,
 ) -> Option<Vec<Block>> {
     let mut sink = Sink { file, lines: Lines::new(text), found };
     if text.len() > limits::CHAPTER_BYTES {
-        sink.say(
+        sink.report(
             1,
             format!("the chapter is too large ({} bytes)", text.len()),
             format!("at most {} bytes", limits::CHAPTER_BYTES),
@@ -77,11 +77,11 @@ pub(crate) fn read(
         match event {
             Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info))) => {
                 if let Some(attributes) = attributes(&info) {
-                    let block = block(text, &info, attributes, range, depth, learner, &mut sink);
+                    let block = block(text, &info, attributes, range, depth, answer_parser, &mut sink);
                     blocks.extend(block.map(|block| Block { section: section.clone(), ..block }));
                 } else if ["console", "exercise"].contains(&info.as_ref().trim_end()) && info.as_ref() == "exercise" {
                     let line = sink.lines.at(range.start);
-                    sink.say(line, "an `exercise` block without an id", "```exercise {step=ID}");
+                    sink.report(line, "an `exercise` block without an id", "```exercise {step=ID}");
                 }
             }
             Event::Start(Tag::List(_) | Tag::BlockQuote(_)) => depth += 1,
@@ -112,7 +112,7 @@ fn block(
     attributes: &str,
     range: Range<usize>,
     depth: usize,
-    learner: Option<Learner<'_>>,
+    answer_parser: Option<AnswerParser<'_>>,
     sink: &mut Sink<'_>,
 ) -> Option<Block> {
     let line = sink.lines.at(range.start);
@@ -142,12 +142,12 @@ fn block(
     }
     let id = id.unwrap_or_default();
     if !is_id(&id) {
-        sink.say(line, format!("invalid step id `{}`", cut(&id)), ID_EXPECTED);
+        sink.report(line, format!("invalid step id `{}`", cut(&id)), ID_EXPECTED);
         return None;
     }
     let starts_line = range.start == 0 || text.as_bytes().get(range.start - 1) == Some(&b'\n');
     if depth > 0 || !starts_line {
-        sink.say(
+        sink.report(
             line,
             format!("the step `{id}` is indented, or inside a list or block quote"),
             "an unindented, top-level step block",
@@ -163,23 +163,27 @@ fn block(
             l.len() >= fence_len && l.bytes().all(|b| b == b'`' || b == b'~')
         });
     if !closed {
-        sink.say(line, format!("the block of step `{id}` is not closed"), "a closing fence as long as the opening one");
+        sink.report(
+            line,
+            format!("the block of step `{id}` is not closed"),
+            "a closing fence as long as the opening one",
+        );
         return None;
     }
     let inner = lines.get(1..lines.len() - 1).unwrap_or_default();
-    let body = if let (Some(commands), "console") = (learner, language) {
+    let body = if let (Some(commands), "console") = (answer_parser, language) {
         Body::Console(commands(&id, line, inner, sink))
     } else if language == "console" {
         let commands = console(&id, line, inner, sink);
         if commands.is_empty() {
-            sink.say(line, format!("the step `{id}` has no command"), "a line such as `manager1$ docker node ls`");
+            sink.report(line, format!("the step `{id}` has no command"), "a line such as `manager1$ docker node ls`");
             return None;
         }
         Body::Console(commands)
     } else {
         let task = inner.iter().map(|(_, l)| *l).collect::<Vec<_>>().join("\n").trim().to_owned();
         if task.is_empty() {
-            sink.say(line, format!("the exercise `{id}` has no text"), "the task, in Markdown, inside the block");
+            sink.report(line, format!("the exercise `{id}` has no text"), "the task, in Markdown, inside the block");
             return None;
         }
         Body::Exercise(task)
@@ -229,7 +233,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             } else {
                 format!("output before any command in step `{id}`: `{}`", cut(line))
             };
-            sink.say(number, found, "a prompt that names the node, such as `manager1$ docker node ls`");
+            sink.report(number, found, "a prompt that names the node, such as `manager1$ docker node ls`");
             return commands;
         };
         let mut command = first.to_owned();
@@ -241,17 +245,17 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             at += 1;
         }
         if command.ends_with('\\') {
-            sink.say(
+            sink.report(
                 fence_line + at,
                 format!("a command in step `{id}` ends in `\\`"),
                 "a continuation line that starts with `> `",
             );
         }
         if command.trim().is_empty() {
-            sink.say(number, format!("a prompt without a command in step `{id}`"), "a command after the prompt");
+            sink.report(number, format!("a prompt without a command in step `{id}`"), "a command after the prompt");
         }
         if command.len() > limits::COMMAND_BYTES {
-            sink.say(
+            sink.report(
                 number,
                 format!("the command is too long ({} bytes)", command.len()),
                 format!("at most {} bytes", limits::COMMAND_BYTES),
@@ -269,7 +273,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
         let end = lines.get(at).map_or_else(|| end_of(lines, begin), |(o, _)| *o);
         let text = text.join("\n").trim_end().to_owned();
         if text.len() > limits::RECORDING_BYTES {
-            sink.say(
+            sink.report(
                 number,
                 format!("the recorded output is too long ({} bytes)", text.len()),
                 format!("at most {} bytes", limits::RECORDING_BYTES),
@@ -282,7 +286,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             recording: Recording { text, range: begin..end.max(begin) },
         });
         if commands.len() > limits::COMMANDS {
-            sink.say(
+            sink.report(
                 fence_line,
                 format!("more than {} commands in step `{id}`", limits::COMMANDS),
                 "fewer commands; split the step",

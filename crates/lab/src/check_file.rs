@@ -140,7 +140,7 @@ fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Si
     feedback.unit = table.text("unit", sink);
     let Some(values) = table.table("values", sink) else { return };
     if values.entries().count() > limits::VALUES {
-        sink.say(values.line, format!("{} is too long", values.name), format!("at most {} values", limits::VALUES));
+        sink.report(values.line, format!("{} is too long", values.name), format!("at most {} values", limits::VALUES));
         return;
     }
     feedback.values = values.entries().filter_map(|(key, _)| Some((key.to_owned(), values.text(key, sink)?))).collect();
@@ -154,7 +154,7 @@ fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Optio
             table.missing("name", &expected, sink);
         }
         name = table.text("name", sink)?;
-        if !plain(&name) {
+        if !is_plain_name(&name) {
             table.wrong("name", table.raw("name")?, &expected, sink);
             return None;
         }
@@ -187,7 +187,7 @@ fn pointer(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Option<Poin
         Ok(pointer) => Some(pointer),
         Err(expected) => {
             let line = table.line_of(key, sink);
-            sink.say(line, format!("`{key} = \"{text}\"` in {}", table.name), expected);
+            sink.report(line, format!("`{key} = \"{text}\"` in {}", table.name), expected);
             None
         }
     }
@@ -203,7 +203,7 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     if !path.starts_with('/') || versioned || path.contains(['#', '\n']) {
         let line = table.line_of("path", sink);
         let expected = "a path that starts with `/` and has no API version, such as `/services/web`";
-        sink.say(line, format!("`path = \"{path}\"` in {}", table.name), expected);
+        sink.report(line, format!("`path = \"{path}\"` in {}", table.name), expected);
         return None;
     }
     let mut filter = Vec::new();
@@ -213,7 +213,7 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
             let predicate = Predicate::read(value, &what, 0, sink);
             match (Pointer::parse(key), predicate) {
                 (Ok(pointer), Some(predicate)) => filter.push((pointer, predicate)),
-                (Err(expected), _) => sink.say(sink.lines.at(value.span().start), what, expected),
+                (Err(expected), _) => sink.report(sink.lines.at(value.span().start), what, expected),
                 _ => {}
             }
         }
@@ -228,9 +228,9 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
         return None;
     }
     let run = table.text("run", sink)?;
-    if let Some(what) = readonly::objection(&run) {
+    if let Some(what) = readonly::find_write(&run) {
         let line = table.line_of("run", sink);
-        sink.say(line, format!("{what} in {}", table.name), "a read-only command: a check never changes anything");
+        sink.report(line, format!("{what} in {}", table.name), "a read-only command: a check never changes anything");
     }
     let streams = [("stdout", Stream::Stdout), ("stderr", Stream::Stderr)];
     let parses = [("text", Parse::Text), ("lines", Parse::Lines), ("number", Parse::Number), ("json", Parse::Json)];
@@ -261,7 +261,7 @@ fn http(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let rest = url.strip_prefix("http://").unwrap_or_default();
     if rest.is_empty() || rest.starts_with('/') || url.contains([' ', '@', '\n']) {
         let line = table.line_of("url", sink);
-        sink.say(line, format!("`url = \"{url}\"` in {}", table.name), "a URL such as `http://manager1:8080/`");
+        sink.report(line, format!("`url = \"{url}\"` in {}", table.name), "a URL such as `http://manager1:8080/`");
         return None;
     }
     let parts = [("status", HttpPart::Status), ("body", HttpPart::Body), ("json", HttpPart::Json)];
@@ -275,17 +275,17 @@ fn times(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> u32 {
     table.integer(key, 1..=limits::REQUESTS, sink).and_then(|n| u32::try_from(n).ok()).unwrap_or(1)
 }
 
-fn plain(text: &str) -> bool {
+fn is_plain_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
 }
 
 /// Reads the optional `container` name prefix. The outer `None` means that the value is invalid.
 fn container(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Option<String>> {
     let Some(name) = table.text("container", sink) else { return Some(None) };
-    if !plain(&name) {
+    if !is_plain_name(&name) {
         let line = table.line_of("container", sink);
         let found = format!("`container = \"{name}\"` in {}", table.name);
-        sink.say(line, found, "a container name prefix, such as `web.1`");
+        sink.report(line, found, "a container name prefix, such as `web.1`");
         return None;
     }
     Some(Some(name))
@@ -305,10 +305,10 @@ fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let records = [("A", RecordKind::A), ("AAAA", RecordKind::Aaaa), ("PTR", RecordKind::Ptr)];
     let record = table.choice("record", &records, sink).unwrap_or(RecordKind::A);
     let address = name.parse::<core::net::IpAddr>().is_ok();
-    if address != (record == RecordKind::Ptr) || !(address || plain(&name)) || name.len() > 253 {
+    if address != (record == RecordKind::Ptr) || !(address || is_plain_name(&name)) || name.len() > 253 {
         let line = table.line_of("name", sink);
         let expected = if record == RecordKind::Ptr { "an address such as `10.0.1.2`" } else { "a name such as `web`" };
-        sink.say(line, format!("`name = \"{name}\"` in {}", table.name), expected);
+        sink.report(line, format!("`name = \"{name}\"` in {}", table.name), expected);
         return None;
     }
     Some(CheckKind::Dns { container: container?, name, record })
@@ -322,7 +322,7 @@ fn file(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let path = table.text("path", sink)?;
     if !path.starts_with('/') || path.contains(['\n', '\'']) {
         let line = table.line_of("path", sink);
-        sink.say(line, format!("`path = \"{path}\"` in {}", table.name), "an absolute path without quotes");
+        sink.report(line, format!("`path = \"{path}\"` in {}", table.name), "an absolute path without quotes");
         return None;
     }
     let source = container(table, sink)?.map_or(Location::Node, Location::Container);

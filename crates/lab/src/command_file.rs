@@ -22,7 +22,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
     if entries.is_empty() || entries.len() > limits::COMMANDS {
         let line = table.line_of(key, sink);
         let found = format!("`{key}` in {} has {} commands", table.name, entries.len());
-        sink.say(line, found, format!("1 to {} commands", limits::COMMANDS));
+        sink.report(line, found, format!("1 to {} commands", limits::COMMANDS));
         return Vec::new();
     }
     let mut out = Vec::new();
@@ -58,7 +58,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 let variable = |n: &str| n.bytes().all(|b| b.is_ascii_uppercase() || b == b'_') && n.len() <= 40;
                 if let Some(name) = command.save.as_deref().filter(|n| !variable(n)) {
                     let at = line.line_of("save", sink);
-                    sink.say(
+                    sink.report(
                         at,
                         format!("`save = \"{}\"`", cut(name)),
                         "an uppercase variable name, such as `WORKER_TOKEN`",
@@ -68,7 +68,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
             }
             other => {
                 let found = format!("a command of `{key}` in {} is {}", table.name, describe(other));
-                sink.say(
+                sink.report(
                     source_line,
                     found,
                     "a string such as \"manager1$ docker node ls\", or { run, node, exit, save }",
@@ -78,7 +78,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
         };
         if command.line.is_empty() || command.line.len() > limits::COMMAND_BYTES {
             let found = format!("a command of {} bytes in `{key}` of {}", command.line.len(), table.name);
-            sink.say(source_line, found, format!("1 to {} bytes", limits::COMMAND_BYTES));
+            sink.report(source_line, found, format!("1 to {} bytes", limits::COMMAND_BYTES));
             continue;
         }
         out.push(command);

@@ -38,7 +38,7 @@ impl Evidence {
             (StepKind::Demo, Typed::Exact) => true,
             (StepKind::Demo, Typed::No) if !self.claimed => false,
             // A read-only demo has no check that could have failed.
-            (StepKind::Demo, _) => self.saw_failing || !step.tells(),
+            (StepKind::Demo, _) => self.saw_failing || !step.is_observable(),
         }
     }
 }
@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_demo_that_came_true_by_other_work_is_not_credited() {
+    fn a_demo_that_passes_as_a_side_effect_is_not_credited() {
         let text = "format_version = 1\ntitle = \"T\"\n[cluster]\n[[step]]\nid = \"a\"\n\
                     [[step.check]]\nkind = \"service\"\nname = \"web\"\nwords = \"w\"\n";
         let lab = crate::parse("c.md", "```console {step=a}\nmanager1$ x\n```\n", "labs/t/lab.toml", text).unwrap();

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_so_at_two_looks_far_apart_may_not_have_been_between_them() {
+    fn a_long_gap_between_observations_counts_only_in_part() {
         let mut watch = rule(10_000, 100, 250);
         assert_eq!(watch.observe(ms(0), result(Status::Pass)), Verdict::Again(ms(100)));
         assert_eq!(watch.observe(ms(5000), result(Status::Pass)), Verdict::Again(ms(5050)));
@@ -130,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn where_news_come_late_a_pass_must_hold_for_longer() {
+    fn hold_longer_extends_a_nonzero_stable_period() {
         let mut watch = rule(1000, 100, 250);
         assert_eq!(watch.observe(ms(0), result(Status::Pass)), Verdict::Again(ms(100)));
         watch.hold_longer(ms(200));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_is_final_only_at_the_timeout_and_trouble_stays_trouble() {
+    fn a_failure_is_final_only_at_the_timeout_and_keeps_its_status() {
         let mut watch = rule(150, 100, 0);
         assert_eq!(watch.observe(ms(50), result(Status::Fail)), Verdict::Again(ms(150)));
         assert_eq!(watch.observe(ms(150), result(Status::Fail)), Verdict::Again(ms(200)));

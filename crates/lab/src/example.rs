@@ -159,14 +159,14 @@ pub(crate) fn read(
                 continue;
             };
             if examples.answers.iter().any(|other| other.name == name) {
-                sink.say(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a unique name");
+                sink.report(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a unique name");
             }
             if !table.has("run") {
                 table.missing("run", "`run = [\"manager1$ ...\"]`: the commands of the answer", sink);
             }
             let commands = commands(&table, "run", nodes.default, sink);
             for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
-                sink.say(
+                sink.report(
                     command.source_line,
                     format!("unknown node `{}`", command.node),
                     format!("one of {}", nodes.all.join(", ")),

@@ -14,9 +14,9 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         return Some(check.words.clone());
     }
     let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
-    let look = look.or_else(|| look_at_object(check, result)).or_else(|| look_at(check));
-    let trouble = if result.status == Status::Error { "could not be checked: " } else { "" };
-    let mut hint = format!("{}\n  wanted  {}\n  now     {trouble}{}", check.words, result.expected, result.seen);
+    let look = look.or_else(|| object_inspect_command(check, result)).or_else(|| inspect_command(check));
+    let error_prefix = if result.status == Status::Error { "could not be checked: " } else { "" };
+    let mut hint = format!("{}\n  wanted  {}\n  now     {error_prefix}{}", check.words, result.expected, result.seen);
     if let Some(advice) = check.expect.as_ref().and_then(|predicate| predicate.feedback.advice(&result.seen)) {
         hint.push_str(&format!("\n  why     {advice}"));
     }
@@ -27,15 +27,19 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
 }
 
 /// Returns a command that shows the first wrong property, or lists the objects if this one is missing.
-fn look_at_object(check: &Check, result: &CheckResult) -> Option<String> {
+fn object_inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);
     let wrong = object.kind.properties().iter().find(|property| Some(property.label) == label);
-    Some(format!("{}$ {}", check.node, wrong.map_or_else(|| object.list(), |property| object.look(property))))
+    Some(format!(
+        "{}$ {}",
+        check.node,
+        wrong.map_or_else(|| object.list(), |property| object.inspect_command(property))
+    ))
 }
 
 /// Returns a command that shows the learner the state that the check reads.
-fn look_at(check: &Check) -> Option<String> {
+fn inspect_command(check: &Check) -> Option<String> {
     let node = &check.node;
     let command = match &check.kind {
         CheckKind::Api { path, .. } => {

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use crate::model::{Check, CheckKind, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
 use crate::predicate::{feedback, show};
-use crate::{Command, Object, Pointer, Predicate, limits, people, recording};
+use crate::{Command, Object, Pointer, Predicate, humanize, limits, recording};
 
 /// The outcome of a check, step or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -146,12 +146,12 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
                 None => !matches!(check.kind, CheckKind::File { .. }) || value.is_some(),
             };
             observed = value;
-            (if good { Status::Pass } else { Status::Fail }, seen_in_words(check, observed.as_ref()))
+            (if good { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))
         }
         Seen::Other(text) => (Status::Fail, text),
         Seen::Trouble(text) => (Status::Error, text),
     };
-    CheckResult { status, expected: expected_of(check, observed.as_ref()), seen: cut(&seen), asked: asked(check) }
+    CheckResult { status, expected: expected_of(check, observed.as_ref()), seen: truncate(&seen), asked: asked(check) }
 }
 
 /// Returns the check's predicate, unless it has only feedback and no conditions.
@@ -159,14 +159,14 @@ fn conditions(check: &Check) -> Option<&Predicate> {
     check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
 }
 
-fn seen_in_words(check: &Check, value: Option<&Value>) -> String {
+fn describe_seen(check: &Check, value: Option<&Value>) -> String {
     let feedback = check.expect.as_ref().map(|predicate| &predicate.feedback);
-    match (Object::of(check).and(value), conditions(check), feedback.filter(|feedback| feedback.words_values())) {
+    match (Object::of(check).and(value), conditions(check), feedback.filter(|feedback| feedback.formats_values())) {
         (Some(object), Some(predicate), _) => feedback::seen_properties(predicate, object),
         (Some(_), None, _) => "it exists".to_owned(),
         (None, _, Some(feedback)) => feedback.value(value),
         (None, _, None) => {
-            people::there(check, value).unwrap_or_else(|| value.map_or_else(|| "nothing there".to_owned(), show))
+            humanize::actual(check, value).unwrap_or_else(|| value.map_or_else(|| "nothing there".to_owned(), show))
         }
     }
 }
@@ -184,10 +184,10 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         (_, Observation::Trouble(why)) => Seen::Trouble(why.clone()),
         (CheckKind::Api { status: want, select, filter, .. }, Observation::Response { status, body }) => {
             if status != want {
-                return Seen::Other(people::refusal(*want, *status, body));
+                return Seen::Other(humanize::summarize_error(*want, *status, body));
             }
             let value: Value = serde_json::from_str(body).unwrap_or_else(|_| Value::String(body.trim().to_owned()));
-            Seen::Value(select.select(&keep(value, filter)))
+            Seen::Value(select.select(&apply_filter(value, filter)))
         }
         (_, Observation::Missing(what)) => Seen::Other(what.clone()),
         (CheckKind::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
@@ -196,12 +196,12 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
                     return Seen::Other("the command timed out".to_owned());
                 }
                 if let Some(want) = want.filter(|w| *w != ran.exit) {
-                    let said = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
-                    return Seen::Other(format!("exit code {} instead of {want}: {said}", ran.exit));
+                    let message = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
+                    return Seen::Other(format!("exit code {} instead of {want}: {message}", ran.exit));
                 }
                 read(if *stream == Stream::Stdout { &ran.stdout } else { &ran.stderr }, *parse, select)
             };
-            every(*times, all.iter().map(one), *parse == Parse::Lines)
+            collect_runs(*times, all.iter().map(one), *parse == Parse::Lines)
         }
         (CheckKind::Dns { .. }, Observation::Records(answer)) => match answer {
             Ok(records) => {
@@ -221,7 +221,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
     }
 }
 
-fn keep(value: Value, filter: &[(Pointer, Predicate)]) -> Value {
+fn apply_filter(value: Value, filter: &[(Pointer, Predicate)]) -> Value {
     match value {
         Value::Array(list) if !filter.is_empty() => Value::Array(
             list.into_iter().filter(|v| filter.iter().all(|(p, want)| want.test(p.select(v).as_ref()))).collect(),
@@ -239,7 +239,7 @@ fn read(text: &str, parse: Parse, select: &Pointer) -> Seen {
             Seen::Value(Some(Value::Array(lines.map(|l| Value::String(l.to_owned())).collect())))
         }
         Parse::Number => match text.parse::<f64>().ok().and_then(serde_json::Number::from_f64) {
-            Some(number) => Seen::Value(Some(whole(number))),
+            Some(number) => Seen::Value(Some(integer_if_whole(number))),
             None => Seen::Other(format!("not a number: {text}")),
         },
         Parse::Json => match serde_json::from_str::<Value>(text) {
@@ -250,7 +250,7 @@ fn read(text: &str, parse: Parse, select: &Pointer) -> Seen {
 }
 
 /// Converts a whole number to an integer, so that messages show `3` rather than `3.0`.
-fn whole(number: serde_json::Number) -> Value {
+fn integer_if_whole(number: serde_json::Number) -> Value {
     match number.as_f64() {
         Some(n) if n.fract() == 0.0 && n.abs() < 9e15 => Value::from(n as i64),
         _ => Value::Number(number),
@@ -258,7 +258,7 @@ fn whole(number: serde_json::Number) -> Value {
 }
 
 /// Collects the values of all runs into a list, or returns the first failure. A single run's value isn't wrapped.
-fn every(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Seen {
+fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Seen {
     let mut values = Vec::new();
     let mut count = 0;
     for run in runs {
@@ -284,7 +284,7 @@ fn http(requests: u32, part: HttpPart, select: &Pointer, replies: &[Reply]) -> S
             (Reply::Err(why), _) => return Seen::Other(why.clone()),
             (Reply::Ok { status, .. }, HttpPart::Status) => Value::from(*status),
             (Reply::Ok { status, body }, _) if *status >= 400 => {
-                return Seen::Other(people::refusal(200, *status, body));
+                return Seen::Other(humanize::summarize_error(200, *status, body));
             }
             (Reply::Ok { body, .. }, HttpPart::Body) => Value::String(body.trim().to_owned()),
             (Reply::Ok { body, .. }, HttpPart::Json) => match serde_json::from_str::<Value>(body) {
@@ -333,7 +333,7 @@ pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> 
     Some(CheckResult {
         status: if good { Status::Pass } else { Status::Fail },
         expected: "the output that the chapter shows".to_owned(),
-        seen: cut(&seen),
+        seen: truncate(&seen),
         asked: command.line.clone(),
     })
 }
@@ -350,18 +350,18 @@ fn expected_of(check: &Check, observed: Option<&Value>) -> String {
     match (Object::of(check), conditions(check)) {
         (Some(_), Some(predicate)) => return feedback::expected_properties(predicate, observed),
         (Some(object), None) => return format!("a {} `{}`", object.kind.name(), object.name),
-        (None, Some(predicate)) if predicate.feedback.words_values() => {
+        (None, Some(predicate)) if predicate.feedback.formats_values() => {
             return predicate.feedback.expectation(predicate);
         }
         (None, _) => {}
     }
-    if let Some(wanted) = people::wanted(check) {
+    if let Some(wanted) = humanize::wanted(check) {
         return wanted;
     }
     let value = conditions(check).map(Predicate::words);
     let (subject, default) = match &check.kind {
         CheckKind::Api { status, select, .. } => {
-            let subject = if select.is_whole() { "the answer".to_owned() } else { people::subject(select) };
+            let subject = if select.is_whole() { "the answer".to_owned() } else { humanize::subject(select) };
             let answer = match status {
                 200 => "an answer".to_owned(),
                 404 => "nothing there".to_owned(),
@@ -411,10 +411,10 @@ fn asked(check: &Check) -> String {
     }
 }
 
-fn cut(text: &str) -> String {
+fn truncate(text: &str) -> String {
     // Output diffs get a higher limit, because the author needs to read their lines.
-    let most = if text.starts_with('\n') { limits::SEEN_CHARS * 8 } else { limits::SEEN_CHARS };
-    let mut out: String = text.chars().take(most).collect();
+    let max = if text.starts_with('\n') { limits::SEEN_CHARS * 8 } else { limits::SEEN_CHARS };
+    let mut out: String = text.chars().take(max).collect();
     if out.len() < text.len() {
         out.push('…');
     }

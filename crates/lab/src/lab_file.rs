@@ -82,7 +82,7 @@ pub(crate) struct StepFile {
 pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Diagnostic>) -> Option<LabFile> {
     let mut sink = Sink { file, lines: Lines::new(text), found };
     if text.len() > limits::LAB_BYTES {
-        sink.say(
+        sink.report(
             1,
             format!("the file is too large ({} bytes)", text.len()),
             format!("at most {} bytes", limits::LAB_BYTES),
@@ -93,7 +93,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         Ok(document) => document,
         Err(error) => {
             let line = error.span().map_or(1, |s| sink.lines.at(s.start));
-            sink.say(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
+            sink.report(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
             return None;
         }
     };
@@ -103,7 +103,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         top.missing("format_version", "`format_version = 1` on the first line", &mut sink);
     } else if top.integer("format_version", 0..=i64::MAX, &mut sink).is_some_and(|v| v != FORMAT_VERSION) {
         let line = top.line_of("format_version", &sink);
-        sink.say(line, "unsupported `format_version`", "`format_version = 1`, or a newer swarmlab");
+        sink.report(line, "unsupported `format_version`", "`format_version = 1`, or a newer swarmlab");
     }
     if !top.has("title") {
         top.missing("title", "the chapter's title, such as `title = \"Services\"`", &mut sink);
@@ -111,7 +111,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
     let slug = top.text("slug", &mut sink);
     if let Some(slug) = slug.as_deref().filter(|s| !is_id(s)) {
         let line = top.line_of("slug", &sink);
-        sink.say(line, format!("`slug = \"{}\"`", cut(slug)), ID_EXPECTED);
+        sink.report(line, format!("`slug = \"{}\"`", cut(slug)), ID_EXPECTED);
     }
     let cluster = match top.table("cluster", &mut sink) {
         Some(table) => cluster(&table, &mut sink),
@@ -136,7 +136,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         if let Some(step) = step(table, &cluster.nodes(), handed_out, &mut sink) {
             if let Some(first) = steps.iter().find(|s| s.id == step.id) {
                 let (id, line) = (step.id.clone(), first.line);
-                sink.say(
+                sink.report(
                     step.line,
                     format!("duplicate [[step]] `{id}` (first defined on line {line})"),
                     "a unique id for each step",
@@ -185,7 +185,7 @@ fn pairs(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Vec<String> {
         |text: &String| text.split_once('=').is_some_and(|(name, value)| !name.is_empty() && !value.is_empty());
     if let Some(wrong) = texts.iter().find(|text| !is_pair(text)) {
         let found = format!("`{}` in `{key}` of {}", cut(wrong), table.name);
-        sink.say(table.line_of(key, sink), found, "strings such as \"disk=ssd\" or \"GPU=2\"");
+        sink.report(table.line_of(key, sink), found, "strings such as \"disk=ssd\" or \"GPU=2\"");
     }
     texts
 }
@@ -198,7 +198,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let id = table.text("id", sink)?;
     if !is_id(&id) {
         let line = table.line_of("id", sink);
-        sink.say(line, format!("`id = \"{}\"` in {}", cut(&id), table.name), ID_EXPECTED);
+        sink.report(line, format!("`id = \"{}\"` in {}", cut(&id), table.name), ID_EXPECTED);
         return None;
     }
     table.name = format!("[[step]] `{id}`");
@@ -214,10 +214,10 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let solution = commands(&table, "solution", node.as_deref(), sink);
     let reset = commands(&table, "reset", node.as_deref(), sink);
     let given = check_file::list(&table, "given", &id, sink);
-    let mistakes = sink.found.len();
+    let errors_before = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
     // Wrong answers refer to checks by number, and the numbers are unreliable if a check failed to parse.
-    let examples = match sink.found.len() == mistakes {
+    let examples = match sink.found.len() == errors_before {
         true => example::read(
             &table,
             &example::Nodes { default: node.as_deref(), all: nodes },
@@ -250,12 +250,12 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
         examples,
         id,
     };
-    only_for_its_kind(&table, &read, handed_out, sink);
+    validate_keys_for_kind(&table, &read, handed_out, sink);
     Some(read)
 }
 
 /// Reports keys that don't apply to this kind of step, and required keys that are missing.
-fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, sink: &mut Sink<'_>) {
+fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, sink: &mut Sink<'_>) {
     let id = &step.id;
     match step.kind {
         StepKind::Demo => {
@@ -263,7 +263,7 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
                 ["solution", "hints", "given", "wrong", "alternative", "survivor"].into_iter().filter(|k| table.has(k))
             {
                 let line = table.line_of(key, sink);
-                sink.say(
+                sink.report(
                     line,
                     format!("`{key}` in the demo `{id}`"),
                     "`kind = \"exercise\"`, or remove this key: it only applies to exercises",
@@ -273,13 +273,13 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
         StepKind::Exercise => {
             for key in ["exit", "settle", "recording"].into_iter().filter(|k| table.has(k)) {
                 let line = table.line_of(key, sink);
-                sink.say(
+                sink.report(
                     line,
                     format!("`{key}` in the exercise `{id}`"),
                     "this key only in a demo: an exercise has no recorded commands",
                 );
             }
-            let wants = [
+            let required = [
                 ("solution", "`solution = [\"manager1$ ...\"]`: the commands that solve it"),
                 (
                     "reset",
@@ -288,12 +288,12 @@ fn only_for_its_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, s
                 ("hints", "`hints = [...]` with one to three increasingly specific hints"),
                 ("check", "at least one [[step.check]] that passes once the exercise is solved"),
             ];
-            for (key, expected) in wants.into_iter().filter(|(k, _)| !table.has(k) && !handed_out) {
+            for (key, expected) in required.into_iter().filter(|(k, _)| !table.has(k) && !handed_out) {
                 table.missing(key, expected, sink);
             }
             let all_always = !step.checks.is_empty() && step.checks.iter().all(|c| c.always.is_some());
             if all_always {
-                sink.say(
+                sink.report(
                     table.line,
                     format!("every check of the exercise `{id}` has `always`"),
                     "a check that fails before the exercise is solved",
@@ -314,7 +314,11 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
     if read.is_none() {
         let line = table.line_of("exit", sink);
         let found = format!("`exit` in {} is {}", table.name, describe(value.get_ref()));
-        sink.say(line, found, "an exit code from 0 to 255 for the last command, or a list with one for each command");
+        sink.report(
+            line,
+            found,
+            "an exit code from 0 to 255 for the last command, or a list with one for each command",
+        );
     }
     read
 }

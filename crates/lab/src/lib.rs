@@ -25,13 +25,14 @@ mod duration;
 mod eventually;
 mod example;
 mod hint;
+mod humanize;
 mod judge;
 mod lab_file;
 pub mod limits;
+mod link;
 mod model;
 mod mutate;
 mod object;
-mod people;
 mod predicate;
 mod progress;
 mod readonly;
@@ -42,7 +43,6 @@ mod source;
 mod step_judge;
 pub mod table;
 mod tracker;
-mod twin;
 
 pub use answer::{Answer, answers};
 pub use api_path::{Pointer, encode_query};
@@ -111,7 +111,7 @@ fn join(
     let blocks = chapter::read(chapter_path, chapter_text, None, &mut found);
     let file = lab_file::read(lab_path, lab_toml, handed_out, &mut found);
     let lab = match (blocks, file) {
-        (Some(blocks), Some(file)) => twin::join(chapter_path, lab_path, blocks, file, &mut found),
+        (Some(blocks), Some(file)) => link::join(chapter_path, lab_path, blocks, file, &mut found),
         _ => None,
     };
     found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));

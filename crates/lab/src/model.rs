@@ -171,11 +171,17 @@ pub struct Step {
 
 impl Step {
     /// Returns the commands that complete the step: a demo's commands or an exercise's solution.
-    pub fn way(&self) -> &[Command] {
+    pub fn commands_to_run(&self) -> &[Command] {
         match self.kind {
             StepKind::Demo => &self.commands,
             StepKind::Exercise => &self.solution,
         }
+    }
+
+    /// The former name of [`Step::commands_to_run`].
+    #[deprecated(since = "0.2.0", note = "renamed to `commands_to_run`")]
+    pub fn way(&self) -> &[Command] {
+        self.commands_to_run()
     }
 }
 

@@ -256,7 +256,7 @@ impl Progress {
         if step.checks.is_empty() {
             self.apply(lab, ProgressEvent::Noticed(step, Evidence::default()));
         }
-        if self.is_open(step) && !step.tells() {
+        if self.is_open(step) && !step.is_observable() {
             // The watcher can't observe this demo, so make it the default for the next `check`.
             self.pass_by(self.demos_before(lab, step));
             self.last = Some(step.id.clone());
@@ -266,7 +266,7 @@ impl Progress {
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
         // Naming a later step doesn't skip a demo that changes something.
         let before = self.demos_before(lab, step);
-        if before.iter().all(|demo| !demo.tells() && demo.faults().next().is_none()) {
+        if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
             self.pass_by(before);
         }
         if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {

@@ -1,7 +1,7 @@
 //! Detects check commands that modify state. Checks must be read-only, or watching a lab would change it.
 
 /// The read-only `docker` subcommands.
-const READS: &[&str] = &[
+const READ_ONLY_COMMANDS: &[&str] = &[
     "config inspect",
     "config ls",
     "container diff",
@@ -54,7 +54,7 @@ const READS: &[&str] = &[
 ];
 
 /// Returns the part of `command` that would modify state, or `None` if no such part is recognised.
-pub(crate) fn objection(command: &str) -> Option<String> {
+pub(crate) fn find_write(command: &str) -> Option<String> {
     for part in command.split(['|', ';', '&', '\n', '(', ')', '`']) {
         let words: Vec<&str> = part.split_whitespace().collect();
         let words: Vec<&str> =
@@ -64,7 +64,8 @@ pub(crate) fn objection(command: &str) -> Option<String> {
             let pair = verbs.join(" ");
             let first = verbs.first().copied().unwrap_or_default();
             let execs_reading = first == "exec" || pair == "container exec";
-            let reads = execs_reading || READS.contains(&pair.as_str()) || READS.contains(&first);
+            let reads =
+                execs_reading || READ_ONLY_COMMANDS.contains(&pair.as_str()) || READ_ONLY_COMMANDS.contains(&first);
             let rotates = words.iter().any(|word| word.starts_with("--rotate"));
             if !verbs.is_empty() && (!reads || rotates) {
                 return Some(format!("`docker {pair}`"));
@@ -104,7 +105,7 @@ mod tests {
             "docker exec $(docker ps -q) cat /etc/hostname",
             "docker node inspect self --format '{{ if gt 1 0 }}a{{ end }}'",
         ] {
-            assert_eq!(objection(good), None, "{good}");
+            assert_eq!(find_write(good), None, "{good}");
         }
         for bad in [
             "docker service scale web=3",
@@ -115,7 +116,7 @@ mod tests {
             "docker swarm join-token --rotate worker",
             "docker swarm ca --rotate",
         ] {
-            assert!(objection(bad).is_some(), "{bad}");
+            assert!(find_write(bad).is_some(), "{bad}");
         }
     }
 }

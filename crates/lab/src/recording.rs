@@ -15,7 +15,7 @@ pub fn tidy(output: &str) -> String {
     let plain = strip_controls(output);
     let mut lines: Vec<&str> = plain.lines().map(str::trim_end).collect();
     drop_notices(&mut lines);
-    settle_progress(&lines).join("\n").trim_start_matches('\n').trim_end().to_owned()
+    collapse_progress(&lines).join("\n").trim_start_matches('\n').trim_end().to_owned()
 }
 
 /// The first and last words of Docker client notices, which span up to four lines plus a blank line. They are dropped
@@ -41,7 +41,7 @@ fn drop_notices(lines: &mut Vec<&str>) {
 }
 
 /// Keeps the final state of each line that Docker redraws, in order of first appearance.
-fn settle_progress(lines: &[&str]) -> Vec<String> {
+fn collapse_progress(lines: &[&str]) -> Vec<String> {
     let mut out: Vec<(Option<String>, String)> = Vec::new();
     for line in lines {
         let key = progress_key(line);
@@ -77,7 +77,7 @@ fn mixed(text: &str) -> bool {
 
 /// Returns whether `text` can't be a word because it contains digits. All-digit text counts: one in 280 short hex ids
 /// has no letter, and a chapter can have a hundred ids.
-fn no_word(text: &str) -> bool {
+fn cannot_be_word(text: &str) -> bool {
     mixed(text) || digits(text)
 }
 
@@ -113,7 +113,7 @@ pub fn normalise(line: &str) -> String {
 
 /// Normalises an observed line for comparison with a `recorded` line that contains a short id. One in a hundred short
 /// ids has only letters, so a 12-letter word is treated as an id unless `recorded` contains it too.
-fn normalise_beside(recorded: &str, line: &str) -> String {
+fn normalise_against(recorded: &str, line: &str) -> String {
     squeeze(&joined(&pieces(line, Some(recorded))))
 }
 
@@ -214,7 +214,7 @@ fn id(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
         _ => return None,
     };
     // No word has 25 letters.
-    let known = len > 12 || no_word(word) || words.is_some_and(|words| !words.contains(word));
+    let known = len > 12 || cannot_be_word(word) || words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
 }
 
@@ -279,7 +279,7 @@ pub fn line_matches(recorded: &str, observed: &str) -> bool {
     }
     let normal = normalise(recorded);
     glob(&normal, &normalise(observed))
-        || (normal.contains(SHORT_ID) && glob(&normal, &normalise_beside(recorded, observed)))
+        || (normal.contains(SHORT_ID) && glob(&normal, &normalise_against(recorded, observed)))
 }
 
 /// Matches `text` against `pattern`, in which `[..]` matches any text.
@@ -406,8 +406,8 @@ pub fn bindings(recorded: &str, observed: &str) -> Vec<(String, String)> {
     for pair in pair_lines(recorded, observed) {
         let (Some(recorded), Some(observed)) = pair else { continue };
         let a = values(recorded);
-        let cut_short = a.iter().any(|(class, _)| *class == SHORT_ID);
-        let b = varying_values(pieces(observed, cut_short.then_some(recorded)));
+        let has_short_id = a.iter().any(|(class, _)| *class == SHORT_ID);
+        let b = varying_values(pieces(observed, has_short_id.then_some(recorded)));
         if a.len() == b.len() && a.iter().zip(&b).all(|(x, y)| x.0 == y.0) {
             out.extend(a.into_iter().map(|x| x.1).zip(b.into_iter().map(|y| y.1)).filter(|(x, y)| x != y));
         }
@@ -438,7 +438,7 @@ pub fn substitute(line: &str, bindings: &[(String, String)]) -> String {
         if let (Some(short), Some(new)) = (recorded.get(..12), observed.get(..12))
             // Only ids are truncated. All tokens of a swarm share the same prefix.
             && matches!(recorded.len(), 25 | 64)
-            && no_word(short)
+            && cannot_be_word(short)
         {
             out = out.replace(short, new);
         }
@@ -484,7 +484,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn the_registrys_notice_is_no_output_wherever_the_id_falls() {
+    fn the_registry_notice_is_dropped_wherever_the_id_appears() {
         let notice = "image web:1 could not be accessed on a registry to record\nits digest. Each node will access \
                       web:1 independently,\npossibly leading to different nodes running different\nversions of the image.";
         for seen in [format!("{notice}\n\nx2mdqjzxy6xy"), format!("{notice}\nx2mdqjzxy6xy\n\n")] {
@@ -495,7 +495,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn one_tokens_beginning_does_not_change_another_token() {
+    fn a_shared_token_prefix_is_not_substituted() {
         let token = |digest: &str, secret: &str| format!("SWMTKN-1-{digest}{}-{secret}", "a1".repeat(23));
         let old = (token("0fj1", "worker"), token("2qh1", "worker"));
         let new = (token("0fj1", "rotated"), token("2qh1", "rotated"));
@@ -504,7 +504,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn other_ids_ages_and_column_widths_are_the_same_output() {
+    fn ids_ages_and_column_widths_are_ignored() {
         let other =
             NODES.replace("x2mdqjzxy6xyvcbfnbyrvl9rp", "aaaaaaaaaaaaaaaaaaaaaaaa1").replace("Ready     ", "Ready  ");
         assert!(matches(NODES, &other));
@@ -526,7 +526,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn elision_stands_for_text_within_a_line_and_for_whole_lines() {
+    fn wildcards_match_within_a_line_and_whole_lines() {
         assert!(matches("a [..] c", "a b b c"));
         assert!(!matches("a [..] c", "a b"));
         assert!(matches("one\n...\nfour", "one\ntwo\nthree\nfour"));
@@ -539,7 +539,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn unordered_output_may_come_in_any_order_but_not_in_other_lines() {
+    fn unordered_output_needs_the_same_lines_in_any_order() {
         assert!(matches_unordered("a\n[..]\nc", "c\nb\na"));
         assert!(!matches_unordered("a\nb", "a\na"));
         assert!(!matches_unordered("a", "a\nb"));
@@ -547,7 +547,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn of_a_progress_display_only_the_last_picture_is_kept() {
+    fn only_the_final_state_of_a_progress_display_is_kept() {
         let printed = "\u{1b}[1mid\u{1b}[0m\r\noverall progress: 0 out of 2 tasks\n1/2:  \n2/2:  \noverall progress: 2 out of 2 tasks\n\
                        1/2: running   \n2/2: running   \nverify: Waiting 5 seconds to verify that tasks are stable...\n\
                        verify: Service web converged \n";
@@ -562,7 +562,7 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     }
 
     #[test]
-    fn what_the_client_says_of_itself_is_no_part_of_the_output() {
+    fn client_notices_are_dropped() {
         let notice = "id\nimage a:1 could not be accessed on a registry to record\nits digest. Each node will access a:1 \
                       independently,\npossibly leading to different nodes running different\nversions of the image.\n\nok\n";
         assert_eq!(tidy(notice), "id\nok");

@@ -32,7 +32,13 @@ impl<'a> Sink<'a> {
     }
 
     /// Reports an error.
+    #[deprecated(since = "0.2.0", note = "renamed to `report`")]
     pub fn say(&mut self, line: usize, found: impl Into<String>, expected: impl Into<String>) {
+        self.report(line, found, expected);
+    }
+
+    /// Reports an error.
+    pub fn report(&mut self, line: usize, found: impl Into<String>, expected: impl Into<String>) {
         self.found.push(Diagnostic::new(self.file, line, found, expected));
     }
 }
@@ -89,13 +95,13 @@ impl<'t, 'i> Table<'t, 'i> {
 
     /// Reports that `key` is missing.
     pub fn missing(&self, key: &str, expected: &str, sink: &mut Sink<'_>) {
-        sink.say(self.line, format!("{} has no `{key}`", self.name), expected);
+        sink.report(self.line, format!("{} has no `{key}`", self.name), expected);
     }
 
     /// Reports that `value` is invalid for `key`.
     pub fn wrong(&self, key: &str, value: &Spanned<DeValue<'_>>, expected: &str, sink: &mut Sink<'_>) {
         let line = sink.lines.at(value.span().start);
-        sink.say(line, format!("`{key}` in {} is {}", self.name, describe(value.get_ref())), expected);
+        sink.report(line, format!("`{key}` in {} is {}", self.name, describe(value.get_ref())), expected);
     }
 
     /// Reads a non-empty string.
@@ -156,27 +162,27 @@ impl<'t, 'i> Table<'t, 'i> {
         number
     }
 
-    /// Reads a duration such as `"30s"`, no longer than `most`.
-    pub fn duration(&self, key: &str, most: Duration, sink: &mut Sink<'_>) -> Option<Duration> {
+    /// Reads a duration such as `"30s"`, no longer than `max`.
+    pub fn duration(&self, key: &str, max: Duration, sink: &mut Sink<'_>) -> Option<Duration> {
         let value = self.map.get(key)?;
-        let read = value.get_ref().as_str().and_then(parse_duration).filter(|d| *d <= most);
+        let read = value.get_ref().as_str().and_then(parse_duration).filter(|d| *d <= max);
         if read.is_none() {
-            let most = crate::show_duration(most);
+            let max = crate::show_duration(max);
             self.wrong(
                 key,
                 value,
-                &format!("a quoted duration such as \"500ms\", \"30s\" or \"2m\", at most {most}"),
+                &format!("a quoted duration such as \"500ms\", \"30s\" or \"2m\", at most {max}"),
                 sink,
             );
         }
         read
     }
 
-    /// Reads a list of at most `most` strings.
-    pub fn texts(&self, key: &str, most: usize, sink: &mut Sink<'_>) -> Option<Vec<String>> {
+    /// Reads a list of at most `max` strings.
+    pub fn texts(&self, key: &str, max: usize, sink: &mut Sink<'_>) -> Option<Vec<String>> {
         let value = self.map.get(key)?;
-        let expected = format!("a list of at most {most} strings");
-        let Some(array) = value.get_ref().as_array().filter(|a| a.len() <= most) else {
+        let expected = format!("a list of at most {max} strings");
+        let Some(array) = value.get_ref().as_array().filter(|a| a.len() <= max) else {
             self.wrong(key, value, &expected, sink);
             return None;
         };
@@ -204,17 +210,17 @@ impl<'t, 'i> Table<'t, 'i> {
     }
 
     /// Reads the array of tables `[[key]]`.
-    pub fn tables(&self, key: &str, most: usize, sink: &mut Sink<'_>) -> Vec<Table<'t, 'i>> {
+    pub fn tables(&self, key: &str, max: usize, sink: &mut Sink<'_>) -> Vec<Table<'t, 'i>> {
         let Some(value) = self.map.get(key) else { return Vec::new() };
         let Some(array) = value.get_ref().as_array() else {
             self.wrong(key, value, &format!("tables that each start with `[[{key}]]`"), sink);
             return Vec::new();
         };
-        if array.len() > most {
-            self.wrong(key, value, &format!("at most {most} tables"), sink);
+        if array.len() > max {
+            self.wrong(key, value, &format!("at most {max} tables"), sink);
         }
         let mut out = Vec::new();
-        for (at, entry) in array.iter().take(most).enumerate() {
+        for (at, entry) in array.iter().take(max).enumerate() {
             let line = sink.lines.at(entry.span().start);
             match entry.get_ref().as_table() {
                 Some(map) => out.push(Table::new(format!("[[{key}]] number {}", at + 1), line, map)),

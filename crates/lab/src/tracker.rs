@@ -9,7 +9,7 @@ use crate::{Check, CheckKind, LAB_NODE, Lab, Step, StepKind};
 
 /// The number of upcoming demos to watch. Later ones are unreliable: "five tasks are running" may be true long before
 /// that step.
-const AHEAD: usize = 3;
+const LOOKAHEAD: usize = 3;
 
 /// The progress that an observation revealed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,8 +40,14 @@ pub struct Known {
 impl Step {
     /// Returns whether the cluster's state shows that the learner did this step. If not, the step is read-only or can
     /// only be recognised by its faults.
+    pub fn is_observable(&self) -> bool {
+        !observable_checks(self).is_empty()
+    }
+
+    /// The former name of [`Step::is_observable`].
+    #[deprecated(since = "0.2.0", note = "renamed to `is_observable`")]
     pub fn tells(&self) -> bool {
-        !telling(self).is_empty()
+        self.is_observable()
     }
 
     /// Returns whether the exercise requires something to stay unchanged. Such a check passes from the start, so it's
@@ -64,18 +70,18 @@ impl Tracker {
     pub fn asks<'l>(lab: &'l Lab, known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
         let front = lab.steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
         let ahead = lab.steps.iter().skip(front);
-        let mut unbroken = true;
+        let mut faults_injected = true;
         let ahead = ahead.take_while(move |step| {
-            let watched = unbroken;
-            unbroken &= step.faults().next().is_none() || known(&step.id).struck;
+            let watched = faults_injected;
+            faults_injected &= step.faults().next().is_none() || known(&step.id).struck;
             watched
         });
-        let demos = ahead.filter(|step| step.kind == StepKind::Demo).map(|step| (step, telling(step)));
+        let demos = ahead.filter(|step| step.kind == StepKind::Demo).map(|step| (step, observable_checks(step)));
         let given = lab.steps.iter().filter(|step| !step.given.is_empty());
         let given = given.filter(|step| !known(&step.id).begun && !known(&step.id).done);
         demos
             .filter(|(_, checks)| !checks.is_empty())
-            .take(AHEAD)
+            .take(LOOKAHEAD)
             .chain(given.map(|step| (step, step.given.iter().collect())))
             .collect()
     }
@@ -97,7 +103,7 @@ impl Tracker {
 
 /// Returns the checks that fail before the step, provided that all are cheap enough to poll continuously. An empty list
 /// means that the step can't be detected.
-fn telling(step: &Step) -> Vec<&Check> {
+fn observable_checks(step: &Step) -> Vec<&Check> {
     let cheap = |check: &&Check| matches!(check.kind, CheckKind::Api { .. });
     let checks: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();
     if checks.iter().all(cheap) { checks } else { Vec::new() }
@@ -158,7 +164,7 @@ Tidy up.
     }
 
     #[test]
-    fn what_only_shows_something_is_carried_by_what_comes_after_it() {
+    fn read_only_demos_are_not_watched() {
         let lab = lab();
         assert_eq!(asked(&lab, &[], &[]), ["up", "more", "tidy"]);
         assert_eq!(asked(&lab, &["up"], &["tidy"]), ["more"]);
@@ -166,7 +172,7 @@ Tidy up.
     }
 
     #[test]
-    fn nobody_is_carried_past_what_was_not_broken() {
+    fn watching_stops_at_a_fault_that_was_not_injected() {
         let lab = lab();
         let asked = |struck| {
             let known = |id: &str| Known { done: id == "more", begun: true, struck };
@@ -178,7 +184,7 @@ Tidy up.
 
     #[test]
     #[allow(deprecated)]
-    fn a_demo_comes_true_only_after_it_was_seen_not_to_hold() {
+    fn a_demo_is_done_only_after_it_was_seen_to_fail() {
         let lab = lab();
         let mut tracker = Tracker::default();
         let up = lab.step("up").unwrap();

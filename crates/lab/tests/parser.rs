@@ -19,7 +19,7 @@ fn text(diagnostics: &[Diagnostic]) -> String {
 }
 
 /// Replaces `from` with `to` in the sample chapter or lab, and returns the parser's diagnostics.
-fn mistake(from: &str, to: &str) -> String {
+fn diagnostics_after_edit(from: &str, to: &str) -> String {
     assert!(CHAPTER.contains(from) || LAB.contains(from), "{from:?} is not in the sample");
     let chapter = CHAPTER.replacen(from, to, 1);
     let lab = if CHAPTER.contains(from) { LAB.to_owned() } else { LAB.replacen(from, to, 1) };
@@ -27,7 +27,7 @@ fn mistake(from: &str, to: &str) -> String {
 }
 
 #[test]
-fn the_sample_is_read_whole() {
+fn the_sample_lab_parses() {
     let lab = sample();
     assert_eq!((lab.id.as_str(), lab.slug.as_str(), lab.points()), ("chapter-0", "sample", 2));
     assert_eq!(lab.cluster.nodes(), ["manager1", "worker1"]);
@@ -42,7 +42,7 @@ fn the_sample_is_read_whole() {
 }
 
 #[test]
-fn needs_default_to_the_step_before_and_are_followed_through() {
+fn needs_default_to_the_previous_step_and_are_transitive() {
     let lab = parse("c.md", CHAPTER, "l/lab.toml", &LAB.replace("needs = []\n", "")).unwrap();
     let before: Vec<&str> = lab.prerequisites("scale").iter().map(|s| s.id.as_str()).collect();
     assert_eq!(before, ["look", "refused"]);
@@ -50,7 +50,7 @@ fn needs_default_to_the_step_before_and_are_followed_through() {
 
 /// Each case is an edit to the sample, with fragments of the expected diagnostics.
 #[test]
-fn every_mistake_is_told_with_file_line_and_expectation() {
+fn every_error_is_reported_with_file_line_and_expectation() {
     let cases: &[(&str, &str, &[&str])] = &[
         (
             "{step=look}",
@@ -161,21 +161,21 @@ fn every_mistake_is_told_with_file_line_and_expectation() {
         ),
     ];
     for (from, to, wanted) in cases {
-        let said = mistake(from, to);
+        let message = diagnostics_after_edit(from, to);
         for want in *wanted {
-            assert!(said.contains(want), "{from:?} -> {to:?}\n  wanted: {want}\n  said:\n{said}");
+            assert!(message.contains(want), "{from:?} -> {to:?}\n  wanted: {want}\n  said:\n{message}");
         }
     }
 }
 
 #[test]
 fn a_chapter_without_steps_is_refused() {
-    let said = text(&parse("c.md", "# Nothing\n", "l/lab.toml", LAB).unwrap_err());
-    assert!(said.contains("c.md:1: the chapter has no steps"), "{said}");
+    let message = text(&parse("c.md", "# Nothing\n", "l/lab.toml", LAB).unwrap_err());
+    assert!(message.contains("c.md:1: the chapter has no steps"), "{message}");
 }
 
 #[test]
-fn what_is_too_large_is_refused() {
+fn oversized_files_are_rejected() {
     let large = "x".repeat(lab::limits::CHAPTER_BYTES + 1);
     assert!(text(&parse("c.md", &large, "l/lab.toml", LAB).unwrap_err()).contains("at most 1048576 bytes"));
     let large = format!("{LAB}\n# {}", "x".repeat(lab::limits::LAB_BYTES));
@@ -183,7 +183,7 @@ fn what_is_too_large_is_refused() {
 }
 
 #[test]
-fn a_command_that_goes_on_keeps_its_lines() {
+fn a_multi_line_command_keeps_its_lines() {
     let chapter = CHAPTER.replace("manager1$ docker node ls\n", "manager1$ cat <<END \\\n>   | sort\n> b\n> END\n");
     let lab = parse("c.md", &chapter, "l/lab.toml", LAB).unwrap();
     assert_eq!(lab.step("look").unwrap().commands[0].line, "cat <<END \\\n  | sort\nb\nEND");
@@ -198,7 +198,7 @@ fn response(status: u16, body: &str) -> Observation {
 }
 
 #[test]
-fn trouble_is_an_error_and_a_missing_service_a_failure() {
+fn an_infrastructure_problem_is_an_error_and_a_missing_service_a_failure() {
     let check = check("scale", 0);
     assert_eq!(judge(&check, &Observation::Trouble("no socket".into())).status, Status::Error);
     let missing = judge(&check, &response(404, r#"{"message":"service web not found"}"#));
@@ -274,7 +274,7 @@ fn outputs_of_many_runs_are_judged_as_a_distribution() {
 }
 
 #[test]
-fn a_name_server_s_answer_is_a_sorted_list_and_an_unknown_name_an_empty_one() {
+fn dns_records_are_sorted_and_an_unknown_name_has_none() {
     let dns = |more: &str| with_check(&format!("kind = \"dns\"\nwords = \"w\"\n{more}"));
     let check = dns("container = \"client\"\nname = \"tasks.web\"\nexpect = [\"10.0.1.3\", \"10.0.1.4\"]").unwrap();
     let answer = |all: &[&str]| Observation::Records(Ok(all.iter().map(|a| (*a).to_owned()).collect()));
@@ -284,7 +284,7 @@ fn a_name_server_s_answer_is_a_sorted_list_and_an_unknown_name_an_empty_one() {
     assert_eq!(none.asked, "manager1: DNS A tasks.web in container client");
     assert_eq!(judge(&check, &Observation::Records(Err("no answer".into()))).status, Status::Fail);
     assert_eq!(judge(&check, &Observation::Missing("no container".into())).status, Status::Fail);
-    for (more, told) in [
+    for (more, result) in [
         ("name = \"web\"", "no `container`"),
         ("container = \"c\"", "no `name`"),
         ("container = \"c\"\nname = \"web\"\nrecord = \"MX\"", "`record = \"MX\"`"),
@@ -292,14 +292,14 @@ fn a_name_server_s_answer_is_a_sorted_list_and_an_unknown_name_an_empty_one() {
         ("container = \"c\"\nname = \"10.0.0.1\"", "a name such as"),
         ("container = \"c'\"\nname = \"web\"", "a container name prefix"),
     ] {
-        let said = dns(more).unwrap_err();
-        assert!(said.contains(told), "{more}: {said}");
+        let message = dns(more).unwrap_err();
+        assert!(message.contains(result), "{more}: {message}");
     }
     assert!(dns("container = \"c\"\nname = \"10.0.0.1\"\nrecord = \"PTR\"").is_ok());
 }
 
 #[test]
-fn http_is_asked_from_a_node_a_container_or_the_learner_s_machine() {
+fn http_requests_come_from_a_node_a_container_or_the_host() {
     let http = |more: &str| with_check(&format!("kind = \"http\"\nurl = \"http://web/\"\nwords = \"w\"\n{more}"));
     let asked = |more: &str| judge(&http(more).unwrap(), &Observation::Replies(Vec::new())).asked;
     assert_eq!(asked(""), "manager1: GET http://web/");
@@ -310,25 +310,25 @@ fn http_is_asked_from_a_node_a_container_or_the_learner_s_machine() {
 }
 
 #[test]
-fn a_riddle_tells_neither_the_answer_nor_what_was_taken_for_it() {
+fn a_riddle_hides_the_expected_and_observed_values() {
     let check =
         with_check("kind = \"file\"\npath = \"/root/port\"\nexpect = \"4789\"\nriddle = true\nwords = \"w\"").unwrap();
     for (content, status) in [("4789", Status::Pass), ("7946", Status::Fail)] {
-        let told = judge(&check, &Observation::File(Some(content.into()))).concealed(&check);
-        assert_eq!(told.status, status);
-        assert!(!format!("{told:?}{:?}", lab::state_hint(&check, &told)).contains(['4', '7']), "{told:?}");
+        let result = judge(&check, &Observation::File(Some(content.into()))).concealed(&check);
+        assert_eq!(result.status, status);
+        assert!(!format!("{result:?}{:?}", lab::state_hint(&check, &result)).contains(['4', '7']), "{result:?}");
     }
 }
 
 #[test]
-fn only_an_exercise_has_a_starting_situation() {
+fn only_an_exercise_has_a_starting_state() {
     let given = "[[step.given]]\nkind = \"api\"\npath = \"/nodes\"\nwords = \"There are nodes.\"\n";
     let lab = parse("c.md", CHAPTER, "l/lab.toml", &format!("{LAB}\n{given}")).unwrap();
     let scale = lab.step("scale").unwrap();
     assert_eq!((scale.given[0].id.as_str(), scale.given[0].node.as_str()), ("scale/given/1", "manager1"));
     let wrong = LAB.replace("[[step]]\nid = \"refused\"", &format!("{given}\n[[step]]\nid = \"refused\""));
-    let said = text(&parse("c.md", CHAPTER, "l/lab.toml", &wrong).unwrap_err());
-    assert!(said.contains("`given` in the demo `look`"), "{said}");
+    let message = text(&parse("c.md", CHAPTER, "l/lab.toml", &wrong).unwrap_err());
+    assert!(message.contains("`given` in the demo `look`"), "{message}");
 }
 
 #[test]
@@ -356,7 +356,7 @@ fn recording_new_output_changes_only_what_no_longer_matches() {
 }
 
 #[test]
-fn a_token_that_no_recording_holds_yet_is_recorded_where_it_is_printed_and_quoted() {
+fn a_new_token_is_recorded_in_both_output_and_commands() {
     let token = |c: char| format!("SWMTKN-1-{}1-{}1", String::from(c).repeat(49), String::from(c).repeat(24));
     let block = |recorded: &str, quoted: &str| {
         format!("```console {{step=look}}\nmanager1$ token\n{recorded}worker1$ join {quoted}\n```\n")

@@ -160,7 +160,7 @@ proptest! {
                 let justified = match (step.kind, event) {
                     (StepKind::Exercise, Event::Passed(..)) => is_about && (started || was.begun),
                     (StepKind::Demo, Event::Passed(..) | Event::Noticed(..)) => {
-                        is_about && (ran || claimed && (was.seen_failing || !step.tells()))
+                        is_about && (ran || claimed && (was.seen_failing || !step.is_observable()))
                     }
                     (StepKind::Demo, Event::Typed(..)) => is_about && ran && was.state == StepState::PassedBy,
                     (StepKind::Demo, Event::Fault(_)) => step.checks.is_empty() && now.struck && !was.struck,

@@ -120,7 +120,7 @@ fn two_rounds_far_apart_prove_nothing_about_the_time_between_them() {
 }
 
 #[test]
-fn a_slow_machine_waits_longer_for_late_news_but_needs_no_more_rounds() {
+fn a_slow_machine_waits_longer_but_needs_no_more_rounds() {
     let passes_at = |every: u64| {
         let mut judge = StepJudge::new(&exercise(&[12]), WaitPolicy::Forever);
         let slow = |at| Round { latency: Duration::from_millis(500), ..round(Duration::from_secs(at), &[true], false) };

@@ -60,9 +60,9 @@ fn is_tar(bytes: &[u8]) -> bool {
 
 fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
     // Tar adds up to a kilobyte of overhead per entry.
-    let most = limits::FILES_BYTES + limits::ENTRIES * 1024;
+    let max = limits::FILES_BYTES + limits::ENTRIES * 1024;
     let mut inner = Vec::new();
-    let broken = |why| {
+    let corrupt = |why| {
         Diagnostic::new(
             name,
             1,
@@ -70,9 +70,9 @@ fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
             "a valid archive; recreate it and check that it opens",
         )
     };
-    let read = flate2::read::MultiGzDecoder::new(bytes).take(most as u64 + 1).read_to_end(&mut inner);
-    read.map_err(broken)?;
-    if inner.len() > most {
+    let read = flate2::read::MultiGzDecoder::new(bytes).take(max as u64 + 1).read_to_end(&mut inner);
+    read.map_err(corrupt)?;
+    if inner.len() > max {
         return Err(too_large(name));
     }
     Ok(inner)
@@ -84,7 +84,7 @@ fn too_large(name: &str) -> Diagnostic {
 }
 
 /// Returns the diagnostic for a link, device or pipe in an archive or folder.
-pub(crate) fn no_file(within: &str, path: &str, what: &str) -> Diagnostic {
+pub(crate) fn not_regular_file(within: &str, path: &str, what: &str) -> Diagnostic {
     let found = format!("`{}` is {what}", shown(path));
     Diagnostic::new(within, 1, found, "a regular file: links and devices are skipped")
 }

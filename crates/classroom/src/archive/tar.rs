@@ -5,12 +5,12 @@ use std::io::Read;
 use lab::Diagnostic;
 use tar::{Archive, EntryType};
 
-use super::no_file;
+use super::not_regular_file;
 use crate::files::Files;
 use crate::limits;
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
-    let broken = |why: std::io::Error| {
+    let corrupt = |why: std::io::Error| {
         Diagnostic::new(
             name,
             1,
@@ -19,8 +19,8 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
         )
     };
     let mut archive = Archive::new(bytes);
-    for entry in archive.entries().map_err(broken)?.take(limits::ENTRIES) {
-        let mut entry = entry.map_err(broken)?;
+    for entry in archive.entries().map_err(corrupt)?.take(limits::ENTRIES) {
+        let mut entry = entry.map_err(corrupt)?;
         let path = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
         let what = match entry.header().entry_type() {
             EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => None,
@@ -29,12 +29,12 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             _ => Some("not a regular file"),
         };
         if let Some(what) = what {
-            found.push(no_file(name, &path, what));
+            found.push(not_regular_file(name, &path, what));
             continue;
         }
         // Limit the read, because a sparse file can declare any size.
         let mut content = Vec::new();
-        entry.by_ref().take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut content).map_err(broken)?;
+        entry.by_ref().take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut content).map_err(corrupt)?;
         found.extend(files.add(name, &path, content).err());
     }
     Ok(())

@@ -7,7 +7,7 @@ use std::io::Read;
 
 use lab::Diagnostic;
 
-use super::{no_file, too_large};
+use super::{not_regular_file, too_large};
 use crate::files::{Files, shown};
 use crate::limits;
 
@@ -15,31 +15,31 @@ use crate::limits;
 const CODE_PAGE_437: &str = "ÇüéâäàåçêëèïîìÄÅÉæÆôöòûùÿÖÜ¢£¥₧ƒáíóúñÑªº¿⌐¬½¼¡«»░▒▓│┤╡╢╖╕╣║╗╝╜╛┐└┴┬├─┼╞╟╚╔╩╦╠═╬╧╨╤╥╙╘╒╓╫╪┘┌█▄▌▐▀αßΓπΣσµτΦΘΩδ∞φε∩≡±≥≤⌠⌡÷≈°∙·√ⁿ²■\u{a0}";
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
-    let broken = || {
+    let corrupt = || {
         let found = "the archive is corrupt: its central directory is missing or inconsistent";
         Diagnostic::new(name, 1, found, "a valid archive; recreate it and check that it opens")
     };
     // The end record is 22 bytes long, plus a comment of up to 65,535 bytes.
     let tail = bytes.len().saturating_sub(22 + 0xffff);
     let end = (tail..=bytes.len().saturating_sub(22)).rev().find(|at| bytes.get(*at..at + 4) == Some(b"PK\x05\x06"));
-    let end = end.and_then(|at| bytes.get(at..)).ok_or_else(broken)?;
-    let count = usize::from(u16_at(end, 10).ok_or_else(broken)?);
-    let mut at = index(u32_at(end, 16).ok_or_else(broken)?);
+    let end = end.and_then(|at| bytes.get(at..)).ok_or_else(corrupt)?;
+    let count = usize::from(u16_at(end, 10).ok_or_else(corrupt)?);
+    let mut at = index(u32_at(end, 16).ok_or_else(corrupt)?);
     // All decompressed bytes count towards the limit, even if the entry is discarded.
     let mut left = limits::FILES_BYTES;
     for _ in 0..count.min(limits::ENTRIES) {
-        let entry = bytes.get(at..).filter(|entry| entry.starts_with(b"PK\x01\x02")).ok_or_else(broken)?;
-        let field = |offset| u16_at(entry, offset).map(usize::from).ok_or_else(broken);
+        let entry = bytes.get(at..).filter(|entry| entry.starts_with(b"PK\x01\x02")).ok_or_else(corrupt)?;
+        let field = |offset| u16_at(entry, offset).map(usize::from).ok_or_else(corrupt);
         let (name_len, extra, comment) = (field(28)?, field(30)?, field(32)?);
-        let path = path(entry.get(46..46 + name_len).ok_or_else(broken)?);
+        let path = path(entry.get(46..46 + name_len).ok_or_else(corrupt)?);
         at += 46 + name_len + extra + comment;
         if path.ends_with(['/', '\\']) {
             continue;
         }
         // For entries created on Unix, the upper half of the attributes is the file mode.
-        let mode = if field(4)? >> 8 == 3 { u32_at(entry, 38).ok_or_else(broken)? >> 28 } else { 0 };
+        let mode = if field(4)? >> 8 == 3 { u32_at(entry, 38).ok_or_else(corrupt)? >> 28 } else { 0 };
         if !matches!(mode, 0 | 8) {
-            found.push(no_file(name, &path, if mode == 10 { "a link" } else { "not a regular file" }));
+            found.push(not_regular_file(name, &path, if mode == 10 { "a link" } else { "not a regular file" }));
             continue;
         }
         let refused =
@@ -48,8 +48,8 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             found.push(refused("is password-protected", "an archive without a password"));
             continue;
         }
-        let size = u32_at(entry, 20).ok_or_else(broken)?;
-        let start = u32_at(entry, 42).ok_or_else(broken)?;
+        let size = u32_at(entry, 20).ok_or_else(corrupt)?;
+        let start = u32_at(entry, 42).ok_or_else(corrupt)?;
         let packed = start.checked_add(26).and_then(|lens| {
             let header = bytes.get(index(lens)..)?;
             let start = index(start) + 30 + usize::from(u16_at(header, 0)?) + usize::from(u16_at(header, 2)?);
@@ -59,11 +59,11 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             found.push(refused("is truncated", "a valid archive; recreate it and check that it opens"));
             continue;
         };
-        let most = limits::FILE_BYTES.min(left) as u64 + 1;
+        let max = limits::FILE_BYTES.min(left) as u64 + 1;
         let mut content = Vec::new();
         let read = match field(10)? {
-            0 => packed.take(most).read_to_end(&mut content),
-            8 => flate2::read::DeflateDecoder::new(packed).take(most).read_to_end(&mut content),
+            0 => packed.take(max).read_to_end(&mut content),
+            8 => flate2::read::DeflateDecoder::new(packed).take(max).read_to_end(&mut content),
             _ => {
                 found.push(refused("uses an unsupported compression method", "a standard .zip or a .tar.gz"));
                 continue;

@@ -7,7 +7,7 @@ use lab::table::{Sink, Table};
 use lab::{Check, Diagnostic, Lab, Source};
 use toml::de::DeTable;
 
-use super::read::{FILE, objection};
+use super::read::{FILE, validate_step};
 use super::{Assignment, Edition, Exercise, Weighed};
 use crate::variant::{Values, fill, fill_toml};
 use crate::{Files, Points, limits};
@@ -32,8 +32,8 @@ impl Assignment {
         let mut exercises = Vec::new();
         for plan in &self.plans {
             let Some(lab) = labs.get(&plan.lab) else { continue };
-            if let Some(objection) = objection(plan, lab) {
-                found.push(objection);
+            if let Some(error) = validate_step(plan, lab) {
+                found.push(error);
                 continue;
             }
             let Some(step) = lab.step(&plan.step) else { continue };
@@ -114,7 +114,7 @@ impl Assignment {
                     "manager1".clone_into(&mut check.node);
                 }
                 if !nodes.contains(&check.node) && check.node != lab::LAB_NODE {
-                    sink.say(
+                    sink.report(
                         check.line,
                         format!("unknown node `{}`", check.node),
                         format!("one of {}", nodes.join(", ")),

@@ -15,9 +15,9 @@
 //! An [`Edition`] is one student's version of the assignment, with the placeholders filled in.
 
 mod create;
+mod custom;
 mod edition;
 mod handout;
-mod own;
 mod read;
 pub mod sheet;
 mod sheet_format;
@@ -33,7 +33,7 @@ use crate::variant::{Choices, Values};
 use crate::{Files, Points, Roster, variant};
 
 pub use create::{New, create};
-pub use own::copy;
+pub use custom::copy;
 pub use read::keys;
 
 /// The only version of `assignment.toml` so far.

@@ -73,7 +73,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         Ok(document) => document,
         Err(error) => {
             let line = error.span().map_or(1, |span| sink.line(span.start));
-            sink.say(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
+            sink.report(line, format!("invalid TOML: {}", error.message()), "TOML 1.0, see https://toml.io");
             return None;
         }
     };
@@ -98,7 +98,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         match plans.iter().find(|other| other.id == plan.id) {
             Some(first) => {
                 let text = format!("duplicate exercise `{}` (first defined on line {})", plan.id, first.line);
-                sink.say(plan.line, text, "a unique `id`, which answer sheets refer to");
+                sink.report(plan.line, text, "a unique `id`, which answer sheets refer to");
             }
             None => plans.push(plan),
         }
@@ -131,7 +131,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
     };
     if !assignment.choices.is_empty() && assignment.secret.len() < 16 {
         let line = top.line_of("variant", &sink);
-        sink.say(
+        sink.report(
             line,
             "[variant] needs a secret, but it's missing or too short",
             "a `secret.txt` file with at least 16 random characters",
@@ -154,14 +154,14 @@ fn version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
     } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|version| version != FORMAT_VERSION) {
         let line = top.line_of("format_version", sink);
         let text = "unsupported `format_version`";
-        sink.say(line, text, "`format_version = 1`, or a newer swarmlab");
+        sink.report(line, text, "`format_version = 1`, or a newer swarmlab");
     }
 }
 
 fn id(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<String> {
     let id = table.text("id", sink)?;
     if !is_id(&id) {
-        sink.say(table.line_of("id", sink), format!("`id = \"{}\"` in {}", cut(&id), table.name), ID_EXPECTED);
+        sink.report(table.line_of("id", sink), format!("`id = \"{}\"` in {}", cut(&id), table.name), ID_EXPECTED);
         return None;
     }
     Some(id)
@@ -197,7 +197,7 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
     for (name, value) in table.entries() {
         let line = sink.line(value.span().start);
         if !variant::is_name(name) || choices.len() == limits::CHOICES {
-            sink.say(
+            sink.report(
                 line,
                 format!("invalid placeholder `{}`", cut(name)),
                 "lowercase letters, digits and `_`, such as `shop_port`",
@@ -208,10 +208,10 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
             let texts = table.texts(name, limits::CHOICES, sink).unwrap_or_default();
             // These characters need no escaping in a command, in Markdown or in TOML.
             let plain = |c: char| c.is_alphanumeric() || " ._:/,=+-".contains(c);
-            let sound = |text: &&String| text.chars().all(plain) && text.chars().count() <= limits::VALUE_CHARS;
-            if texts.is_empty() || !texts.iter().all(|text| sound(&text)) {
+            let is_valid = |text: &&String| text.chars().all(plain) && text.chars().count() <= limits::VALUE_CHARS;
+            if texts.is_empty() || !texts.iter().all(|text| is_valid(&text)) {
                 let expected = "strings of letters, digits, spaces and `._:/,=+-`";
-                sink.say(line, format!("invalid values for `{name}`"), expected);
+                sink.report(line, format!("invalid values for `{name}`"), expected);
                 continue;
             }
             Choice::OneOf(texts)
@@ -221,11 +221,15 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
             let whole = i64::from(i32::MIN)..=i64::from(i32::MAX);
             let ends = (range.integer("from", whole.clone(), sink), range.integer("to", whole, sink));
             let (Some(from), Some(to)) = ends else {
-                sink.say(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
+                sink.report(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
                 continue;
             };
             if from > to {
-                sink.say(line, format!("`{name}` has an empty range, from {from} to {to}"), "the smaller number first");
+                sink.report(
+                    line,
+                    format!("`{name}` has an empty range, from {from} to {to}"),
+                    "the smaller number first",
+                );
                 continue;
             }
             Choice::Number { from, to }
@@ -243,7 +247,7 @@ fn plan(mut table: Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Plan> {
     }
     let from = table.text("from", sink)?;
     let Some((lab, step)) = from.split_once('/').filter(|(lab, step)| is_id(lab) && is_id(step)) else {
-        sink.say(table.line_of("from", sink), format!("`from = \"{}\"`", cut(&from)), from_expected);
+        sink.report(table.line_of("from", sink), format!("`from = \"{}\"`", cut(&from)), from_expected);
         return None;
     };
     let id = if table.has("id") { id(&table, sink)? } else { step.to_owned() };
@@ -370,7 +374,7 @@ fn edition(assignment: &Assignment) -> String {
 }
 
 /// Returns an error if the step doesn't exist or isn't an exercise.
-pub(super) fn objection(plan: &Plan, lab: &lab::Lab) -> Option<Diagnostic> {
+pub(super) fn validate_step(plan: &Plan, lab: &lab::Lab) -> Option<Diagnostic> {
     let exercises = || lab.steps.iter().filter(|step| step.kind == StepKind::Exercise).map(|step| step.id.as_str());
     let found = match lab.step(&plan.step) {
         Some(step) if step.kind == StepKind::Exercise => return None,

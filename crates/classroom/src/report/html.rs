@@ -36,15 +36,15 @@ pub fn line(text: &str) -> String {
 
 /// Builds a standalone page. `style` and `script` must be trusted, and `body` is HTML.
 pub fn page(title: &str, style: &str, script: &str, body: &str) -> String {
-    whole(title, style, script, body, "")
+    document(title, style, script, body, "")
 }
 
 /// Like [`page`], but the script may send requests to the page's own origin.
 pub fn live_page(title: &str, style: &str, script: &str, body: &str) -> String {
-    whole(title, style, script, body, "connect-src 'self'; ")
+    document(title, style, script, body, "connect-src 'self'; ")
 }
 
-fn whole(title: &str, style: &str, script: &str, body: &str, besides: &str) -> String {
+fn document(title: &str, style: &str, script: &str, body: &str, extra_policy: &str) -> String {
     let allowed = match script {
         "" => "'none'".to_owned(),
         _ => format!("'sha256-{}'", base64::engine::general_purpose::STANDARD.encode(Sha256::digest(script))),
@@ -52,7 +52,7 @@ fn whole(title: &str, style: &str, script: &str, body: &str, besides: &str) -> S
     let script = if script.is_empty() { String::new() } else { format!("<script>{script}</script>\n") };
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; script-src {allowed}; {besides}base-uri 'none'; form-action 'none'\">\n\
+         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; script-src {allowed}; {extra_policy}base-uri 'none'; form-action 'none'\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<meta name=\"referrer\" content=\"no-referrer\">\n\
          <title>{}</title>\n<style>\n{STYLE}{style}</style>\n</head>\n<body>\n{body}{script}</body>\n</html>\n",
         escape(title)
@@ -66,11 +66,11 @@ pub fn from_markdown(markdown: &str) -> String {
         Event::Start(Tag::HtmlBlock) => Event::Start(Tag::Paragraph),
         Event::End(TagEnd::HtmlBlock) => Event::End(TagEnd::Paragraph),
         Event::Start(Tag::Link { link_type, dest_url, title, id }) => {
-            Event::Start(Tag::Link { link_type, dest_url: sound(dest_url), title, id })
+            Event::Start(Tag::Link { link_type, dest_url: safe_url(dest_url), title, id })
         }
         // Images become links, because pages must not load anything from the network.
         Event::Start(Tag::Image { link_type, dest_url, title, id }) => {
-            Event::Start(Tag::Link { link_type, dest_url: sound(dest_url), title, id })
+            Event::Start(Tag::Link { link_type, dest_url: safe_url(dest_url), title, id })
         }
         Event::End(TagEnd::Image) => Event::End(TagEnd::Link),
         other => other,
@@ -80,7 +80,7 @@ pub fn from_markdown(markdown: &str) -> String {
     out
 }
 
-fn sound(url: CowStr<'_>) -> CowStr<'_> {
+fn safe_url(url: CowStr<'_>) -> CowStr<'_> {
     if ["https://", "http://", "#"].iter().any(|start| url.starts_with(start)) { url } else { "#".into() }
 }
 
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn attributes_and_texts_cannot_be_left() {
+    fn escaped_text_cannot_break_out_of_an_attribute() {
         assert_eq!(escape("\"><script>'&\u{0}"), "&quot;&gt;&lt;script&gt;&#39;&amp;\u{fffd}");
     }
 }

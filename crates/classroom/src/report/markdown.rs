@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_wrote_stays_text() {
+    fn untrusted_text_is_escaped() {
         assert_eq!(plain("<b>*Ada*</b> [x](y)"), "\\<b\\>\\*Ada\\*\\</b\\> \\[x\\](y)");
         assert_eq!(plain("1. x"), "1\\. x");
         assert_eq!(code("a `b` c"), "``a `b` c``");

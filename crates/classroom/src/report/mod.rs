@@ -123,7 +123,7 @@ impl ClassGrades {
             }
             let last = others.iter().rev().find(|submission| submission.student.id == student.id);
             grades.push(match (own.remove(&student.id), last) {
-                (Some(grades), _) => counting(assignment.keep, grades),
+                (Some(grades), _) => select_grade(assignment.keep, grades),
                 (None, Some(submission)) => assignment.refused(edition, submission),
                 (None, None) => assignment.missing(edition, student),
             });
@@ -158,7 +158,7 @@ impl ClassGrades {
 
 /// Selects the grade that counts from a student's grades, which are in attempt order. An unscored attempt could still
 /// turn out best, so it wins unless another has full points.
-fn counting(keep: Keep, mut grades: Vec<Grade>) -> Grade {
+fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
     let last = grades.len() - 1;
     let best = || {
         let mut best = 0;
@@ -192,14 +192,18 @@ fn stuck_in<'a>(student: &'a str, grades: &'a [Grade]) -> impl Iterator<Item = S
 
 /// An exercise's outcome as a symbol and a word, so that reports don't depend on colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Look {
+pub struct Badge {
     /// A one-character symbol.
     pub sign: &'static str,
     /// A word, which is also the CSS class.
     pub word: &'static str,
 }
 
-impl Look {
+/// The former name of [`Badge`].
+#[deprecated(since = "0.2.0", note = "renamed to `Badge`")]
+pub type Look = Badge;
+
+impl Badge {
     /// Returns the badge for an exercise's outcome.
     pub fn of(exercise: &crate::grade::ExerciseGrade) -> Self {
         let (sign, word) = match (exercise.status, exercise.points) {

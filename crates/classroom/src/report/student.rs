@@ -4,7 +4,7 @@
 use lab::Status;
 
 use super::markdown::{block, code, plain, value};
-use super::{Look, html, result};
+use super::{Badge, html, result};
 use crate::assignment::{Assignment, Edition, Exercise};
 use crate::grade::{CheckGrade, End, ExerciseGrade, Grade, Standing};
 use crate::limits;
@@ -54,11 +54,11 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
     out.push_str("| | exercise | points |\n|---|---|---|\n");
     for (number, exercise) in grade.exercises.iter().enumerate() {
         let title = plain(&exercise.title);
-        out.push_str(&format!("| {} | {}\\. {title} | {} |\n", Look::of(exercise).sign, number + 1, points(exercise)));
+        out.push_str(&format!("| {} | {}\\. {title} | {} |\n", Badge::of(exercise).sign, number + 1, points(exercise)));
     }
     for (number, (exercise, asked)) in grade.exercises.iter().zip(&edition.exercises).enumerate() {
         out.push_str(&format!("\n## {}. {}\n\n", number + 1, plain(&exercise.title)));
-        out.push_str(&told(assignment, asked, exercise));
+        out.push_str(&exercise_section(assignment, asked, exercise));
     }
     out
 }
@@ -85,9 +85,9 @@ fn prose(text: &str) -> String {
     parts.collect::<Vec<_>>().join(if paired { "" } else { "\\`" })
 }
 
-fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> String {
-    let look = Look::of(exercise);
-    let mut out = format!("{} **{}**, {} points", look.sign, look.word, points(exercise));
+fn exercise_section(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> String {
+    let badge = Badge::of(exercise);
+    let mut out = format!("{} **{}**, {} points", badge.sign, badge.word, points(exercise));
     if exercise.hints > 0 && assignment.hint_costs > 0 {
         out.push_str(&format!(", hints used: {} at {}% each", exercise.hints, assignment.hint_costs));
     }
@@ -106,8 +106,11 @@ fn told(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> 
     open.for_each(|check| out.push_str(&one_check(check)));
     let hidden: Vec<_> = exercise.checks.iter().filter(|check| check.hidden).collect();
     if !hidden.is_empty() {
-        let hold = hidden.iter().filter(|check| check.report.status == Status::Pass).count();
-        out.push_str(&format!("- {hold} of {} hidden checks passed. Only your teacher can see them.\n", hidden.len()));
+        let passed = hidden.iter().filter(|check| check.report.status == Status::Pass).count();
+        out.push_str(&format!(
+            "- {passed} of {} hidden checks passed. Only your teacher can see them.\n",
+            hidden.len()
+        ));
     }
     if !exercise.commands.is_empty() && exercise.status != Status::Pass {
         let shown = exercise.commands.iter().take(limits::SHOWN_COMMANDS).map(|ran| {
@@ -150,9 +153,9 @@ fn one_check(check: &CheckGrade) -> String {
             if let Some(why) = lines.find_map(|line| line.trim().strip_prefix("why  ")) {
                 out.push_str(&format!("  - why: {}\n", code(why.trim())));
             }
-            let look = report.hint.as_ref().and_then(|hint| hint.split_once("look at it yourself: "));
-            if let Some((_, look)) = look {
-                out.push_str(&format!("  - look at it yourself: {}\n", code(look)));
+            let command = report.hint.as_ref().and_then(|hint| hint.split_once("look at it yourself: "));
+            if let Some((_, command)) = command {
+                out.push_str(&format!("  - look at it yourself: {}\n", code(command)));
             }
             out
         }

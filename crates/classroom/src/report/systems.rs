@@ -8,7 +8,7 @@ use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use serde_json::{Value, json};
 
 use super::student::brief;
-use super::{ClassGrades, Look, result};
+use super::{Badge, ClassGrades, result};
 use crate::grade::{ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
@@ -82,7 +82,7 @@ pub fn exercism(grade: &Grade) -> String {
                 Status::Fail => "fail",
                 Status::Error => "error",
             };
-            let told = if check.riddle {
+            let details = if check.riddle {
                 report.words.clone()
             } else {
                 format!("expected {}\nseen {}", report.expected, report.seen)
@@ -94,7 +94,7 @@ pub fn exercism(grade: &Grade) -> String {
             tests.push(json!({
                 "name": report.words,
                 "status": status,
-                "message": if status == "pass" { Value::Null } else { told.into() },
+                "message": if status == "pass" { Value::Null } else { details.into() },
                 "output": cut(&ran.collect::<String>(), 499),
                 "test_code": if check.riddle { "" } else { &report.command },
                 "task_id": task + 1,
@@ -183,7 +183,7 @@ fn status(exercise: &ExerciseGrade) -> TestCaseStatus {
     };
     let mut status = TestCaseStatus::non_success(kind);
     // Omit the cause of an error, because it may name a hidden check.
-    status.set_message(Look::of(exercise).word);
+    status.set_message(Badge::of(exercise).word);
     status.set_description(brief(exercise));
     status
 }

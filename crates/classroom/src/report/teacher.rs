@@ -7,14 +7,14 @@ use lab::{Diagnostic, Status};
 
 use super::html::{escape, line, page};
 use super::mistakes::mistakes;
-use super::{ClassGrades, Look, result};
+use super::{Badge, ClassGrades, result};
 use crate::Points;
 use crate::grade::{End, ExerciseGrade, Grade, Ran, Standing};
 use crate::text::cut;
 
 /// The maximum number of characters of output per command. This page covers a whole class, and the student's own report
 /// shows more.
-const OUTPUT: usize = 400;
+const MAX_OUTPUT_CHARS: usize = 400;
 
 /// Renders the teacher's page.
 pub fn html(class: &ClassGrades) -> String {
@@ -28,9 +28,9 @@ pub fn html(class: &ClassGrades) -> String {
         "<header>\n<h1>{}</h1>\n{due}{}</header>\n<main>\n{}{}{}{}</main>\n",
         escape(&about.title),
         facts(class),
-        to_look_at(class),
+        needs_attention(class),
         map(class),
-        frequent(class),
+        common_mistakes(class),
         students(class),
     );
     page(&about.title, include_str!("teacher.css"), include_str!("teacher.js"), &body)
@@ -74,7 +74,7 @@ fn note(note: &Diagnostic) -> String {
 }
 
 /// Renders the items that need the teacher's attention.
-fn to_look_at(class: &ClassGrades) -> String {
+fn needs_attention(class: &ClassGrades) -> String {
     let link = |id: &str| student_link(class, id);
     let all = |wanted: &dyn Fn(&Grade) -> Option<String>| -> Vec<String> {
         class
@@ -177,23 +177,23 @@ fn map(class: &ClassGrades) -> String {
 }
 
 fn cell(row: usize, column: usize, exercise: &ExerciseGrade) -> String {
-    let look = Look::of(exercise);
+    let badge = Badge::of(exercise);
     let sort =
         exercise.points.map_or(-1, |points| i64::from(points.in_hundredths()) * 2 + i64::from(exercise.answered));
     let points = match exercise.points {
         Some(points) if exercise.answered => format!(" {points}"),
         _ => String::new(),
     };
-    let title = escape(&format!("{}: {}", exercise.title, look.word));
+    let title = escape(&format!("{}: {}", exercise.title, badge.word));
     // An unanswered exercise has no section of its own to link to.
     let location = if exercise.answered { format!("s{row}e{column}") } else { format!("s{row}") };
     format!(
         "<td class=\"{}\" data-sort=\"{sort}\"><a href=\"#{location}\" title=\"{title}\" aria-label=\"{title}{points}\">{}{points}</a></td>",
-        look.word, look.sign
+        badge.word, badge.sign
     )
 }
 
-fn frequent(class: &ClassGrades) -> String {
+fn common_mistakes(class: &ClassGrades) -> String {
     let all = mistakes(class);
     if all.is_empty() {
         return String::new();
@@ -239,7 +239,7 @@ fn students(class: &ClassGrades) -> String {
 }
 
 fn work(row: usize, column: usize, exercise: &ExerciseGrade) -> String {
-    let look = Look::of(exercise);
+    let badge = Badge::of(exercise);
     let points =
         exercise.points.map_or_else(|| "not graded".to_owned(), |points| format!("{points} of {}", exercise.most));
     let wrong = exercise.checks.iter().filter(|check| check.report.status != Status::Pass);
@@ -256,7 +256,7 @@ fn work(row: usize, column: usize, exercise: &ExerciseGrade) -> String {
         .collect();
     format!(
         "<h3 id=\"s{row}e{column}\">{} {}. {}: {points}</h3>\n<ul>{wrong}</ul>\n{}",
-        look.sign,
+        badge.sign,
         column + 1,
         escape(&exercise.title),
         commands(&exercise.commands)
@@ -275,9 +275,9 @@ fn commands(all: &[Ran]) -> String {
             End::Flooded(_) => "\n[stopped: too much output]".to_owned(),
             End::Stopped(why) => format!("\n[stopped: {why}]"),
         };
-        let output = cut(ran.output.trim_end(), OUTPUT);
+        let output = cut(ran.output.trim_end(), MAX_OUTPUT_CHARS);
         let output = if output.is_empty() { output } else { format!("\n{output}") };
-        escape(&format!("{}$ {}{output}{end}\n", ran.node, cut(&ran.command, OUTPUT)))
+        escape(&format!("{}$ {}{output}{end}\n", ran.node, cut(&ran.command, MAX_OUTPUT_CHARS)))
     });
     format!("<pre>{}</pre>\n", all.collect::<String>())
 }

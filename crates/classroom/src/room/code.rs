@@ -81,7 +81,10 @@ impl FromStr for Code {
             number = (number << 5) | value as u128;
         }
         if count != LENGTH {
-            return Err(format!("a class code has {LENGTH} letters and digits, but this one has {}", few(count)));
+            return Err(format!(
+                "a class code has {LENGTH} letters and digits, but this one has {}",
+                describe_count(count)
+            ));
         }
         let secret = number & ((1 << SECRET_BITS) - 1);
         // The casts are lossless, because the parts are 60 and 40 bits wide.
@@ -89,7 +92,7 @@ impl FromStr for Code {
     }
 }
 
-fn few(count: usize) -> String {
+fn describe_count(count: usize) -> String {
     if count > LENGTH { "more".to_owned() } else { count.to_string() }
 }
 
@@ -159,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_may_be_a_browser_s_or_lack_its_port() {
+    fn an_address_may_be_a_url_or_omit_its_port() {
         let code = "Y00G-40R4-0M37-ZW01-2209";
         for (typed, address) in [
             ("192.168.1.5:9000", "192.168.1.5:9000"),
@@ -174,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused_with_an_example() {
+    fn an_invalid_address_is_rejected_with_an_example() {
         for (typed, why) in [
             ("192.168.1.5:7788", "is incomplete"),
             ("/Y00G-40R4-0M37-ZW01-2209", "before the `/`"),
@@ -183,8 +186,8 @@ mod tests {
             ("h/Y00G-40R4-0M37-ZW01-2209-2209", "this one has more"),
             ("h/Y00G-40R4-0M37-ZW01-220!", "`!` is not valid in a class code"),
         ] {
-            let said = typed.parse::<Invitation>().unwrap_err();
-            assert!(said.contains(why) && said.contains("looks like `192.168.1.5:7788/"), "{typed}: {said}");
+            let message = typed.parse::<Invitation>().unwrap_err();
+            assert!(message.contains(why) && message.contains("looks like `192.168.1.5:7788/"), "{typed}: {message}");
         }
     }
 }

@@ -1,12 +1,12 @@
 //! Determines which students need help, in order of priority.
 
-use super::message::Is;
+use super::message::StepStatus;
 use super::{Position, Presence, Room, Student};
 
 /// The number of failed checks on one step after which a student seems stuck.
-const TRIES: u32 = 3;
+const STUCK_TRIES: u32 = 3;
 /// The seconds on one step after which a student seems stuck, if two thirds of the class is past it.
-const LONG: i64 = 10 * 60;
+const STUCK_SECONDS: i64 = 10 * 60;
 
 /// A student who may need help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,8 +37,8 @@ impl Room {
     /// slow students, furthest behind first. Nobody advances during a lecture or a break, so time only counts if the
     /// others have moved on.
     pub fn calls(&self, now: i64) -> Vec<Call<'_>> {
-        let slow = self.slow();
-        let mut calls: Vec<Call<'_>> = self.students.iter().filter_map(|one| call(one, slow, now)).collect();
+        let majority_step = self.majority_step();
+        let mut calls: Vec<Call<'_>> = self.students.iter().filter_map(|one| call(one, majority_step, now)).collect();
         calls.sort_by_key(|call| match (call.why, &call.student.position) {
             (Why::Hand, _) => (0, 0, call.since, call.student.number),
             (Why::Long, Position::At(at)) => (2, *at, call.since, call.student.number),
@@ -48,7 +48,7 @@ impl Room {
     }
 
     /// Returns the furthest step that two thirds of the present students have reached.
-    fn slow(&self) -> usize {
+    fn majority_step(&self) -> usize {
         let mut positions: Vec<usize> = self
             .students
             .iter()
@@ -64,18 +64,18 @@ impl Room {
     }
 }
 
-fn call(student: &Student, slow: usize, now: i64) -> Option<Call<'_>> {
+fn call(student: &Student, majority_step: usize, now: i64) -> Option<Call<'_>> {
     if let Some(since) = student.hand_since() {
         return Some(Call { student, why: Why::Hand, since });
     }
     let Position::At(at) = student.position else { return None };
     let mark = student.here();
-    if student.presence != Presence::Here || mark.is != Is::Open {
+    if student.presence != Presence::Here || mark.is != StepStatus::Open {
         return None;
     }
     let why = match mark.tries {
-        TRIES.. => Why::Tried(mark.tries),
-        _ if now - student.since >= LONG && at < slow => Why::Long,
+        STUCK_TRIES.. => Why::Tried(mark.tries),
+        _ if now - student.since >= STUCK_SECONDS && at < majority_step => Why::Long,
         _ => return None,
     };
     Some(Call { student, why, since: student.since })

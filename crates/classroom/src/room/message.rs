@@ -22,7 +22,7 @@ pub struct Welcome {
 /// A message from a student's machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "word", rename_all = "lowercase")]
-pub enum Word {
+pub enum ClientMessage {
     /// The student's current state, which replaces any earlier one.
     Here(State),
     /// The student closed their lab, and may come back.
@@ -36,6 +36,10 @@ pub enum Word {
         student: String,
     },
 }
+
+/// The former name of [`ClientMessage`].
+#[deprecated(since = "0.2.0", note = "renamed to `ClientMessage`")]
+pub type Word = ClientMessage;
 
 /// A student's current progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +66,7 @@ pub struct State {
 pub struct Mark {
     /// The step's status.
     #[serde(default)]
-    pub is: Is,
+    pub is: StepStatus,
     /// The number of failed checks.
     #[serde(default, skip_serializing_if = "is_none")]
     pub tries: u32,
@@ -78,7 +82,7 @@ fn is_none(count: &u32) -> bool {
 /// The status of a step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Is {
+pub enum StepStatus {
     /// Not finished yet.
     #[default]
     Open,
@@ -89,6 +93,10 @@ pub enum Is {
     /// The student moved on without solving it.
     Passed,
 }
+
+/// The former name of [`StepStatus`].
+#[deprecated(since = "0.2.0", note = "renamed to `StepStatus`")]
+pub type Is = StepStatus;
 
 /// The class's response to a message.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use message::{Is, Mark, Reply, State, Welcome, Word};
+use message::{ClientMessage, Mark, Reply, State, StepStatus, Welcome};
 pub use name::clean;
 use plan::Plan;
 
@@ -23,7 +23,7 @@ use plan::Plan;
 pub const BEAT: i64 = 20;
 /// The seconds without a message after which a student is marked as silent, for example because their machine is asleep
 /// or offline.
-const SILENT: i64 = 4 * BEAT;
+const SILENT_AFTER: i64 = 4 * BEAT;
 
 /// The state of a live class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ impl Student {
 
     /// Returns the number of steps that the student has solved.
     pub fn solved(&self) -> usize {
-        self.marks.values().filter(|mark| mark.is == Is::Solved).count()
+        self.marks.values().filter(|mark| mark.is == StepStatus::Solved).count()
     }
 }
 
@@ -118,17 +118,17 @@ impl Room {
     }
 
     /// Processes a message from a student's machine. Rejects messages that a real client wouldn't send.
-    pub fn hear(&mut self, word: &Word, now: i64) -> Result<Reply, String> {
-        match word {
-            Word::Here(state) => return self.here(state, now),
-            Word::Gone { student } => {
+    pub fn handle_message(&mut self, message: &ClientMessage, now: i64) -> Result<Reply, String> {
+        match message {
+            ClientMessage::Here(state) => return self.update_student(state, now),
+            ClientMessage::Gone { student } => {
                 self.version += 1;
                 let version = self.version;
                 if let Some(one) = self.students.iter_mut().find(|one| one.id == *student) {
                     (one.presence, one.heard, one.changed) = (Presence::Gone, now, version);
                 }
             }
-            Word::Leave { student } => {
+            ClientMessage::Leave { student } => {
                 self.version += 1;
                 self.students.retain(|one| one.id != *student);
                 if is_id(student) {
@@ -140,7 +140,13 @@ impl Room {
         Ok(Reply::default())
     }
 
-    fn here(&mut self, state: &State, now: i64) -> Result<Reply, String> {
+    /// The former name of [`Room::handle_message`].
+    #[deprecated(since = "0.2.0", note = "renamed to `handle_message`")]
+    pub fn hear(&mut self, message: &ClientMessage, now: i64) -> Result<Reply, String> {
+        self.handle_message(message, now)
+    }
+
+    fn update_student(&mut self, state: &State, now: i64) -> Result<Reply, String> {
         if !is_id(&state.student) || !is_id(&state.chapter) || state.steps.len() > limits::STEPS {
             return Err("the message is invalid".to_owned());
         }
@@ -150,14 +156,15 @@ impl Room {
         let name = clean(&state.name).ok_or("this name has no visible characters; choose another one")?;
         let at = match self.students.iter().position(|one| one.id == state.student) {
             Some(at) => at,
-            None => self.welcome_in(&state.student, now)?,
+            None => self.add_student(&state.student, now)?,
         };
         let version = self.version + 1;
         let plan = &self.plan;
         let Some(one) = self.students.get_mut(at) else { return Err("the class is full".to_owned()) };
         let before = one.clone();
-        for (at, stop) in plan.steps.iter().enumerate().filter(|(_, stop)| stop.chapter == state.chapter) {
-            match state.steps.get(&stop.step).filter(|mark| **mark != Mark::default()) {
+        for (at, plan_step) in plan.steps.iter().enumerate().filter(|(_, plan_step)| plan_step.chapter == state.chapter)
+        {
+            match state.steps.get(&plan_step.step).filter(|mark| **mark != Mark::default()) {
                 Some(mark) => {
                     let (tries, hints) = (mark.tries.min(limits::COUNT), mark.hints.min(limits::COUNT));
                     one.marks.insert(at, Mark { tries, hints, ..*mark });
@@ -184,7 +191,7 @@ impl Room {
     }
 
     /// Adds a student. If the room is full, the longest-absent student is evicted.
-    fn welcome_in(&mut self, id: &str, now: i64) -> Result<usize, String> {
+    fn add_student(&mut self, id: &str, now: i64) -> Result<usize, String> {
         if self.students.len() >= limits::STUDENTS {
             let absent = self.students.iter().enumerate().filter(|(_, one)| one.presence != Presence::Here);
             let oldest = absent.min_by_key(|(_, one)| one.heard).map(|(at, _)| at);
@@ -218,12 +225,18 @@ impl Room {
     }
 
     /// Marks students whose heartbeats have stopped as silent. Call this before rendering the room.
-    pub fn look(&mut self, now: i64) {
+    pub fn mark_silent(&mut self, now: i64) {
         let version = self.version + 1;
-        let silent = |one: &&mut Student| one.presence == Presence::Here && now - one.heard > SILENT;
+        let silent = |one: &&mut Student| one.presence == Presence::Here && now - one.heard > SILENT_AFTER;
         for one in self.students.iter_mut().filter(silent) {
             (one.presence, one.changed, self.version) = (Presence::Silent, version, version);
         }
+    }
+
+    /// The former name of [`Room::mark_silent`].
+    #[deprecated(since = "0.2.0", note = "renamed to `mark_silent`")]
+    pub fn look(&mut self, now: i64) {
+        self.mark_silent(now);
     }
 
     /// Returns all students sorted by name, and then by the order in which they joined.
@@ -264,7 +277,7 @@ impl Room {
             {
                 step.here += 1;
             }
-            for (at, _) in one.marks.iter().filter(|(_, mark)| mark.is == Is::Solved) {
+            for (at, _) in one.marks.iter().filter(|(_, mark)| mark.is == StepStatus::Solved) {
                 if let Some(step) = crowd.get_mut(*at) {
                     step.solved += 1;
                 }
@@ -293,9 +306,9 @@ fn position(plan: &Plan, state: &State, marks: &BTreeMap<usize, Mark>) -> Positi
     if let Some(at) = state.at.as_ref().and_then(|step| plan.find(&state.chapter, step)) {
         return Position::At(at);
     }
-    if !plan.steps.iter().any(|stop| stop.chapter == state.chapter) {
+    if !plan.steps.iter().any(|plan_step| plan_step.chapter == state.chapter) {
         return Position::Elsewhere(state.chapter.clone());
     }
-    let open = |at: &usize| marks.get(at).is_none_or(|mark| mark.is == Is::Open);
+    let open = |at: &usize| marks.get(at).is_none_or(|mark| mark.is == StepStatus::Open);
     (0..plan.steps.len()).find(open).map_or(Position::Through, Position::At)
 }

@@ -4,7 +4,7 @@ use super::limits;
 
 /// The maximum number of combining marks per letter. Some languages need two, and a taller stack would cover adjacent
 /// lines.
-const MARKS: usize = 2;
+const MAX_COMBINING_MARKS: usize = 2;
 
 /// Returns a single-line, length-limited name without invisible or bidirectional characters, or `None` if nothing is
 /// left.
@@ -14,7 +14,7 @@ pub fn clean(typed: &str) -> Option<String> {
     for c in typed.chars().take(limits::NAME * 8) {
         let c = if c.is_whitespace() || c.is_control() { ' ' } else { c };
         marks = if is_mark(c) { marks + 1 } else { 0 };
-        if is_hidden(c) || marks > MARKS || (c == ' ' && (name.is_empty() || name.ends_with(' '))) {
+        if is_hidden(c) || marks > MAX_COMBINING_MARKS || (c == ' ' && (name.is_empty() || name.ends_with(' '))) {
             continue;
         }
         if count == limits::NAME {
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_shown_as_it_was_meant_and_hides_nothing() {
+    fn names_keep_their_letters_and_lose_invisible_characters() {
         let long = "x".repeat(1 << 20);
         let cut = format!("{}…", "x".repeat(limits::NAME));
         for (typed, shown) in [

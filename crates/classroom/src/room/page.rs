@@ -8,14 +8,14 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::help::{Call, Why};
-use super::message::{Is, Mark};
+use super::message::{Mark, StepStatus};
 use super::{Position, Presence, Room, Student};
 use crate::report::html::{escape, line as marked, live_page};
 
 /// The maximum number of stuck students to list. A teacher couldn't visit more.
-const STUCK: usize = 8;
+const MAX_STUCK_SHOWN: usize = 8;
 /// The number of busiest steps to name.
-const MOST: usize = 3;
+const MAX_BUSIEST_STEPS: usize = 3;
 const STYLE: &str = concat!(include_str!("../report/teacher.css"), include_str!("room.css"));
 const KEY: [(&str, &str, &str); 6] = [
     ("solved", "✓", "solved"),
@@ -90,13 +90,13 @@ impl Room {
                 one.marks.iter().filter_map(|(at, mark)| Some((self.plan.steps.get(*at)?.step.clone(), json!(mark))));
             json!({
                 "number": one.number, "name": names.get(&one.number), "presence": format!("{:?}", one.presence).to_lowercase(),
-                "at": match &one.position { Position::At(at) => self.plan.steps.get(*at).map(|stop| stop.step.clone()), _ => None },
+                "at": match &one.position { Position::At(at) => self.plan.steps.get(*at).map(|plan_step| plan_step.step.clone()), _ => None },
                 "seconds": now - one.since, "solved": one.solved(), "hand": one.hand_since().is_some(),
                 "needs_help": calls.contains_key(&one.number), "steps": marks.collect::<serde_json::Map<_, _>>(),
             })
         };
-        let steps = self.plan.steps.iter().zip(self.crowd()).map(|(stop, crowd)| {
-            json!({ "chapter": stop.chapter, "id": stop.step, "title": stop.name(), "here": crowd.here, "solved": crowd.solved })
+        let steps = self.plan.steps.iter().zip(self.crowd()).map(|(plan_step, crowd)| {
+            json!({ "chapter": plan_step.chapter, "id": plan_step.step, "title": plan_step.name(), "here": crowd.here, "solved": crowd.solved })
         });
         json!({
             "format_version": 1, "title": self.plan.title, "here": self.present(),
@@ -121,19 +121,19 @@ impl Parts {
         let largest = crowd.iter().map(|step| step.here).max().unwrap_or(0).max(1);
         let steps = || room.plan.steps.iter().zip(&crowd);
         let head: String = steps()
-            .map(|(stop, crowd)| {
+            .map(|(plan_step, crowd)| {
                 // Student counts are small enough to be exact as floats.
                 let height = crowd.here as f64 / largest as f64;
                 let count = if crowd.here > 0 { crowd.here.to_string() } else { String::new() };
-                let label = escape(&stop.label);
-                let label = if stop.exercise { format!("<b>{label}</b>") } else { label };
-                let title = escape(&stop.name());
+                let label = escape(&plan_step.label);
+                let label = if plan_step.exercise { format!("<b>{label}</b>") } else { label };
+                let title = escape(&plan_step.name());
                 format!("<th scope=\"col\" title=\"{title}\"><span class=\"bar\" style=\"--n:{height:.2}\">{count}</span>{label}</th>")
             })
             .collect();
         let list: String = steps()
-            .map(|(stop, crowd)| {
-                let title = escape(&stop.name());
+            .map(|(plan_step, crowd)| {
+                let title = escape(&plan_step.name());
                 format!("<tr><th scope=\"row\">{title}</th><td>{}</td><td>{}</td></tr>\n", crowd.here, crowd.solved)
             })
             .collect();
@@ -172,7 +172,7 @@ fn most(room: &Room, here: &[usize]) -> String {
         (0..here.len()).filter(|at| here.get(*at).is_some_and(|count| *count > 0)).collect();
     positions.sort_by_key(|at| (here.get(*at).map(|count| std::cmp::Reverse(*count)), *at));
     let name = |at: &usize| format!("{} ({})", escape(&room.plan.name(*at)), here.get(*at).copied().unwrap_or(0));
-    let positions: Vec<String> = positions.iter().take(MOST).map(name).collect();
+    let positions: Vec<String> = positions.iter().take(MAX_BUSIEST_STEPS).map(name).collect();
     match positions.as_slice() {
         [] => "<p class=\"quiet\">Nobody is at a step yet.</p>".to_owned(),
         [first] => format!("<p>All are at <b>{first}</b>.</p>"),
@@ -184,9 +184,12 @@ fn help(room: &Room, now: i64) -> String {
     let names = room.names();
     let calls = room.calls(now);
     let (hands, stuck): (Vec<&Call<'_>>, Vec<&Call<'_>>) = calls.iter().partition(|call| call.why == Why::Hand);
-    let shown =
-        hands.iter().chain(stuck.iter().take(STUCK)).map(|call| line(room, &names, call, now)).collect::<String>();
-    match (shown.is_empty(), stuck.len().saturating_sub(STUCK)) {
+    let shown = hands
+        .iter()
+        .chain(stuck.iter().take(MAX_STUCK_SHOWN))
+        .map(|call| line(room, &names, call, now))
+        .collect::<String>();
+    match (shown.is_empty(), stuck.len().saturating_sub(MAX_STUCK_SHOWN)) {
         (true, _) => "<p class=\"quiet\">Nobody right now.</p>".to_owned(),
         (_, 0) => format!("<ol class=\"calls\">\n{shown}</ol>"),
         (_, more) => {
@@ -198,7 +201,7 @@ fn help(room: &Room, now: i64) -> String {
 fn line(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -> String {
     let number = call.student.number;
     let name = escape(names.get(&number).map_or("", String::as_str));
-    let lasts = lasting(now - call.since);
+    let elapsed = format_duration(now - call.since);
     let mark = call.student.here();
     let times = |count: u32, one: &str, many: &str| match count {
         0 => None,
@@ -213,8 +216,8 @@ fn line(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -
         format!(" <span class=\"quiet\">({})</span>", details.join(", "))
     };
     let (class, why) = match call.why {
-        Why::Hand => ("hand", format!("hand up for {lasts}")),
-        Why::Tried(_) | Why::Long => ("stuck", format!("on this step for {lasts}")),
+        Why::Hand => ("hand", format!("hand up for {elapsed}")),
+        Why::Tried(_) | Why::Long => ("stuck", format!("on this step for {elapsed}")),
     };
     let position = match &call.student.position {
         Position::At(at) => escape(&room.plan.name(*at)),
@@ -233,7 +236,7 @@ fn line(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i64) -
 }
 
 /// Formats a duration coarsely, to be read at a glance.
-fn lasting(seconds: i64) -> String {
+fn format_duration(seconds: i64) -> String {
     match seconds / 60 {
         ..1 => "a moment".to_owned(),
         minutes @ 1..60 => format!("{minutes} min"),
@@ -244,13 +247,15 @@ fn lasting(seconds: i64) -> String {
 fn row(room: &Room, names: &BTreeMap<u32, String>, one: &Student) -> String {
     let name = escape(names.get(&one.number).map_or("", String::as_str));
     let (at, position) = match &one.position {
-        Position::At(at) => (room.plan.steps.get(*at).map_or_else(String::new, |stop| escape(&stop.label)), *at),
+        Position::At(at) => {
+            (room.plan.steps.get(*at).map_or_else(String::new, |plan_step| escape(&plan_step.label)), *at)
+        }
         Position::Through => ("all done".to_owned(), room.plan.steps.len()),
         Position::Elsewhere(chapter) => (escape(chapter), 0),
     };
     let cells = (0..room.plan.steps.len()).map(|at| {
         let here = one.position == Position::At(at);
-        let (class, sign) = look(one.marks.get(&at).copied().unwrap_or_default(), here);
+        let (class, sign) = cell_style(one.marks.get(&at).copied().unwrap_or_default(), here);
         match (class, here) {
             ("", false) => format!("<td>{sign}</td>"),
             (_, false) => format!("<td class=\"{class}\">{sign}</td>"),
@@ -271,11 +276,11 @@ fn row(room: &Room, names: &BTreeMap<u32, String>, one: &Student) -> String {
 }
 
 /// Returns the CSS class and symbol of a cell.
-fn look(mark: Mark, here: bool) -> (&'static str, &'static str) {
+fn cell_style(mark: Mark, here: bool) -> (&'static str, &'static str) {
     match mark {
-        Mark { is: Is::Solved, .. } => ("solved", "✓"),
-        Mark { is: Is::Shown, .. } => ("skipped", "○"),
-        Mark { is: Is::Passed, .. } => ("", "–"),
+        Mark { is: StepStatus::Solved, .. } => ("solved", "✓"),
+        Mark { is: StepStatus::Shown, .. } => ("skipped", "○"),
+        Mark { is: StepStatus::Passed, .. } => ("", "–"),
         Mark { tries: 1.., .. } => ("unsolved", "✗"),
         Mark { hints: 1.., .. } => ("partly", "?"),
         _ if here => ("", "•"),

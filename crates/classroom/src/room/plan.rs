@@ -13,12 +13,12 @@ pub struct Plan {
     /// The chapter that students open, or `None` for an assignment.
     pub chapter: Option<String>,
     /// The steps.
-    pub steps: Vec<Stop>,
+    pub steps: Vec<PlanStep>,
 }
 
 /// One step of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Stop {
+pub struct PlanStep {
     /// Its chapter.
     pub chapter: String,
     /// Its id within the chapter.
@@ -31,7 +31,11 @@ pub struct Stop {
     pub exercise: bool,
 }
 
-impl Stop {
+/// The former name of [`PlanStep`].
+#[deprecated(since = "0.2.0", note = "renamed to `PlanStep`")]
+pub type Stop = PlanStep;
+
+impl PlanStep {
     /// Returns the number and title, such as `14. Eight at once`.
     pub fn name(&self) -> String {
         format!("{}. {}", self.label, self.title)
@@ -42,7 +46,7 @@ impl Plan {
     /// Creates a plan with all steps of these chapters.
     pub fn of_chapters(labs: &[Lab]) -> Self {
         let titles: Vec<&str> = labs.iter().map(|lab| lab.title.as_str()).collect();
-        let stop = |lab: &Lab, step: &lab::Step| Stop {
+        let plan_step = |lab: &Lab, step: &lab::Step| PlanStep {
             chapter: lab.id.clone(),
             step: step.id.clone(),
             label: match labs {
@@ -55,29 +59,29 @@ impl Plan {
         Self {
             title: titles.join(", "),
             chapter: labs.first().map(|lab| lab.id.clone()),
-            steps: labs.iter().flat_map(|lab| lab.steps.iter().map(|step| stop(lab, step))).collect(),
+            steps: labs.iter().flat_map(|lab| lab.steps.iter().map(|step| plan_step(lab, step))).collect(),
         }
     }
 
     /// Creates a plan from an assignment's exercises, which shouldn't be specific to one student.
     pub fn of_assignment(title: &str, exercises: &[Exercise]) -> Self {
-        let stop = |(at, exercise): (usize, &Exercise)| Stop {
+        let plan_step = |(at, exercise): (usize, &Exercise)| PlanStep {
             chapter: exercise.lab.id.clone(),
             step: exercise.step.clone(),
             label: (at + 1).to_string(),
             title: exercise.title.clone(),
             exercise: true,
         };
-        Self { title: title.to_owned(), chapter: None, steps: exercises.iter().enumerate().map(stop).collect() }
+        Self { title: title.to_owned(), chapter: None, steps: exercises.iter().enumerate().map(plan_step).collect() }
     }
 
     /// Returns the index of a step.
     pub fn find(&self, chapter: &str, step: &str) -> Option<usize> {
-        self.steps.iter().position(|stop| stop.chapter == chapter && stop.step == step)
+        self.steps.iter().position(|plan_step| plan_step.chapter == chapter && plan_step.step == step)
     }
 
     /// Returns the name of the step at this index.
     pub fn name(&self, at: usize) -> String {
-        self.steps.get(at).map(Stop::name).unwrap_or_default()
+        self.steps.get(at).map(PlanStep::name).unwrap_or_default()
     }
 }

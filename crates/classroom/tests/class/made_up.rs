@@ -8,7 +8,7 @@ use classroom::assignment::{Assignment, Edition, Exercise};
 use classroom::grade::{End, Grade, Ran, Replay};
 use classroom::report::{ClassGrades, Stuck};
 use classroom::sheet::{self, Typed};
-use classroom::submission::{Content, Parcel, Submission, collect};
+use classroom::submission::{Content, RawSubmission, Submission, collect};
 use lab::report::CheckReport;
 use lab::{CheckResult, Status};
 
@@ -21,16 +21,16 @@ pub fn sheet(edition: &Edition, student: &str, answers: &[(&str, &str)]) -> Stri
     sheet::write(&assignment, edition, Some(student), &answers, &BTreeMap::new())
 }
 
-pub fn parcel(name: &str, submitted: &str, text: String) -> Parcel {
-    Parcel {
+pub fn upload(name: &str, submitted: &str, text: String) -> RawSubmission {
+    RawSubmission {
         name: name.into(),
         submitted: classroom::due::moment(submitted),
         content: Content::File(text.into_bytes()),
     }
 }
 
-pub fn submissions(assignment: &Assignment, parcels: Vec<Parcel>) -> Vec<Submission> {
-    collect(assignment, &assignment.edition_of("").unwrap(), &super::roster(), parcels)
+pub fn submissions(assignment: &Assignment, uploads: Vec<RawSubmission>) -> Vec<Submission> {
+    collect(assignment, &assignment.edition_of("").unwrap(), &super::roster(), uploads)
 }
 
 /// Builds a replay. `checks` has one letter per check: `p`ass, `f`ail, `e`rror or `s`kip.
@@ -90,14 +90,14 @@ pub fn graded_class() -> ClassGrades {
     let answers = |id: &str, open: &str| {
         sheet(&super::edition(id), id, &[("restart-never", "docker ps"), ("mailer", NASTY), ("open", open)])
     };
-    let parcels = vec![
-        parcel("ada.md", "2026-10-05T20:00:00Z", answers("ada", "docker info")),
-        parcel("bob.md", "2026-10-06T20:00:00Z", answers("bob", "docker run -it never")),
-        parcel("cy.md", "2026-10-05T20:00:00Z", answers("cy", "docker info")),
-        parcel("di.rar", "2026-10-05T20:00:00Z", "Rar!".into()),
-        parcel("<img src=x>.md", "2026-10-05T20:00:00Z", "```console {step=open}\n$ a\n```\n".into()),
+    let uploads = vec![
+        upload("ada.md", "2026-10-05T20:00:00Z", answers("ada", "docker info")),
+        upload("bob.md", "2026-10-06T20:00:00Z", answers("bob", "docker run -it never")),
+        upload("cy.md", "2026-10-05T20:00:00Z", answers("cy", "docker info")),
+        upload("di.rar", "2026-10-05T20:00:00Z", "Rar!".into()),
+        upload("<img src=x>.md", "2026-10-05T20:00:00Z", "```console {step=open}\n$ a\n```\n".into()),
     ];
-    let all = submissions(&assignment, parcels);
+    let all = submissions(&assignment, uploads);
     let grades = all.iter().filter(|one| one.counts).map(|one| {
         let checks: &[&str] = match one.student.id.as_str() {
             "ada" => &["p", "ppp", "ppp"],

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use classroom::assignment::Assignment;
 use classroom::sheet::{self, Typed};
-use classroom::submission::{Content, Entry, Parcel};
+use classroom::submission::{Content, Entry, RawSubmission};
 use classroom::{Files, archive, due, variant};
 use lab::Source;
 use serde::Deserialize;
@@ -104,7 +104,7 @@ pub fn folder() -> Files {
 }
 
 /// Returns the student's submission, or `None` if they submit nothing.
-pub fn parcel(student: &Student, assignment: &Assignment) -> Option<Parcel> {
+pub fn upload(student: &Student, assignment: &Assignment) -> Option<RawSubmission> {
     let edition = assignment.edition_of(&student.id).unwrap();
     let values = assignment.values(student.of.as_ref().unwrap_or(&student.id));
     let typed = |lines: &Option<String>| {
@@ -148,7 +148,7 @@ pub fn parcel(student: &Student, assignment: &Assignment) -> Option<Parcel> {
         other => panic!("{}: as = {other:?}", student.id),
     };
     let submitted = student.submitted.as_deref().unwrap_or("2026-10-05T12:00:00Z");
-    Some(Parcel { name: format!("{}{end}", student.id), submitted: due::moment(submitted), content })
+    Some(RawSubmission { name: format!("{}{end}", student.id), submitted: due::moment(submitted), content })
 }
 
 /// Parses the assignment in [`folder`]. `book` must contain chapter 3.

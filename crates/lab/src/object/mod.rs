@@ -102,10 +102,10 @@ impl<'c> Object<'c> {
     }
 
     /// Returns a command that shows the learner this property of the object.
-    pub(crate) fn look(&self, property: &Property) -> String {
+    pub(crate) fn inspect_command(&self, property: &Property) -> String {
         let name = self.name;
-        match (property.look, self.kind) {
-            (Some(look), _) => look.replace("{}", name),
+        match (property.inspect_command, self.kind) {
+            (Some(inspect_command), _) => inspect_command.replace("{}", name),
             (None, ObjectKind::Swarm) => "docker node ls".to_owned(),
             (None, ObjectKind::Stack) => format!("docker stack services {name}"),
             (None, ObjectKind::Network) => format!("docker network inspect {name}"),

@@ -10,15 +10,15 @@ pub(crate) struct Property {
     /// Its label in messages.
     pub(crate) label: &'static str,
     /// The command that shows it, with `{}` for the object's name, if the object's `inspect` doesn't.
-    pub(crate) look: Option<&'static str>,
+    pub(crate) inspect_command: Option<&'static str>,
 }
 
 const fn spec(key: &'static str, label: &'static str) -> Property {
-    Property { key, label, look: None }
+    Property { key, label, inspect_command: None }
 }
 
-const fn shown_by(look: &'static str, key: &'static str, label: &'static str) -> Property {
-    Property { key, label, look: Some(look) }
+const fn shown_by(inspect_command: &'static str, key: &'static str, label: &'static str) -> Property {
+    Property { key, label, inspect_command: Some(inspect_command) }
 }
 
 const TASKS: &str = "docker service ps --no-trunc {}";

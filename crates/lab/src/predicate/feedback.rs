@@ -53,7 +53,7 @@ fn bare(value: &Value) -> String {
 
 impl Feedback {
     /// Returns whether the author set `unit` or `values`.
-    pub(crate) fn words_values(&self) -> bool {
+    pub(crate) fn formats_values(&self) -> bool {
         self.unit.is_some() || !self.values.is_empty()
     }
 

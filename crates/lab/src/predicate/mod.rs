@@ -131,7 +131,7 @@ impl Predicate {
             return json(value, what, sink).map(Self::equals);
         };
         if depth >= limits::PREDICATE_DEPTH {
-            sink.say(
+            sink.report(
                 line,
                 format!("{what} is nested too deeply"),
                 format!("at most {} levels", limits::PREDICATE_DEPTH),
@@ -139,7 +139,11 @@ impl Predicate {
             return None;
         }
         if map.is_empty() {
-            sink.say(line, format!("{what} is empty"), format!("a value, or one or more of {}", list(PREDICATE_KEYS)));
+            sink.report(
+                line,
+                format!("{what} is empty"),
+                format!("a value, or one or more of {}", list(PREDICATE_KEYS)),
+            );
             return None;
         }
         let mut conditions = Vec::new();
@@ -171,7 +175,7 @@ impl Condition {
             "lacks" => Self::Lacks(json(entry, what, sink)?),
             "gt" | "ge" | "lt" | "le" => {
                 let Some(number) = json(entry, what, sink)?.as_f64() else {
-                    sink.say(line, seen, "a number");
+                    sink.report(line, seen, "a number");
                     return None;
                 };
                 match name {
@@ -183,15 +187,15 @@ impl Condition {
             }
             "matches" => {
                 let Some(text) = entry.get_ref().as_str() else {
-                    sink.say(line, seen, "a regular expression in quotes");
+                    sink.report(line, seen, "a regular expression in quotes");
                     return None;
                 };
                 match RegexBuilder::new(text).size_limit(limits::PATTERN_BYTES).multi_line(true).build() {
                     Ok(pattern) => Self::Matches(pattern),
                     Err(error) => {
-                        let said = error.to_string();
-                        let last = said.lines().last().unwrap_or_default().trim();
-                        sink.say(line, seen, format!("a valid regular expression ({last})"));
+                        let message = error.to_string();
+                        let last = message.lines().last().unwrap_or_default().trim();
+                        sink.report(line, seen, format!("a valid regular expression ({last})"));
                         return None;
                     }
                 }
@@ -199,13 +203,13 @@ impl Condition {
             "one_of" => match json(entry, what, sink)? {
                 Value::Array(values) if !values.is_empty() => Self::OneOf(values),
                 _ => {
-                    sink.say(line, seen, "a list of values");
+                    sink.report(line, seen, "a list of values");
                     return None;
                 }
             },
             "exists" => {
                 let Some(flag) = entry.get_ref().as_bool() else {
-                    sink.say(line, seen, "`true` or `false`");
+                    sink.report(line, seen, "`true` or `false`");
                     return None;
                 };
                 Self::Exists(flag)
@@ -353,19 +357,23 @@ fn json(value: &Spanned<DeValue<'_>>, what: &str, sink: &mut Sink<'_>) -> Option
         DeValue::Integer(_) => match table::integer(value.get_ref()) {
             Some(number) => Value::from(number),
             None => {
-                sink.say(line, format!("{what} contains {}", describe(value.get_ref())), "a 64-bit integer");
+                sink.report(line, format!("{what} contains {}", describe(value.get_ref())), "a 64-bit integer");
                 return None;
             }
         },
         DeValue::Float(number) => match number.as_str().replace('_', "").parse().ok().and_then(Number::from_f64) {
             Some(number) => Value::Number(number),
             None => {
-                sink.say(line, format!("{what} contains {}", describe(value.get_ref())), "a finite number");
+                sink.report(line, format!("{what} contains {}", describe(value.get_ref())), "a finite number");
                 return None;
             }
         },
         DeValue::Datetime(_) => {
-            sink.say(line, format!("{what} contains a date"), "a string, a number, `true`, `false` or a list of those");
+            sink.report(
+                line,
+                format!("{what} contains a date"),
+                "a string, a number, `true`, `false` or a list of those",
+            );
             return None;
         }
         DeValue::Array(list) => Value::Array(list.iter().map(|v| json(v, what, sink)).collect::<Option<Vec<_>>>()?),
@@ -395,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn every_condition_holds_and_fails_as_it_says() {
+    fn every_condition_accepts_and_rejects_the_right_values() {
         let cases = [
             ("3", json!(3), json!(4)),
             ("\"a\"", json!("a"), json!(["a"])),
@@ -426,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_nothing_is_not_true() {
+    fn all_fails_on_an_empty_or_missing_list() {
         let all = predicate("{all = 'running'}").unwrap();
         assert!(!all.test(Some(&json!([]))));
         assert!(!all.test(None));

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn annotations_are_read_back_and_other_comments_are_none() {
+    fn annotations_round_trip_and_other_comments_are_ignored() {
         for one in [Annotation::Interrupted(Duration::from_millis(2500)), Annotation::Waited(Duration::from_secs(12))] {
             for command in ["docker ps # mine", "cat <<E\nx\nE"] {
                 assert_eq!(Annotation::of(&one.append_to(command)), Some(one));

@@ -71,7 +71,7 @@ impl From<&Command> for Typed {
 impl Sheet {
     /// Parses as much of a sheet as possible, and reports any problems. `edition` may be any student's.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
-        let (text, mut found) = mended(path, text);
+        let (text, mut found) = close_fences(path, text);
         let text = text.as_str();
         if let Err(newer) = check_format(path, text) {
             let mut sheet = Self::default();
@@ -82,15 +82,15 @@ impl Sheet {
         found.extend(more);
         let mut sheet = Self::default();
         sheet.read_head(text);
-        let mut say = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
+        let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
         if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
             let what = format!("this sheet is for the assignment `{}`", cut(other, 60));
-            say(line_of(text, "assignment"), what, &format!("a sheet for `{}`", assignment.id));
+            report(line_of(text, "assignment"), what, &format!("a sheet for `{}`", assignment.id));
         }
         let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
             let what = format!("this sheet is from another edition, `{}`, so its tasks may differ", cut(other, 60));
-            say(
+            report(
                 line_of(text, "edition"),
                 what,
                 &format!("the edition `{}`, which is used for grading", assignment.edition),
@@ -103,7 +103,7 @@ impl Sheet {
                 None => "the sheet contains no answers",
             };
             let first = assignment.exercises().next().unwrap_or_default();
-            say(
+            report(
                 fence.map_or(1, |at| at + 1),
                 what.to_owned(),
                 &format!("a block ```console {{step={first}}} for each exercise"),
@@ -111,7 +111,7 @@ impl Sheet {
         } else {
             for line in stray_commands(text, assignment, edition) {
                 let what = "this command is outside the exercise blocks, so it is not run".to_owned();
-                say(line, what, "commands inside a block that starts with `{step=...}`, as in the handout");
+                report(line, what, "commands inside a block that starts with `{step=...}`, as in the handout");
             }
         }
         let known: Vec<&str> = assignment.exercises().collect();
@@ -242,7 +242,7 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
 
 /// Inserts missing closing fences, so that an unclosed block doesn't swallow the next answer. Line numbers are
 /// preserved.
-fn mended(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
+fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     let mut found = Vec::new();
     let mut lines: Vec<&str> = text.lines().collect();
     // The current block's starting line and its first blank line.
@@ -339,6 +339,6 @@ fn prompted(typed: &Typed) -> String {
 
 /// Returns the 1-based number of the header line for `key`.
 fn line_of(text: &str, key: &str) -> usize {
-    let says = |line: &str| line.trim_start_matches(['-', '*', ' ', '|', '`']).to_lowercase().starts_with(key);
-    text.lines().position(says).map_or(1, |at| at + 1)
+    let has_key = |line: &str| line.trim_start_matches(['-', '*', ' ', '|', '`']).to_lowercase().starts_with(key);
+    text.lines().position(has_key).map_or(1, |at| at + 1)
 }

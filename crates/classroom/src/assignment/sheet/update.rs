@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Sheet, Typed, fenced, head_key, hints_line, mended, prompted, visit_blocks};
+use super::{Sheet, Typed, close_fences, fenced, head_key, hints_line, prompted, visit_blocks};
 use crate::assignment::Edition;
 
 /// Returns the sheet `text` updated with these answers, this student and these hints.
@@ -16,7 +16,7 @@ pub fn update(
     answers: &BTreeMap<String, Vec<Typed>>,
     hints: &BTreeMap<String, u32>,
 ) -> String {
-    let (text, _) = mended("", text);
+    let (text, _) = close_fences("", text);
     let (old, _) = Sheet::read_answers("", &text, edition);
     let mut blocks = Vec::new();
     visit_blocks("", &text, edition, |id, block| {

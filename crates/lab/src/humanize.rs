@@ -14,13 +14,13 @@ use crate::predicate::{Condition, Predicate, counts, show};
 const STATES: [&str; 4] = ["State", "Reachability", "Availability", "Role"];
 
 /// The expectation for a list of objects.
-struct Asked<'c> {
-    thing: &'static str,
+struct ListExpectation<'c> {
+    noun: &'static str,
     count: Option<&'c Predicate>,
-    of: Of<'c>,
+    shape: Shape<'c>,
 }
 
-enum Of<'c> {
+enum Shape<'c> {
     /// Only the count matters.
     Number,
     /// All objects are in this state.
@@ -31,7 +31,7 @@ enum Of<'c> {
     Nodes(&'c Predicate),
 }
 
-impl<'c> Asked<'c> {
+impl<'c> ListExpectation<'c> {
     fn by(check: &'c Check) -> Option<Self> {
         let whole = Pointer::default();
         let (path, select) = match &check.kind {
@@ -40,7 +40,7 @@ impl<'c> Asked<'c> {
             CheckKind::Dns { .. } => ("address", &whole),
             _ => return None,
         };
-        let thing = match path.split('?').next()? {
+        let noun = match path.split('?').next()? {
             "name" => "name",
             "address" => "address",
             "/tasks" => "task",
@@ -52,42 +52,42 @@ impl<'c> Asked<'c> {
             "/networks" => "network",
             _ => return None,
         };
-        let (mut count, mut of) = (None, Of::Number);
+        let (mut count, mut shape) = (None, Shape::Number);
         for condition in check.expect.as_ref()?.conditions() {
             match (condition, select.last()) {
                 (Condition::Count(number), _) => count = Some(number),
                 (Condition::All(all), Some(last)) if STATES.contains(&last) => match all.conditions() {
-                    [Condition::Eq(Value::String(state))] => of = Of::State(state),
+                    [Condition::Eq(Value::String(state))] => shape = Shape::State(state),
                     _ => return None,
                 },
                 (Condition::Any(any), Some(last)) if STATES.contains(&last) => match any.conditions() {
-                    [Condition::Eq(Value::String(state))] => of = Of::Some(state),
+                    [Condition::Eq(Value::String(state))] => shape = Shape::Some(state),
                     _ => return None,
                 },
-                (Condition::Distinct(number), Some("NodeID")) => of = Of::Nodes(number),
+                (Condition::Distinct(number), Some("NodeID")) => shape = Shape::Nodes(number),
                 (Condition::Share(_), Some("NodeID")) => {}
                 _ => return None,
             }
         }
-        (count.is_some() || !matches!(of, Of::Number)).then_some(Self { thing, count, of })
+        (count.is_some() || !matches!(shape, Shape::Number)).then_some(Self { noun, count, shape })
     }
 }
 
-fn several(thing: &str) -> String {
-    if thing.ends_with('s') { format!("{thing}es") } else { format!("{thing}s") }
+fn plural(noun: &str) -> String {
+    if noun.ends_with('s') { format!("{noun}es") } else { format!("{noun}s") }
 }
 
 /// Describes the expected value, or returns `None` if the check isn't a recognised list check.
 pub fn wanted(check: &Check) -> Option<String> {
-    let asked = Asked::by(check)?;
-    let number = asked.count.map(Predicate::words);
-    if let (Of::Some(state), None) = (&asked.of, &number) {
-        return Some(format!("at least 1 {state} {}", asked.thing));
+    let expectation = ListExpectation::by(check)?;
+    let number = expectation.count.map(Predicate::words);
+    if let (Shape::Some(state), None) = (&expectation.shape, &number) {
+        return Some(format!("at least 1 {state} {}", expectation.noun));
     }
-    let state = if let Of::State(state) = asked.of { format!("{state} ") } else { String::new() };
+    let state = if let Shape::State(state) = expectation.shape { format!("{state} ") } else { String::new() };
     let things = format!(
         "{state}{}",
-        if number.as_deref() == Some("1") { asked.thing.to_owned() } else { several(asked.thing) }
+        if number.as_deref() == Some("1") { expectation.noun.to_owned() } else { plural(expectation.noun) }
     );
     let things = match number.as_deref() {
         None if state.is_empty() => things,
@@ -95,27 +95,30 @@ pub fn wanted(check: &Check) -> Option<String> {
         Some("0") => format!("no {things}"),
         Some(number) => format!("{number} {things}"),
     };
-    Some(match asked.of {
-        Of::Nodes(number) => format!("{things} on {} different nodes", number.words()),
-        Of::Some(state) => format!("{things}, at least 1 of them {state}"),
+    Some(match expectation.shape {
+        Shape::Nodes(number) => format!("{things} on {} different nodes", number.words()),
+        Shape::Some(state) => format!("{things}, at least 1 of them {state}"),
         _ => things,
     })
 }
 
 /// Describes the observed value, or returns `None` if the check isn't a recognised list check.
-pub fn there(check: &Check, value: Option<&Value>) -> Option<String> {
-    let asked = Asked::by(check)?;
+pub fn actual(check: &Check, value: Option<&Value>) -> Option<String> {
+    let expectation = ListExpectation::by(check)?;
     let all = value?.as_array()?;
     if all.is_empty() {
         return Some("none".to_owned());
     }
-    let things =
-        format!("{} {}", all.len(), if all.len() == 1 { asked.thing.to_owned() } else { several(asked.thing) });
+    let things = format!(
+        "{} {}",
+        all.len(),
+        if all.len() == 1 { expectation.noun.to_owned() } else { plural(expectation.noun) }
+    );
     let each = counts(all);
-    Some(match asked.of {
-        Of::Number => things,
-        Of::Nodes(_) => format!("{things} on {} node{}", each.len(), if each.len() == 1 { "" } else { "s" }),
-        Of::State(_) | Of::Some(_) => {
+    Some(match expectation.shape {
+        Shape::Number => things,
+        Shape::Nodes(_) => format!("{things} on {} node{}", each.len(), if each.len() == 1 { "" } else { "s" }),
+        Shape::State(_) | Shape::Some(_) => {
             let word = |value: &Value| value.as_str().map_or_else(|| show(value), str::to_owned);
             each.iter().map(|(value, count)| format!("{count} {}", word(value))).collect::<Vec<_>>().join(", ")
         }
@@ -135,7 +138,7 @@ pub fn subject(select: &Pointer) -> String {
 
 /// Summarizes a response with an unexpected status: the first sentence of Docker's error, without the gRPC prefix. The
 /// body is never shown in full.
-pub fn refusal(wanted: u16, status: u16, body: &str) -> String {
+pub fn summarize_error(wanted: u16, status: u16, body: &str) -> String {
     let message = serde_json::from_str::<Value>(body).ok().and_then(|v| Some(v.get("message")?.as_str()?.to_owned()));
     let Some(message) = message else {
         return match (wanted, status) {
@@ -144,7 +147,7 @@ pub fn refusal(wanted: u16, status: u16, body: &str) -> String {
             _ => format!("status {status}"),
         };
     };
-    let message = message.rsplit_once(" desc = ").map_or(message.as_str(), |(_, said)| said);
+    let message = message.rsplit_once(" desc = ").map_or(message.as_str(), |(_, message)| message);
     let first = message.split_once(". ").map_or(message, |(first, _)| first);
     first.lines().next().unwrap_or_default().trim_end_matches('.').to_owned()
 }
@@ -156,7 +159,7 @@ mod tests {
 
     use super::*;
 
-    fn told(path: &str, select: &str, expect: &str, value: Value) -> (String, String) {
+    fn describe(path: &str, select: &str, expect: &str, value: Value) -> (String, String) {
         let chapter = "# T\n```exercise {step=a}\nDo it.\n```\n";
         let text = format!(
             "format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\n[[step]]\nid = \"a\"\nkind = \"exercise\"\n\
@@ -170,11 +173,11 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_told_as_people_count_them() {
+    fn lists_are_described_as_counts() {
         let tasks = |states: &[&str]| states.iter().map(|s| json!({"Status": {"State": s}})).collect::<Vec<_>>().into();
         let on = |nodes: &[&str]| nodes.iter().map(|node| json!({ "NodeID": node })).collect::<Vec<_>>().into();
         let state = "/*/Status/State";
-        for (path, select, expect, value, wanted, there) in [
+        for (path, select, expect, value, wanted, actual) in [
             ("/tasks", state, "{ count = 8, all = 'running' }", tasks(&["running"; 5]), "8 running tasks", "5 running"),
             (
                 "/tasks",
@@ -205,18 +208,18 @@ mod tests {
                 "4 tasks on 2 nodes",
             ),
         ] {
-            assert_eq!(told(path, select, expect, value), (wanted.to_owned(), there.to_owned()));
+            assert_eq!(describe(path, select, expect, value), (wanted.to_owned(), actual.to_owned()));
         }
     }
 
     #[test]
-    fn a_refusal_is_one_sentence_and_an_answer_is_never_shown() {
+    fn an_error_is_summarized_without_the_response_body() {
         let no_leader =
             r#"{"message": "rpc error: code = Unknown desc = The swarm does not have a leader. It's possible"}"#;
-        assert_eq!(refusal(200, 500, no_leader), "The swarm does not have a leader");
-        assert_eq!(refusal(200, 404, r#"{"message": "No such container: shop"}"#), "No such container: shop");
-        assert_eq!(refusal(404, 200, r#"[{"ID": "x"}]"#), "it exists");
-        assert_eq!(refusal(503, 200, r#"[{"ID": "x"}]"#), "an answer");
-        assert_eq!(refusal(200, 502, "<html>"), "status 502");
+        assert_eq!(summarize_error(200, 500, no_leader), "The swarm does not have a leader");
+        assert_eq!(summarize_error(200, 404, r#"{"message": "No such container: shop"}"#), "No such container: shop");
+        assert_eq!(summarize_error(404, 200, r#"[{"ID": "x"}]"#), "it exists");
+        assert_eq!(summarize_error(503, 200, r#"[{"ID": "x"}]"#), "an answer");
+        assert_eq!(summarize_error(200, 502, "<html>"), "status 502");
     }
 }

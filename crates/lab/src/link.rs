@@ -40,24 +40,24 @@ pub(crate) fn join(
             found.push(Diagnostic::new(chapter_path, block.line, text, "a unique id for each block"));
             continue;
         }
-        let Some(twin) = files.remove(&block.id) else {
+        let Some(config) = files.remove(&block.id) else {
             let text = format!("the step `{}` has no [[step]] in {lab_path}", block.id);
             let diagnostic =
                 Diagnostic::new(chapter_path, block.line, text, format!("[[step]] with `id = \"{}\"`", block.id));
             found.push(diagnostic.did_you_mean(&block.id, known.iter().map(String::as_str)));
             continue;
         };
-        needs_lines.insert(block.id.clone(), twin.needs_line);
+        needs_lines.insert(block.id.clone(), config.needs_line);
         let before = steps.last().map(|s| s.id.clone());
-        steps.extend(one(chapter_path, lab_path, block, twin, before, found));
+        steps.extend(build_step(chapter_path, lab_path, block, config, before, found));
     }
-    for (id, twin) in &files {
+    for (id, config) in &files {
         let text = format!("[[step]] `{id}` has no block in {chapter_path}: its checks are never used");
-        let diagnostic = Diagnostic::new(lab_path, twin.line, text, format!("a block ```console {{step={id}}}"));
+        let diagnostic = Diagnostic::new(lab_path, config.line, text, format!("a block ```console {{step={id}}}"));
         found.push(diagnostic.did_you_mean(id, steps.iter().map(|s| s.id.as_str())));
     }
-    needs(lab_path, &steps, &needs_lines, found);
-    nodes(chapter_path, lab_path, &cluster.nodes(), &steps, found);
+    validate_needs(lab_path, &steps, &needs_lines, found);
+    validate_nodes(chapter_path, lab_path, &cluster.nodes(), &steps, found);
     for (at, step) in steps.iter_mut().enumerate() {
         step.number = at + 1;
     }
@@ -72,25 +72,25 @@ fn lab_id(lab_path: &str, chapter_path: &str) -> String {
     folder.unwrap_or(stem).to_owned()
 }
 
-fn one(
+fn build_step(
     chapter_path: &str,
     lab_path: &str,
     block: Block,
-    twin: StepFile,
+    config: StepFile,
     before: Option<String>,
     found: &mut Vec<Diagnostic>,
 ) -> Option<Step> {
-    let id = twin.id;
-    let (commands, task) = match (block.body, twin.kind) {
+    let id = config.id;
+    let (commands, task) = match (block.body, config.kind) {
         (Body::Console(console), StepKind::Demo) => {
             let last = console.len().saturating_sub(1);
-            let exits = twin.exits.unwrap_or_default();
+            let exits = config.exits.unwrap_or_default();
             if exits.len() > 1 && exits.len() != console.len() {
                 let text =
                     format!("`exit` of [[step]] `{id}` lists {} codes for {} commands", exits.len(), console.len());
                 found.push(Diagnostic::new(
                     lab_path,
-                    twin.line,
+                    config.line,
                     text,
                     "one code for the last command, or one for each",
                 ));
@@ -137,44 +137,45 @@ fn one(
             return None;
         }
     };
-    let default_node = twin.node.clone().or_else(|| commands.last().map(|c| c.node.clone()).filter(|n| n != LAB_NODE));
-    let (mut given, mut checks) = (twin.given, twin.checks);
+    let default_node =
+        config.node.clone().or_else(|| commands.last().map(|c| c.node.clone()).filter(|n| n != LAB_NODE));
+    let (mut given, mut checks) = (config.given, config.checks);
     for check in given.iter_mut().chain(&mut checks).filter(|c| c.node.is_empty()) {
         // Most API checks read swarm state, which only managers serve.
-        let asks_manager = matches!(check.kind, crate::CheckKind::Api { .. });
+        let is_api = matches!(check.kind, crate::CheckKind::Api { .. });
         check.node = match &default_node {
-            Some(node) if !asks_manager || twin.node.is_some() || node.starts_with("manager") => node.clone(),
+            Some(node) if !is_api || config.node.is_some() || node.starts_with("manager") => node.clone(),
             _ => "manager1".to_owned(),
         };
     }
     Some(Step {
         number: 0,
         section: block.section,
-        title: twin.title.unwrap_or_else(|| id.replace('-', " ")),
-        kind: twin.kind,
+        title: config.title.unwrap_or_else(|| id.replace('-', " ")),
+        kind: config.kind,
         line: block.line,
         block: block.range,
         commands,
         task,
-        timeout: twin.timeout,
-        points: twin.points.unwrap_or(u32::from(twin.kind == StepKind::Exercise)),
-        needs: twin.needs.unwrap_or_else(|| before.into_iter().collect()),
+        timeout: config.timeout,
+        points: config.points.unwrap_or(u32::from(config.kind == StepKind::Exercise)),
+        needs: config.needs.unwrap_or_else(|| before.into_iter().collect()),
         given,
         checks,
-        hints: twin.hints,
-        solution: twin.solution,
-        reset: twin.reset,
-        continue_on_error: twin.continue_on_error,
-        settle: twin.settle,
-        recording: twin.recording,
-        requires: twin.requires,
-        skip: twin.skip,
+        hints: config.hints,
+        solution: config.solution,
+        reset: config.reset,
+        continue_on_error: config.continue_on_error,
+        settle: config.settle,
+        recording: config.recording,
+        requires: config.requires,
+        skip: config.skip,
         id,
     })
 }
 
 /// Verifies that `needs` only names earlier steps.
-fn needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize>, found: &mut Vec<Diagnostic>) {
+fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize>, found: &mut Vec<Diagnostic>) {
     let line = |id: &str| lines.get(id).copied().unwrap_or(1);
     for (at, step) in steps.iter().enumerate() {
         for need in &step.needs {
@@ -217,9 +218,9 @@ fn reaches(steps: &[Step], from: &str, to: &str) -> bool {
     false
 }
 
-fn nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], found: &mut Vec<Diagnostic>) {
-    let mut ask = |file: &str, line: usize, node: &str, outside: bool| {
-        if names.iter().any(|n| n == node) || (outside && node == LAB_NODE) {
+fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], found: &mut Vec<Diagnostic>) {
+    let mut check_node = |file: &str, line: usize, node: &str, allow_host: bool| {
+        if names.iter().any(|n| n == node) || (allow_host && node == LAB_NODE) {
             return;
         }
         let all = match (names.first(), names.last()) {
@@ -234,15 +235,15 @@ fn nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], f
     };
     for step in steps {
         for command in &step.commands {
-            ask(chapter_path, command.source_line, &command.node, true);
+            check_node(chapter_path, command.source_line, &command.node, true);
         }
         for command in step.solution.iter().chain(&step.reset) {
-            ask(lab_path, command.source_line, &command.node, true);
+            check_node(lab_path, command.source_line, &command.node, true);
         }
         for check in step.given.iter().chain(&step.checks) {
             // The learner's machine can only be used to send requests to published ports.
-            let asks = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
-            ask(lab_path, check.line, &check.node, asks);
+            let is_http = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
+            check_node(lab_path, check.line, &check.node, is_http);
         }
     }
 }
