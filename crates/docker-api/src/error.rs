@@ -1,28 +1,28 @@
-//! The error body of the Engine API. Which status goes with it is the route's decision, not this crate's.
+//! The error body of the Engine API. Each route chooses its own status code.
 
 use serde::{Deserialize, Serialize};
 
-/// Every answer of the engine with a status of 400 or above carries this JSON object.
+/// The JSON body of every response with status 400 or above.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorBody {
-    /// What went wrong, in words for the person at the client.
+    /// The error message shown to the user.
     pub message: String,
 }
 
 impl ErrorBody {
-    /// Wraps a message.
+    /// Creates an error body with the given message.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into() }
     }
 
-    /// The body as the engine sends it: one line of JSON, ended by a newline.
+    /// Serializes the body as one line of JSON followed by a newline.
     pub fn to_json(&self) -> String {
         let mut json = serde_json::json!({ "message": self.message }).to_string();
         json.push('\n');
         json
     }
 
-    /// Reads an error answer. Proxies and old engines answer in plain text, which is then the message itself.
+    /// Parses an error response. Proxies and old engines send plain text, which is used as the message.
     pub fn parse(body: &[u8]) -> Self {
         serde_json::from_slice(body).unwrap_or_else(|_| {
             let text = String::from_utf8_lossy(body);

@@ -1,18 +1,18 @@
-//! The `filters` query parameter: `{"label":["a=b"],"name":["web"]}`, and the older `{"label":{"a=b":true}}`.
+//! The `filters` query parameter: `{"label":["a=b"],"name":["web"]}`, or the older `{"label":{"a=b":true}}`.
 //!
-//! Left out: what a filter means for an object; [`Filters`] offers the ways of matching that Docker's objects
-//! share (exact, prefix, label, boolean), and a list route says which keys it knows by [`Filters::validate`].
+//! This module doesn't define what a filter means for an object. [`Filters`] provides the matching rules that Docker's
+//! objects share (exact, prefix, label, boolean), and each list route checks its keys with [`Filters::validate`].
 
 use crate::limits::{MAX_FILTER_VALUES, MAX_FILTERS};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Filters of one request: values of the same key are alternatives, different keys must all hold.
+/// The filters of one request. An object must match at least one value of every key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filters(BTreeMap<String, BTreeSet<String>>);
 
 impl Filters {
-    /// Parses the query parameter; an empty text is no filter at all.
+    /// Parses the query parameter. An empty string means no filters.
     pub fn from_json(text: &str) -> Result<Self, FilterError> {
         if text.is_empty() {
             return Ok(Self::default());
@@ -36,7 +36,7 @@ impl Filters {
                         entry.insert(value);
                     }
                 }
-                // The form of API versions before 1.22, which the genuine client still sends: the value's truth is not looked at.
+                // The format from before API 1.22, which the Docker CLI still sends. The boolean is ignored.
                 Value::Object(values) => {
                     for (value, set) in values {
                         if !set.is_boolean() {
@@ -55,7 +55,7 @@ impl Filters {
         Ok(filters)
     }
 
-    /// The query parameter, in the form that every engine since 1.22 and the genuine client use.
+    /// Serializes the filters in the format that the Docker CLI sends and every engine since API 1.22 accepts.
     pub fn to_json(&self) -> String {
         let map: serde_json::Map<String, Value> = self
             .0
@@ -68,32 +68,32 @@ impl Filters {
         Value::Object(map).to_string()
     }
 
-    /// Adds a value.
+    /// Adds a value for `key`.
     pub fn add(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.entry(key.into()).or_default().insert(value.into());
     }
 
-    /// No filter at all?
+    /// Returns `true` if there are no filters.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// Is there a filter of this key?
+    /// Returns `true` if there is a filter for `key`.
     pub fn contains(&self, key: &str) -> bool {
         self.0.contains_key(key)
     }
 
-    /// The values of a key, in order.
+    /// Returns the values for `key` in sorted order.
     pub fn get(&self, key: &str) -> impl Iterator<Item = &str> {
         self.0.get(key).into_iter().flatten().map(String::as_str)
     }
 
-    /// All keys, in order.
+    /// Returns all keys in sorted order.
     pub fn keys(&self) -> impl Iterator<Item = &str> {
         self.0.keys().map(String::as_str)
     }
 
-    /// Refuses keys that the route does not know.
+    /// Returns an error if a key is not in `accepted`.
     pub fn validate(&self, accepted: &[&str]) -> Result<(), FilterError> {
         match self.keys().find(|key| !accepted.contains(key)) {
             Some(key) => Err(FilterError::Unknown(key.to_owned())),
@@ -101,24 +101,24 @@ impl Filters {
         }
     }
 
-    /// Without a filter of this key everything matches; with one, a value must equal `candidate`.
+    /// Returns `true` if `key` has no values or one of them equals `candidate`.
     pub fn matches_exactly(&self, key: &str, candidate: &str) -> bool {
         self.0.get(key).is_none_or(|values| values.is_empty() || values.contains(candidate))
     }
 
-    /// As [`Self::matches_exactly`], with a prefix being enough (ids, names in swarm lists).
+    /// Like [`Self::matches_exactly`], but a prefix also matches. Used for IDs and for names of swarm objects.
     pub fn matches_prefix(&self, key: &str, candidate: &str) -> bool {
         self.0
             .get(key)
             .is_none_or(|values| values.is_empty() || values.iter().any(|v| candidate.starts_with(v.as_str())))
     }
 
-    /// As [`Self::matches_exactly`], with any part being enough (names of containers and networks).
+    /// Like [`Self::matches_exactly`], but a substring also matches. Used for container and network names.
     pub fn matches_part(&self, key: &str, candidate: &str) -> bool {
         self.0.get(key).is_none_or(|values| values.is_empty() || values.iter().any(|v| candidate.contains(v.as_str())))
     }
 
-    /// Labels: every value, `key` or `key=value`, must hold.
+    /// Returns `true` if the object's labels match every `name` or `name=value` filter under `key`.
     pub fn matches_labels<'a>(&self, key: &str, label: impl Fn(&str) -> Option<&'a str>) -> bool {
         self.get(key).all(|wanted| match wanted.split_once('=') {
             Some((name, value)) => label(name) == Some(value),
@@ -126,7 +126,7 @@ impl Filters {
         })
     }
 
-    /// A filter that is true or false (`dangling`, `is-task`); an absent one is `default`.
+    /// Returns the value of a boolean filter such as `dangling` or `is-task`, or `default` if it is absent.
     pub fn boolean(&self, key: &str, default: bool) -> Result<bool, FilterError> {
         let Some(values) = self.0.get(key).filter(|values| !values.is_empty()) else {
             return Ok(default);
@@ -143,24 +143,24 @@ impl Filters {
     }
 }
 
-/// Why filters are refused. All are status 400; the texts are those of genuine engines.
+/// An invalid `filters` parameter (status 400). The messages match Docker Engine's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FilterError {
-    /// Not JSON, or not of either form.
+    /// The parameter is not JSON in either supported format.
     #[error("invalid filter")]
     Malformed,
-    /// More than [`crate::limits`] allow.
+    /// The parameter exceeds [`crate::limits`].
     #[error("invalid filter: more than {MAX_FILTERS} bytes or {MAX_FILTER_VALUES} values")]
     TooLarge,
-    /// A key that the route does not know.
+    /// The route doesn't support this key.
     #[error("invalid filter '{0}'")]
     Unknown(String),
-    /// A value that the key cannot take.
+    /// The value is invalid for its key.
     #[error("invalid filter '{key}=[{values}]'")]
     Value {
-        /// The key.
+        /// The filter key.
         key: String,
-        /// All its values, separated by spaces.
+        /// All values of the key, separated by spaces.
         values: String,
     },
 }

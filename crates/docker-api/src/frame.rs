@@ -1,35 +1,35 @@
-//! The multiplexed stream of `logs` and of `attach` without TTY.
+//! The multiplexed stream used by `logs` and `attach` when there is no TTY.
 //!
-//! Each frame is an 8-byte header, `[stream, 0, 0, 0, length as big-endian u32]`, and that many bytes of payload.
-//! With a TTY there are no frames, only raw bytes. [`Decoder`] takes the stream in pieces of any size and hands payload
-//! on as it arrives, so that a frame of any length needs no buffer.
+//! Each frame is an 8-byte header, `[stream, 0, 0, 0, length as big-endian u32]`, followed by the payload. With a TTY,
+//! the stream is raw bytes without frames. [`Decoder`] accepts chunks of any size and emits payload as it arrives, so
+//! it never buffers a frame.
 
 use crate::limits::MAX_FRAME;
 
-/// Bytes before each payload.
+/// The length of a frame header in bytes.
 pub const HEADER_LEN: usize = 8;
 
-/// Where a frame's payload belongs.
+/// The stream that a frame belongs to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Stream {
-    /// Standard input; engines echo it in attach streams, readers treat it as standard output.
+    /// Standard input, which engines echo in attach streams. Readers treat it as standard output.
     Stdin = 0,
     /// Standard output.
     Stdout = 1,
     /// Standard error.
     Stderr = 2,
-    /// A failure of the engine itself while it produced the stream; the payload is its message.
+    /// An engine error that occurred while streaming. The payload is the error message.
     SystemError = 3,
 }
 
-/// The header of a frame of `len` bytes.
+/// Returns the header for a payload of `len` bytes.
 pub fn header(stream: Stream, len: u32) -> [u8; HEADER_LEN] {
     let [a, b, c, d] = len.to_be_bytes();
     [stream as u8, 0, 0, 0, a, b, c, d]
 }
 
-/// Appends payload as one frame, or as several where it is longer than [`MAX_FRAME`]. Empty payload adds nothing.
+/// Appends `payload` as one frame, or as several if it exceeds [`MAX_FRAME`]. An empty payload adds nothing.
 pub fn encode(stream: Stream, payload: &[u8], out: &mut Vec<u8>) {
     for chunk in payload.chunks(MAX_FRAME) {
         out.reserve(HEADER_LEN + chunk.len());
@@ -38,7 +38,7 @@ pub fn encode(stream: Stream, payload: &[u8], out: &mut Vec<u8>) {
     }
 }
 
-/// Incremental reader of a multiplexed stream.
+/// An incremental decoder for a multiplexed stream.
 #[derive(Debug, Default)]
 pub struct Decoder {
     header: [u8; HEADER_LEN],
@@ -47,13 +47,14 @@ pub struct Decoder {
 }
 
 impl Decoder {
-    /// A decoder at the start of a stream.
+    /// Creates a decoder positioned at the start of a stream.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Takes the next bytes, calling `emit` for each piece of payload. `starts` tells whether the piece is the
-    /// first of its frame: log readers that parse a prefix of each message need the boundary.
+    /// Decodes the next chunk, calling `emit` for each piece of payload.
+    ///
+    /// [`Piece::starts`] marks frame boundaries, which log readers need in order to parse each message's prefix.
     pub fn decode(&mut self, mut input: &[u8], mut emit: impl FnMut(Piece<'_>)) -> Result<(), FrameError> {
         loop {
             match self.current {
@@ -89,7 +90,7 @@ impl Decoder {
         }
     }
 
-    /// To be called at the end of the stream: an end inside a frame means that something was lost.
+    /// Checks that the stream didn't end in the middle of a frame. Call this at EOF.
     pub fn finish(&self) -> Result<(), FrameError> {
         match self.current.is_none() && self.filled == 0 {
             true => Ok(()),
@@ -101,13 +102,13 @@ impl Decoder {
 /// A piece of one frame's payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Piece<'a> {
-    /// Where it belongs.
+    /// The stream that the frame belongs to.
     pub stream: Stream,
-    /// First piece of its frame.
+    /// Whether this is the first piece of its frame.
     pub starts: bool,
-    /// Last piece of its frame.
+    /// Whether this is the last piece of its frame.
     pub ends: bool,
-    /// The bytes, never empty.
+    /// The payload bytes. Never empty.
     pub data: &'a [u8],
 }
 
@@ -127,13 +128,13 @@ fn parse_header(header: [u8; HEADER_LEN]) -> Result<(Stream, usize), FrameError>
     Ok((stream, len))
 }
 
-/// A stream that cannot be read on.
+/// An unrecoverable error while decoding a multiplexed stream.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
-    /// The first byte of a header is none of the known streams: usually a raw TTY stream read as frames.
+    /// The header names an unknown stream. This usually means that a raw TTY stream was read as frames.
     #[error("Unrecognized input header: {0}")]
     UnknownStream(u8),
-    /// A header announces more than [`MAX_FRAME`].
+    /// The length in the header exceeds [`MAX_FRAME`].
     #[error("frame of {0} bytes is longer than the limit of {MAX_FRAME}")]
     TooLong(usize),
     /// The stream ended inside a frame.

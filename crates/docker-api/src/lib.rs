@@ -1,10 +1,11 @@
-//! The Docker Engine HTTP API as data: what travels between any Docker client and a node.
+//! Wire formats of the Docker Engine HTTP API, shared by clients and nodes.
 //!
-//! The objects themselves go from JSON to our own types in `engine-api`. Here is what surrounds them: query parameters
-//! ([`query`]), `filters` ([`filters`]), the error body ([`ErrorBody`]), versions ([`version`]), the multiplexed log and
-//! attach stream ([`frame`]), times ([`time`]) and the size limits that both ends keep ([`limits`]).
+//! This crate covers query parameters ([`query`]), `filters` ([`filters`]), the error body ([`ErrorBody`]), API
+//! versions ([`version`]), the multiplexed log and attach stream ([`frame`]), timestamps ([`time`]) and size limits
+//! ([`limits`]).
 //!
-//! Left out: any IO, the routes themselves (`engine-api`), registry credentials, and every decision about objects.
+//! It does no I/O and knows nothing about registry credentials or the meaning of objects. The routes, and the
+//! conversion of JSON objects to swarmlab's types, are in `engine-api`.
 
 mod error;
 pub mod filters;

@@ -1,7 +1,7 @@
-//! Query strings: parsing with Docker's idea of booleans and numbers, and one struct per endpoint.
+//! Query string parsing with Docker's rules for booleans and numbers, and one parameter struct per endpoint.
 //!
-//! A server calls `ListContainers::from_query(uri.query().unwrap_or(""))`, a client `params.to_query()`. Unknown
-//! parameters are ignored, as engines do.
+//! A server calls `ListContainers::from_query(uri.query().unwrap_or(""))` and a client calls `params.to_query()`. Like
+//! Docker Engine, the parser ignores unknown parameters.
 
 mod endpoints;
 
@@ -10,12 +10,12 @@ pub use endpoints::*;
 use crate::filters::{FilterError, Filters};
 use crate::limits::{MAX_QUERY, MAX_QUERY_PAIRS};
 
-/// A decoded query string, in the order of the request.
+/// A decoded query string. Pairs keep the order they had in the request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Query(Vec<(String, String)>);
 
 impl Query {
-    /// Decodes `a=b&c=d%20e`. Pairs beyond the limits are an error, not cut off.
+    /// Decodes a query such as `a=b&c=d%20e`. A query that exceeds the limits is rejected, not truncated.
     pub fn parse(text: &str) -> Result<Self, QueryError> {
         if text.len() > MAX_QUERY {
             return Err(QueryError::TooLarge);
@@ -31,29 +31,29 @@ impl Query {
         Ok(Self(pairs))
     }
 
-    /// First value of a key.
+    /// Returns the first value of `key`.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.0.iter().find(|(k, _)| k == key).map(|(_, v)| v.as_str())
     }
 
-    /// All values of a key.
+    /// Returns all values of `key`.
     pub fn get_all<'a>(&'a self, key: &'a str) -> impl Iterator<Item = &'a str> {
         self.0.iter().filter(move |(k, _)| k == key).map(|(_, v)| v.as_str())
     }
 
-    /// Adds a pair.
+    /// Appends a key-value pair.
     pub fn add(&mut self, key: impl Into<String>, value: impl Into<String>) {
         self.0.push((key.into(), value.into()));
     }
 
-    /// The encoded form, without question mark.
+    /// Returns the encoded query without the leading `?`.
     pub fn encode(&self) -> String {
         let pairs: Vec<String> = self.0.iter().map(|(k, v)| format!("{}={}", encode(k), encode(v))).collect();
         pairs.join("&")
     }
 }
 
-/// Percent-encodes all but unreserved characters: safe in a query and as one segment of a path.
+/// Percent-encodes everything except unreserved characters. The result is safe in a query or as a path segment.
 pub fn encode(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for byte in text.bytes() {
@@ -87,7 +87,7 @@ fn decode(text: &str) -> Result<String, QueryError> {
 
 /// The query parameters of one endpoint.
 pub trait QueryParams: Sized {
-    /// Takes the parameters out of a parsed query.
+    /// Reads the parameters from a parsed query.
     fn read(query: &Query) -> Result<Self, QueryError>;
 
     /// Writes the parameters that differ from their default.
@@ -98,7 +98,7 @@ pub trait QueryParams: Sized {
         Self::read(&Query::parse(text)?)
     }
 
-    /// The encoded query string, empty when all is default.
+    /// Returns the encoded query string, which is empty if every parameter has its default value.
     fn to_query(&self) -> String {
         let mut query = Query::default();
         self.write(&mut query);
@@ -106,15 +106,15 @@ pub trait QueryParams: Sized {
     }
 }
 
-/// A type that a query parameter can have.
+/// A type that can be used as a query parameter.
 pub trait QueryValue: Sized {
-    /// From the query.
+    /// Reads the value of `key` from the query.
     fn read(query: &Query, key: &str) -> Result<Self, QueryError>;
-    /// Into the query, unless it is the default.
+    /// Adds the value to the query unless it is the default.
     fn write(&self, key: &str, query: &mut Query);
 }
 
-/// Docker reads a flag as set unless it is empty or one of the words for no.
+/// As in Docker, any value is true except an empty string, `0`, `no`, `false` and `none`.
 impl QueryValue for bool {
     fn read(query: &Query, key: &str) -> Result<Self, QueryError> {
         let value = query.get(key).unwrap_or("").trim().to_ascii_lowercase();
@@ -128,7 +128,7 @@ impl QueryValue for bool {
     }
 }
 
-/// `None` when the parameter is absent; an empty one is false.
+/// An absent parameter is `None`, and an empty one is `Some(false)`.
 impl QueryValue for Option<bool> {
     fn read(query: &Query, key: &str) -> Result<Self, QueryError> {
         query.get(key).map(|_| bool::read(query, key)).transpose()
@@ -198,24 +198,24 @@ impl QueryValue for Filters {
     }
 }
 
-/// A query that cannot be read; status 400.
+/// An invalid query string (status 400).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum QueryError {
-    /// Beyond the limits.
+    /// The query is too long or has too many parameters.
     #[error("query string is longer than {MAX_QUERY} bytes or has more than {MAX_QUERY_PAIRS} parameters")]
     TooLarge,
-    /// A percent sign without two digits, or bytes that are not UTF-8.
+    /// A `%` is not followed by two hex digits, or the decoded bytes are not UTF-8.
     #[error("invalid URL escape in query parameter {0:?}")]
     Escape(String),
-    /// Not a number, or out of range.
+    /// The value is not an integer or is out of range.
     #[error("invalid value {value:?} for query parameter {key}: expected an integer")]
     Number {
-        /// The parameter.
+        /// The parameter name.
         key: String,
-        /// What it holds.
+        /// The rejected value.
         value: String,
     },
-    /// Filters of the wrong shape.
+    /// The `filters` parameter is invalid.
     #[error(transparent)]
     Filters(#[from] FilterError),
 }

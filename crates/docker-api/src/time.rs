@@ -1,6 +1,6 @@
-//! Times on the wire: RFC 3339 with nanoseconds as Go writes them, and the forms of `since` and `until`.
+//! Time formats of the Engine API: Go's RFC 3339 with nanoseconds, and the values of `since` and `until`.
 //!
-//! Left out: the current time (callers pass it) and zones (the engine speaks UTC).
+//! Callers pass in the current time. All output is in UTC, like the engine's.
 
 use jiff::Timestamp;
 use std::fmt;
@@ -8,7 +8,7 @@ use std::fmt;
 /// Go's zero time, which the Engine API uses for "never" in fields that are not optional.
 pub const ZERO: &str = "0001-01-01T00:00:00Z";
 
-/// A moment, in seconds and nanoseconds since 1970 UTC.
+/// A point in time, in seconds and nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UnixTime {
     /// Whole seconds, negative before 1970.
@@ -18,12 +18,12 @@ pub struct UnixTime {
 }
 
 impl UnixTime {
-    /// From seconds and nanoseconds; nanoseconds from 1e9 on are cut off.
+    /// Creates a time from seconds and nanoseconds. `nanos` is clamped to 999,999,999.
     pub fn new(seconds: i64, nanos: u32) -> Self {
         Self { seconds, nanos: nanos.min(999_999_999) }
     }
 
-    /// From nanoseconds since 1970.
+    /// Creates a time from nanoseconds since the Unix epoch.
     pub fn from_nanos(nanos: i128) -> Self {
         let seconds = nanos.div_euclid(1_000_000_000);
         Self {
@@ -32,17 +32,17 @@ impl UnixTime {
         }
     }
 
-    /// Nanoseconds since 1970.
+    /// Returns the nanoseconds since the Unix epoch.
     pub fn as_nanos(self) -> i128 {
         self.seconds as i128 * 1_000_000_000 + self.nanos as i128
     }
 
-    /// Is this [`ZERO`]?
+    /// Returns `true` if this is Go's zero time, [`ZERO`].
     pub fn is_zero_time(self) -> bool {
         self.seconds == -62_135_596_800
     }
 
-    /// Parses RFC 3339, in any zone.
+    /// Parses an RFC 3339 timestamp with any UTC offset.
     pub fn parse_rfc3339(text: &str) -> Result<Self, TimeError> {
         let invalid = || TimeError::Invalid(text.chars().take(64).collect());
         if text.len() > 64 {
@@ -52,13 +52,13 @@ impl UnixTime {
         Ok(Self::from_nanos(time.as_nanosecond()))
     }
 
-    /// Seconds with nine decimals: how times stand in the query of `logs` and `events`.
+    /// Formats the time as seconds with nine decimals, for the query of `logs` and `events`.
     pub fn to_param(self) -> String {
         format!("{}.{:09}", self.seconds, self.nanos)
     }
 }
 
-/// `2024-05-01T10:00:00.123Z`: the fraction has no trailing zeros, and is left out when it is zero.
+/// Formats as `2024-05-01T10:00:00.123Z`. The fraction has no trailing zeros and is omitted if it is zero.
 impl fmt::Display for UnixTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Ok(time) = Timestamp::new(self.seconds, 0) else {
@@ -73,14 +73,15 @@ impl fmt::Display for UnixTime {
     }
 }
 
-/// `2024-05-01T10:00:00.123000000Z`: nine decimals always, as log lines with timestamps carry them.
+/// Formats a log timestamp, which always has nine decimals: `2024-05-01T10:00:00.123000000Z`.
 pub fn format_fixed(time: UnixTime) -> String {
     let whole = UnixTime::new(time.seconds, 0).to_string();
     format!("{}.{:09}Z", whole.trim_end_matches('Z'), time.nanos)
 }
 
-/// Parses what an engine receives as `since` or `until`: `SECONDS` or `SECONDS.FRACTION`. Empty is `None`.
-/// The fraction is padded on the right: `1.5` is one and a half seconds.
+/// Parses a `since` or `until` query parameter: `SECONDS` or `SECONDS.FRACTION`. Returns `None` if it is empty.
+///
+/// The fraction is padded on the right, so `1.5` is one and a half seconds.
 pub fn parse_param(text: &str) -> Result<Option<UnixTime>, TimeError> {
     if text.is_empty() {
         return Ok(None);
@@ -95,8 +96,10 @@ pub fn parse_param(text: &str) -> Result<Option<UnixTime>, TimeError> {
     Ok(Some(UnixTime { seconds, nanos }))
 }
 
-/// Parses what a person types for `--since` and `--until`: a Go duration before `now`, an RFC 3339 time, a date or
-/// a time without zone (read as UTC), or Unix seconds.
+/// Parses the value of `--since` or `--until`.
+///
+/// Accepts a Go duration (counted back from `now`), an RFC 3339 time, a date or time without a zone (read as UTC), or
+/// Unix seconds.
 pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
     if let Ok(nanos) = parse_duration(text) {
         return Ok(UnixTime::from_nanos(now.as_nanos() - nanos as i128));
@@ -118,8 +121,7 @@ pub fn parse_since(text: &str, now: UnixTime) -> Result<UnixTime, TimeError> {
     parse_param(text)?.ok_or_else(|| TimeError::Invalid(String::new()))
 }
 
-/// Parses a Go duration such as `1h30m`, `250ms` or `-1.5s` into nanoseconds. A bare `0` is allowed, other bare
-/// numbers are not: they lack a unit.
+/// Parses a Go duration such as `1h30m`, `250ms` or `-1.5s` into nanoseconds. Only `0` may omit the unit.
 pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
     let invalid = || TimeError::Duration(text.chars().take(64).collect());
     let (negative, mut rest) = match text.as_bytes().first() {
@@ -173,7 +175,7 @@ pub fn parse_duration(text: &str) -> Result<i64, TimeError> {
     i64::try_from(total).map_err(|_| invalid())
 }
 
-/// Writes nanoseconds as Go prints a duration: `1h0m0s`, `1.5s`, `250ms`, `0s`.
+/// Formats nanoseconds as a Go duration: `1h0m0s`, `1.5s`, `250ms`, `0s`.
 pub fn format_duration(nanos: i64) -> String {
     if nanos == 0 {
         return "0s".into();
@@ -204,29 +206,29 @@ pub fn format_duration(nanos: i64) -> String {
     format!("{sign}{text}")
 }
 
-/// A time or duration that cannot be read.
+/// An invalid time or duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TimeError {
-    /// None of the forms.
+    /// The input matches none of the supported formats.
     #[error("failed to parse value as time or duration: {0:?}")]
     Invalid(String),
-    /// Not a Go duration.
+    /// The input is not a Go duration.
     #[error("time: invalid duration {0:?}")]
     Duration(String),
-    /// A number without unit.
+    /// A number has no unit.
     #[error("time: missing unit in duration {0:?}")]
     MissingUnit(String),
-    /// A unit that Go does not know.
+    /// The unit is not one of Go's duration units.
     #[error("time: unknown unit {unit:?} in duration {text:?}")]
     UnknownUnit {
-        /// The unit.
+        /// The unknown unit.
         unit: String,
-        /// The whole text.
+        /// The full input.
         text: String,
     },
 }
 
-/// `5 seconds`, `About a minute`, `3 weeks`. Takes nanoseconds.
+/// Formats nanoseconds as an approximate duration, such as `5 seconds`, `About a minute` or `3 weeks`.
 pub fn human_duration(nanos: i128) -> String {
     let seconds = nanos / 1_000_000_000;
     let minutes = seconds / 60;
@@ -295,7 +297,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_duration_reads_back(nanos in any::<i64>().prop_filter("min has no positive twin", |n| *n != i64::MIN)) {
+        fn every_duration_reads_back(nanos in any::<i64>().prop_filter("i64::MIN cannot be negated", |n| *n != i64::MIN)) {
             prop_assert_eq!(parse_duration(&format_duration(nanos)).unwrap(), nanos);
         }
 

@@ -1,28 +1,29 @@
-//! API versions: `1.24`, the `/v1.24/` path prefix, and the agreement between a client and an engine.
+//! API versions, the `/v1.24/` path prefix, and version negotiation.
 //!
-//! Left out: which field belongs to which version. This project speaks the newest shape to everyone, as clients
-//! ignore fields that they do not know.
+//! Fields are not tracked per version. Every client gets responses in the newest format, because clients ignore unknown
+//! fields.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// Version of the Engine API, ordered by age.
+/// An Engine API version. Older versions compare as less.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ApiVersion {
-    /// Always 1 so far.
+    /// The major version, which has always been 1.
     pub major: u16,
-    /// Grows with each change of the API.
+    /// The minor version, incremented with each API change.
     pub minor: u16,
 }
 
 impl ApiVersion {
-    /// Oldest version that Docker 28 engines accept.
+    /// The oldest version that Docker Engine 28 accepts.
     pub const MIN: Self = Self { major: 1, minor: 24 };
-    /// Version of Docker 28.3 and later, the newest that Docker 28 speaks.
+    /// The newest version that Docker 28 supports (28.3 and later).
     pub const MAX: Self = Self { major: 1, minor: 51 };
 
-    /// Takes a `/v1.43` prefix off a request path. A path without prefix is a request in the newest version.
-    /// `/version` is a route, not a prefix, hence the look at the digits.
+    /// Splits a version prefix such as `/v1.43` off a request path. A path without one uses the newest version.
+    ///
+    /// The prefix must parse as a version, so that routes such as `/version` are left intact.
     pub fn split_path(path: &str) -> (Option<Self>, &str) {
         let Some(rest) = path.strip_prefix("/v") else {
             return (None, path);
@@ -35,7 +36,7 @@ impl ApiVersion {
         }
     }
 
-    /// What an engine does with the version that a request asks for.
+    /// Checks that the engine supports this requested version.
     pub fn check_supported(self) -> Result<Self, VersionError> {
         if self < Self::MIN {
             Err(VersionError::TooOld { client: self })
@@ -46,8 +47,9 @@ impl ApiVersion {
         }
     }
 
-    /// What a client uses after the engine announced `engine` in `/_ping`: the older of the two, and when the
-    /// engine is so old that it announces nothing, 1.24.
+    /// Returns the version that a client should use, given the one the engine reported in `/_ping`.
+    ///
+    /// This is the older of the engine's and the client's versions, or 1.24 if the engine is too old to report one.
     pub fn negotiate(engine: Option<Self>) -> Self {
         engine.unwrap_or(Self::MIN).min(Self::MAX)
     }
@@ -75,25 +77,25 @@ impl FromStr for ApiVersion {
     }
 }
 
-/// Why a version cannot be used; the texts are those of genuine engines.
+/// An invalid or unsupported API version. The messages match Docker Engine's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VersionError {
-    /// Not of the form `1.43`.
+    /// The version is not of the form `1.43`.
     #[error("invalid API version: {0:?}: expected the form 1.43")]
     Invalid(String),
-    /// Below [`ApiVersion::MIN`].
+    /// The version is older than [`ApiVersion::MIN`].
     #[error(
         "client version {client} is too old. Minimum supported API version is {}, please upgrade your client to a newer version",
         ApiVersion::MIN
     )]
     TooOld {
-        /// The version asked for.
+        /// The requested version.
         client: ApiVersion,
     },
-    /// Above [`ApiVersion::MAX`].
+    /// The version is newer than [`ApiVersion::MAX`].
     #[error("client version {client} is too new. Maximum supported API version is {}", ApiVersion::MAX)]
     TooNew {
-        /// The version asked for.
+        /// The requested version.
         client: ApiVersion,
     },
 }

@@ -1,4 +1,4 @@
-//! The tree of commands: what each is called and takes, its help page, and finding the one that a command line means.
+//! The command tree: names, arguments and help pages, and resolving a command line to a command.
 
 mod help;
 
@@ -8,19 +8,19 @@ use crate::flags::{self, Flag, Flags, List, Parsed, parse};
 use std::future::Future;
 use std::pin::Pin;
 
-/// What a running command returns.
+/// The future of a running command.
 pub type Running<'a> = Pin<Box<dyn Future<Output = Result> + 'a>>;
 
-/// A command whose flags and arguments are read.
+/// A command with parsed flags and arguments, ready to run.
 pub type Job = Box<dyn for<'a> FnOnce(&'a Context) -> Running<'a>>;
 
-/// Reads the words after a command's name. The second argument says whether flags may follow arguments.
+/// Parses the words after a command's name. The second argument is whether flags may follow positional arguments.
 type Reader = Box<dyn Fn(&[String], bool) -> std::result::Result<Read, String>>;
 
-/// What the words after a command's name ask for.
+/// The result of parsing the words after a command's name.
 struct Read {
     job: Job,
-    /// How many arguments there are.
+    /// The number of positional arguments.
     count: usize,
     help: bool,
 }
@@ -28,46 +28,46 @@ struct Read {
 /// How many arguments a command takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arity {
-    /// None.
+    /// No arguments.
     None,
-    /// That many.
+    /// Exactly this many.
     Exactly(usize),
-    /// That many or more.
+    /// At least this many.
     AtLeast(usize),
-    /// That many or fewer.
+    /// At most this many.
     AtMost(usize),
-    /// Between the two.
+    /// A count within this inclusive range.
     Between(usize, usize),
 }
 
-/// A command, or a group of them.
+/// A command or a group of subcommands.
 pub struct Command {
-    /// Its word.
+    /// The command's name.
     pub name: &'static str,
-    /// Other words for it.
+    /// Alternative names.
     pub aliases: &'static [&'static str],
-    /// What follows the name in the usage line.
+    /// The text after the name in the usage line.
     pub usage: &'static str,
-    /// One line about it.
+    /// A one-line description.
     pub about: &'static str,
-    /// Heading under which a group's help lists it.
+    /// The heading under which the parent's help page lists this command.
     pub section: &'static str,
-    /// What it takes.
+    /// Returns the command's flags.
     pub flags: fn() -> Vec<Flag>,
-    /// How many arguments.
+    /// The allowed number of positional arguments.
     pub arity: Arity,
-    /// May flags follow arguments?
+    /// Whether flags may follow positional arguments.
     pub interspersed: bool,
-    /// Whole command lines that mean the same, for the help page.
+    /// Equivalent full commands, shown as aliases on the help page.
     pub also: &'static [&'static str],
-    /// Commands of a group.
+    /// The subcommands of a group.
     pub commands: Vec<Command>,
-    /// What it does; groups do nothing.
+    /// Parses the command's arguments into a job. `None` for groups.
     reader: Option<Reader>,
 }
 
 crate::flags! {
-    /// Flags before the first word.
+    /// Global flags, which come before the command name.
     pub struct Global;
     config: String, "Folder of the client's settings";
     context ('c'): String, "Name of the context to use";
@@ -83,12 +83,12 @@ crate::flags! {
 }
 
 impl Command {
-    /// How a command ends whose flag, `--NAME`, has a value that turned out wrong only when a file was read.
+    /// Returns the usage error for a flag value that was found to be invalid after parsing, when reading a file.
     pub(crate) fn refuse(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
         usage_error(EXIT_USAGE, &flags::refusal(flag, value, reason), self, path)
     }
 
-    /// A command. Its flags are those that `run` takes; the texts are the arguments.
+    /// Creates a command. `run` receives the parsed flags, whose type declares them, and the positional arguments.
     pub fn new<F, R>(name: &'static str, usage: &'static str, about: &'static str, arity: Arity, run: R) -> Self
     where
         F: Flags,
@@ -111,7 +111,7 @@ impl Command {
         }
     }
 
-    /// A command that gets its words as they are, also those that look like flags. No list of commands has it.
+    /// Creates a command that is hidden from help pages and receives its arguments unparsed, including flags.
     pub fn hidden<R>(name: &'static str, run: R) -> Self
     where
         R: AsyncFn(&Context, Vec<String>) -> Result + Copy + 'static,
@@ -124,7 +124,7 @@ impl Command {
         Self { section: "", reader: Some(Box::new(reader)), ..Self::group(name, "", Vec::new()) }
     }
 
-    /// A group of commands.
+    /// Creates a group of subcommands.
     pub fn group(name: &'static str, about: &'static str, commands: Vec<Command>) -> Self {
         Self {
             name,
@@ -141,36 +141,36 @@ impl Command {
         }
     }
 
-    /// Does it do anything itself?
+    /// Returns `true` if this is a group rather than a runnable command.
     pub fn is_group(&self) -> bool {
         self.reader.is_none()
     }
 
-    /// With other words for it.
+    /// Sets the alternative names.
     pub fn aliases(mut self, aliases: &'static [&'static str]) -> Self {
         self.aliases = aliases;
         self
     }
 
-    /// With the command lines that mean the same.
+    /// Sets the equivalent full commands shown on the help page.
     pub fn also(mut self, also: &'static [&'static str]) -> Self {
         self.also = also;
         self
     }
 
-    /// Under another name, as `docker ps` is `docker container ls`.
+    /// Renames the command, for example to expose `docker container ls` as `docker ps`.
     pub fn named(mut self, name: &'static str, aliases: &'static [&'static str]) -> Self {
         (self.name, self.aliases) = (name, aliases);
         self
     }
 
-    /// Flags end at the first argument, as the rest is a command line of the container's.
+    /// Stops flag parsing at the first positional argument, because the rest is the container's command line.
     pub fn flags_first(mut self) -> Self {
         self.interspersed = false;
         self
     }
 
-    /// Under a heading.
+    /// Sets the heading under which the command is listed.
     pub fn section(mut self, section: &'static str) -> Self {
         self.section = section;
         self
@@ -181,22 +181,22 @@ impl Command {
     }
 }
 
-/// What a command line asks for.
+/// The action that a command line resolves to.
 pub enum Asked {
-    /// To run a command.
+    /// Run a command.
     Run {
-        /// What is left to do.
+        /// The command, ready to run.
         job: Job,
-        /// Words of the command, `docker service create`.
+        /// The full command name, such as `docker service create`.
         path: String,
     },
-    /// To print this.
+    /// Print this text to standard output.
     Print(String),
-    /// To print this to standard error: the page of a group of which no command was named.
+    /// Print this help page to standard error, because a group was given without a subcommand.
     Remind(String),
 }
 
-/// Reads a whole command line: the flags before the first word, and what is asked for.
+/// Parses a full command line into the global flags and the action to perform.
 pub fn read(root: &Command, args: &[String]) -> Result<(Global, Asked)> {
     let Parsed { flags: global, args: mut words, help } = parse::<Global>(args, false).map_err(|reason| {
         let usage = "Usage:  docker [OPTIONS] COMMAND [ARG...]\n\nRun 'docker --help' for more information";
@@ -213,7 +213,7 @@ pub fn read(root: &Command, args: &[String]) -> Result<(Global, Asked)> {
     Ok((global, asked))
 }
 
-/// Finds the command that `args` (after the global flags) mean, and reads its flags.
+/// Finds the command named by `args`, which exclude the global flags, and parses its flags.
 pub fn resolve(root: &Command, args: &[String]) -> Result<Asked> {
     let mut command = root;
     let mut path = root.name.to_owned();
@@ -308,8 +308,8 @@ fn check_arity(command: &Command, path: &str, count: usize) -> Result {
 mod tests {
     use std::collections::BTreeSet;
 
-    /// A default is shown on a help page and read as if it were given, so it must be a value; `[]` and `map[]` are Go's words for
-    /// nothing.
+    /// Defaults appear on help pages and are parsed like user input, so they must be valid values. `[]` and `map[]` are
+    /// how Go prints empty defaults.
     #[test]
     fn flags_have_names_of_their_own_and_defaults_that_can_be_given() {
         let mut commands = vec![crate::commands::root()];
@@ -317,7 +317,7 @@ mod tests {
         while let Some(command) = commands.pop() {
             let flags = (command.flags)();
             let names: BTreeSet<&str> = flags.iter().map(|flag| flag.name.as_str()).collect();
-            assert_eq!(names.len(), flags.len(), "{} has a flag twice", command.name);
+            assert_eq!(names.len(), flags.len(), "{} declares a flag twice", command.name);
             let given = flags.iter().filter(|flag| !matches!(flag.default, "" | "[]" | "map[]"));
             for flag in given.filter(|_| !command.is_group()) {
                 let word = format!("--{}={}", flag.name, flag.default);

@@ -1,5 +1,5 @@
-//! One module per noun, one file per verb. A verb's file declares its flags and delegates: to [`crate::spec`] for what
-//! it sends, to [`crate::formatter`] for what it prints.
+//! The commands, with one module per noun and one file per verb. Each file declares its flags, builds requests with
+//! [`crate::spec`] and prints with [`crate::formatter`].
 
 mod complete;
 pub mod container;
@@ -25,7 +25,7 @@ use crate::error::{CliError, Result};
 use crate::flags::{Filter, Flags};
 use docker_api::Filters;
 
-/// The whole tree.
+/// Returns the full command tree.
 pub fn root() -> Command {
     let mut commands = vec![
         container::run::command().section("Common Commands"),
@@ -71,7 +71,7 @@ pub fn root() -> Command {
 const FORMAT_HELP: &str = "\"table\" (default), \"table TEMPLATE\", \"json\", or a Go template";
 
 crate::flags! {
-    /// Flags of lists.
+    /// Flags shared by the `ls` commands.
     struct ListFlags;
     filter ('f'): Filter, "Show only what matches, KEY=VALUE";
     format: String, FORMAT_HELP;
@@ -79,7 +79,7 @@ crate::flags! {
 }
 
 crate::flags! {
-    /// Flags of what removes the unused.
+    /// Flags shared by the `prune` commands.
     struct PruneFlags;
     filter: Filter, "Remove only what matches, KEY=VALUE";
     force ('f'): bool, "Do not ask";
@@ -88,20 +88,20 @@ crate::flags! {
 const INSPECT_FORMAT_HELP: &str = "\"json\", or a Go template for each object";
 
 crate::flags! {
-    /// Flags of inspects.
+    /// Flags shared by the `inspect` commands.
     struct InspectFlags;
     format ('f'): String, INSPECT_FORMAT_HELP;
 }
 
 crate::flags! {
-    /// Flags of inspects that have a page to read.
+    /// Flags of the `inspect` commands that support `--pretty`.
     struct PageFlags;
     format ('f'): Option<String>, INSPECT_FORMAT_HELP;
     pretty: bool, "Print a page to read rather than JSON";
 }
 
 impl PageFlags {
-    /// The format that they ask for; `pretty` is the page.
+    /// Returns the requested format, which is `pretty` if `--pretty` is set.
     fn format(&self) -> Result<&str> {
         let format = if self.pretty { "pretty" } else { self.format.as_deref().unwrap_or_default() };
         match format.starts_with("pretty") && format != "pretty" {
@@ -111,7 +111,7 @@ impl PageFlags {
     }
 }
 
-/// The values of `--filter`; keys are read without regard to case, as Docker does.
+/// Parses `--filter` values. As in Docker, keys are case-insensitive.
 fn filters(values: &[String]) -> Filters {
     let mut filters = Filters::default();
     for (key, value) in values.iter().filter_map(|text| text.split_once('=')) {

@@ -1,12 +1,12 @@
-//! Compose files, as `docker stack` reads them: <https://docs.docker.com/reference/compose-file/>.
+//! Loads Compose files for `docker stack`. See <https://docs.docker.com/reference/compose-file/>.
 //!
 //! ```text
-//! text --YAML--> values --shape (variables filled, every short form made long, what is wrong told)--> File --merge--> File
-//!     --service, objects--> what the engine takes
+//! text --YAML--> values --shape (interpolate, expand short syntax, validate)--> File --merge--> File
+//!     --service, objects--> Engine API specs
 //! ```
 //!
-//! All pure: variables of the environment and files come from the caller. What a swarm has no use for (`build`, `depends_on`) is
-//! ignored with Docker's words.
+//! This module does no I/O: the caller provides environment variables and file contents. Options that swarm mode
+//! doesn't use, such as `build` and `depends_on`, are ignored with the same warnings as in Docker.
 
 mod config;
 mod merge;
@@ -20,39 +20,39 @@ pub use config::{Wrong, read, show};
 
 use serde_json::{Map, Value};
 
-/// What one Compose file says, or several together, with all short forms made long.
+/// One or more merged Compose files, with all short syntax expanded.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct File {
-    /// Its version, 3.13 where it names none.
+    /// The file format version. Defaults to 3.13.
     pub version: String,
     /// Services by name.
     pub services: Map<String, Value>,
-    /// Networks by name, as are the next three.
+    /// Networks by name.
     pub networks: Map<String, Value>,
-    /// Volumes.
+    /// Volumes by name.
     pub volumes: Map<String, Value>,
-    /// Secrets.
+    /// Secrets by name.
     pub secrets: Map<String, Value>,
-    /// Configs.
+    /// Configs by name.
     pub configs: Map<String, Value>,
-    /// What is ignored, in Docker's words.
+    /// Docker's warnings about ignored options.
     pub notes: Vec<String>,
 }
 
-/// Where a file is read: what it may refer to.
+/// The environment in which a Compose file is loaded.
 pub struct Surroundings<'a> {
-    /// Variables of the environment.
+    /// Looks up an environment variable.
     pub variable: &'a dyn Fn(&str) -> Option<String>,
-    /// The folder that relative paths begin at.
+    /// The base directory for relative paths.
     pub folder: &'a str,
-    /// Whether variables in the file stay as they are.
+    /// Whether to skip variable interpolation.
     pub raw: bool,
-    /// Hears what is not as the file has it.
+    /// Receives warnings about settings that can't be applied as written.
     pub warn: &'a dyn Fn(&str),
 }
 
 impl Surroundings<'_> {
-    /// A path of the file, from the root.
+    /// Makes a path from the Compose file absolute.
     fn absolute(&self, path: &str) -> String {
         match path.starts_with('/') {
             true => path.to_owned(),
@@ -61,7 +61,7 @@ impl Surroundings<'_> {
     }
 }
 
-/// A path without `.` and `..`, as Go's `filepath.Join` has it.
+/// Removes `.` and `..` components, like Go's `filepath.Join`.
 fn clean(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in path.split('/') {
@@ -74,10 +74,10 @@ fn clean(path: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-/// The label by which everything of a stack is found.
+/// The label that identifies the objects of a stack.
 pub const STACK: &str = "com.docker.stack.namespace";
 
-/// What something of a stack is called in the swarm: its own name where the file gives one.
+/// Returns an object's name in the swarm: its explicit `name` if it has one, otherwise `STACK_NAME`.
 fn scoped(stack: &str, name: &str, definition: &Value) -> String {
     match definition["name"].as_str() {
         Some(own) if !own.is_empty() => own.to_owned(),
@@ -85,7 +85,7 @@ fn scoped(stack: &str, name: &str, definition: &Value) -> String {
     }
 }
 
-/// Labels of the file, and the stack's.
+/// Returns the object's labels plus the stack label.
 fn labels(stack: &str, of: &Value) -> Value {
     let mut labels = of["labels"].as_object().cloned().unwrap_or_default();
     labels.insert(STACK.into(), stack.into());

@@ -1,6 +1,7 @@
-//! What a command has at hand: the engine, and the [`Host`] that it runs on.
+//! The environment of a command: the engine client and the [`Host`] that it runs on.
 //!
-//! Commands do no IO of their own. On Linux the host is [`crate::native`]; in a page it can be an engine in WebAssembly.
+//! Commands do no I/O themselves. On Linux the host is [`crate::native`]. In a web page it can wrap an engine compiled
+//! to WebAssembly.
 
 pub mod client;
 
@@ -12,182 +13,184 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-/// A future that need not move between threads.
+/// A boxed future that doesn't have to be `Send`.
 pub type Local<'a, T> = Pin<Box<dyn Future<Output = T> + 'a>>;
 
-/// What a path of this machine is.
+/// The type of a local file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileKind {
-    /// A plain file.
+    /// A regular file.
     File,
-    /// A folder.
+    /// A directory.
     Folder,
-    /// A link, where links are not followed.
+    /// A symlink. Returned only when symlinks aren't followed.
     Link,
     /// A device, a pipe or a socket.
     Other,
 }
 
-/// What becomes of a path when its folder is packed.
+/// Whether a path is included when its directory is archived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Choice {
-    /// It is packed.
+    /// Include the path.
     Packed,
-    /// It is left out, but something in it may not be.
+    /// Exclude the path, but descend into it because its contents may be included.
     Searched,
-    /// It is left out with all in it.
+    /// Exclude the path and everything in it.
     LeftOut,
 }
 
-/// Decides on paths below a folder.
+/// Decides which paths in a directory are archived.
 pub type Chooser = Box<dyn Fn(&str) -> Choice + Send>;
 
-/// What is to be packed, and how.
+/// Options for creating a tar archive.
 pub struct Packing {
-    /// The path on this machine.
+    /// The local path to archive.
     pub path: String,
-    /// Packs what it leads to if it is a link.
+    /// Whether to follow `path` if it is a symlink.
     pub follow: bool,
-    /// Its name in the archive; `.` for a folder's content alone.
+    /// The name in the archive, or `.` to archive only a directory's contents.
     pub name: String,
-    /// Decides on the content of a folder; without it, all is packed.
+    /// Filters the directory's contents. If `None`, everything is included.
     pub chooser: Option<Chooser>,
-    /// Entries of the archive belong to root, not to the owner here.
+    /// Whether entries are owned by root instead of their local owner.
     pub roots: bool,
 }
 
-/// What an archive's entries are called when they are unpacked.
+/// How entry paths are rewritten when an archive is extracted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Renamed {
-    /// So many first parts of their paths go.
+    /// The number of leading path components to strip.
     pub without: usize,
-    /// This comes instead, unless empty.
+    /// The prefix to add in their place. May be empty.
     pub below: String,
 }
 
-/// Everything outside of the program that commands use.
+/// The interface through which commands do all their I/O.
 pub trait Host {
-    /// Sends a request; resolves when the head of the answer is there.
+    /// Sends a request and resolves when the response headers arrive.
     fn send(&self, request: Request) -> Local<'_, std::result::Result<Response, ClientError>>;
-    /// Sends a request that turns its connection into a two-way stream.
+    /// Sends a request that upgrades its connection to a bidirectional stream.
     fn converse(&self, request: Request) -> Local<'_, std::result::Result<Box<dyn Conversation>, ClientError>>;
-    /// Joins standard input and output to a connection to the engine, until that ends.
+    /// Proxies standard input and output to an engine connection until it closes.
     fn relay(&self) -> Local<'_, std::result::Result<(), ClientError>> {
-        Box::pin(async { Err(ClientError::Broken("there are no streams here".into())) })
+        Box::pin(async { Err(ClientError::Broken("streams are not supported in this environment".into())) })
     }
-    /// The time.
+    /// Returns the current time.
     fn now(&self) -> UnixTime;
-    /// Waits.
+    /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> Local<'_, ()>;
-    /// Resolves at the next interrupt (Ctrl-C), or at once if one came since the first call.
+    /// Resolves on the next interrupt (Ctrl-C). After the first call, an interrupt between calls resolves the next call
+    /// immediately.
     fn interrupted(&self) -> Local<'_, ()>;
-    /// A variable of the environment.
+    /// Returns the value of an environment variable.
     fn env(&self, name: &str) -> Option<String>;
-    /// The folder that relative paths begin at.
+    /// Returns the working directory.
     fn folder(&self) -> String {
         "/".into()
     }
-    /// A whole file, of at most `limit` bytes; the error is worded as the system words it.
+    /// Reads a whole file of at most `limit` bytes. The error is the operating system's message.
     fn read_file(&self, path: &str, limit: usize) -> std::result::Result<Vec<u8>, String>;
-    /// A file, or standard input, as a request's body.
+    /// Opens a file, or standard input if `path` is `None`, as a byte stream.
     fn open_input(&self, path: Option<&str>) -> std::result::Result<ByteStream, String>;
-    /// Creates a file that must not exist.
+    /// Creates a file. Fails if it already exists.
     fn create_file(&self, path: &str, content: &str) -> std::result::Result<(), String>;
-    /// What a path is; the error is worded as the system words it.
+    /// Returns the type of the file at a path. The error is the operating system's message.
     fn look(&self, _path: &str, _follow: bool) -> std::result::Result<FileKind, String> {
         Err("no such file or directory".into())
     }
-    /// Packs a file or a folder as a tar archive.
+    /// Creates a tar archive of a file or directory.
     fn pack(&self, _packing: Packing) -> std::result::Result<ByteStream, String> {
-        Err("there are no files here".into())
+        Err("files are not supported in this environment".into())
     }
-    /// Unpacks a tar archive in a folder, from which none of it leads out.
+    /// Extracts a tar archive into a directory, without writing anything outside it.
     fn unpack<'a>(
         &'a self,
         _archive: ByteStream,
         _folder: &'a str,
         _renamed: Renamed,
     ) -> Local<'a, std::result::Result<(), String>> {
-        Box::pin(async { Err("there are no files here".into()) })
+        Box::pin(async { Err("files are not supported in this environment".into()) })
     }
-    /// The folder of the client's own settings.
+    /// Returns the client configuration directory.
     fn settings(&self) -> String {
         let set = |name| self.env(name).filter(|value| !value.is_empty());
         set("DOCKER_CONFIG").unwrap_or_else(|| format!("{}/.docker", set("HOME").unwrap_or_default()))
     }
-    /// The context and the engine's address that the command line names; empty where it names none.
+    /// Returns the values of `--context` and `--host`. Each is empty if it wasn't given.
     fn named(&self) -> (&str, &str) {
         ("", "")
     }
-    /// The names in a folder.
+    /// Returns the names of a directory's entries.
     fn list_folder(&self, _path: &str) -> std::result::Result<Vec<String>, String> {
-        Err("there are no files here".into())
+        Err("files are not supported in this environment".into())
     }
-    /// Removes a folder with all in it. One that is not there is no error.
+    /// Removes a directory recursively. Succeeds if it doesn't exist.
     fn remove_folder(&self, _path: &str) -> std::result::Result<(), String> {
-        Err("there are no files here".into())
+        Err("files are not supported in this environment".into())
     }
-    /// Creates a folder that only its owner may enter, and missing ones above it. One that exists is no error.
+    /// Creates a directory and any missing parents, accessible only to the owner. Succeeds if it already exists.
     fn make_folder(&self, path: &str) -> std::result::Result<(), String>;
     /// Writes or replaces a file that only its owner may read. After an error the old file is unchanged.
     fn write_file<'a>(&'a self, path: &'a str, content: ByteStream) -> Local<'a, std::result::Result<(), String>>;
-    /// One line from standard input.
+    /// Reads a line from standard input.
     fn read_line(&self) -> std::result::Result<String, String>;
-    /// One line from standard input, not echoed; a terminal shows `prompt` first.
+    /// Reads a line from standard input without echoing it. On a terminal, shows `prompt` first.
     fn read_secret(&self, prompt: &str) -> std::result::Result<String, String>;
     /// Writes to standard output.
     fn out(&self, bytes: &[u8]);
     /// Writes to standard error.
     fn err(&self, bytes: &[u8]);
-    /// Is standard input a terminal?
+    /// Returns `true` if standard input is a terminal.
     fn stdin_is_terminal(&self) -> bool;
-    /// Is standard output a terminal?
+    /// Returns `true` if standard output is a terminal.
     fn stdout_is_terminal(&self) -> bool;
-    /// Rows and columns of the terminal, if there is one.
+    /// Returns the terminal's rows and columns, if there is a terminal.
     fn terminal_size(&self) -> Option<(u16, u16)>;
 }
 
-/// How standard streams are joined to a container's.
+/// Options for attaching the local standard streams to a container.
 #[derive(Debug, Clone, Default)]
 pub struct Joined {
-    /// Sends standard input.
+    /// Whether to forward standard input.
     pub stdin: bool,
-    /// Raw bytes rather than frames; the local terminal is made raw.
+    /// Whether the container has a TTY. If so, the stream isn't multiplexed and the local terminal is put in raw mode.
     pub tty: bool,
-    /// Keys that end the conversation.
+    /// The key sequence for detaching.
     pub detach_keys: String,
-    /// Where changes of the terminal's size go, `/containers/ID/resize`.
+    /// The API path for terminal resizes, such as `/containers/ID/resize`.
     pub resize: Option<String>,
-    /// Where signals go, `/containers/ID/kill`.
+    /// The API path for forwarding signals, such as `/containers/ID/kill`.
     pub signals: Option<String>,
 }
 
-/// A two-way stream to a container.
+/// A bidirectional stream to a container.
 pub trait Conversation {
-    /// From now on signals do not end this program but are kept for [`run`](Self::run) to pass on. Call it
-    /// before the container starts: a signal may come right after its first output.
+    /// Starts catching signals so that [`run`](Self::run) can forward them and they don't kill this process.
+    ///
+    /// Call this before starting the container, because a signal may arrive right after its first output.
     fn catch_signals(&mut self);
-    /// Moves bytes until the container's side ends; true when the person detached.
+    /// Copies data until the container closes the stream. Returns `true` if the user detached instead.
     fn run<'a>(self: Box<Self>, client: &'a Client, joined: Joined) -> Local<'a, Result<bool>>
     where
         Self: 'a;
 }
 
-/// What every command gets.
+/// The state passed to every command.
 pub struct Context {
-    /// The engine.
+    /// The engine client.
     pub client: Client,
-    /// Words of the command, `docker service create`.
+    /// The full command name, such as `docker service create`.
     pub path: String,
 }
 
 impl Context {
-    /// The host.
+    /// Returns the host.
     pub fn host(&self) -> &dyn Host {
         self.client.host()
     }
 
-    /// A path of this machine from the root on, without `.` and `..`.
+    /// Makes a local path absolute and removes `.` and `..` components.
     pub fn absolute(&self, path: &str) -> String {
         let folder = if path.starts_with('/') { String::new() } else { self.host().folder() };
         let mut parts = Vec::new();
@@ -201,7 +204,7 @@ impl Context {
         format!("/{}", parts.join("/"))
     }
 
-    /// Writes all that arrives to standard output.
+    /// Copies a stream to standard output.
     pub async fn print_all(&self, mut pieces: ByteStream) -> Result {
         while let Some(piece) = pieces.next().await {
             self.host().out(&piece.map_err(CliError::new)?);
@@ -214,7 +217,7 @@ impl Context {
         self.host().out(format!("{text}\n").as_bytes());
     }
 
-    /// Writes text to standard output as it is.
+    /// Writes text to standard output without adding a newline.
     pub fn print(&self, text: &str) {
         self.host().out(text.as_bytes());
     }
@@ -224,21 +227,22 @@ impl Context {
         self.host().err(format!("{text}\n").as_bytes());
     }
 
-    /// Asks for consent; only the letter y gives it.
+    /// Asks for confirmation. Only `y` or `Y` counts as yes.
     pub fn confirm(&self, question: &str) -> Result<bool> {
         self.print(&format!("{question} [y/N] "));
         let answer = self.host().read_line().map_err(CliError::new)?;
         Ok(answer.trim().eq_ignore_ascii_case("y"))
     }
 
-    /// What a prune removed, if anything: a heading, a line for each, and an empty line.
+    /// Prints the objects that a prune removed under a heading. Prints nothing if there are none.
     pub fn print_deleted(&self, what: &str, names: &[String]) {
         if !names.is_empty() {
             self.print(&format!("Deleted {what}:\n{}\n\n", names.join("\n")));
         }
     }
 
-    /// Does the same to several objects and goes on after failures; prints what `action` returns for each.
+    /// Runs `action` for each name and prints what it returns. Continues after failures and reports them together at
+    /// the end.
     pub async fn each<'a, F>(&'a self, names: &'a [String], action: F) -> Result
     where
         F: AsyncFn(&'a str) -> Result<String>,

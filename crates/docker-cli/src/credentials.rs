@@ -1,20 +1,21 @@
-//! Logins at registries, as Docker keeps them in `config.json`: read, changed, and sent to engines in a
-//! header. Pure. Left out: programs that keep passwords elsewhere (`credsStore`, `credHelpers`).
+//! Reads and edits the registry credentials in Docker's `config.json`, and encodes them as request headers.
+//!
+//! This module does no I/O. Credential helpers (`credsStore`, `credHelpers`) are not supported.
 
 use crate::spec::json::{base64, from_base64, object_mut, text};
 use image_reference::ImageReference;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// What Docker Hub is called in that file.
+/// The key for Docker Hub in `config.json`.
 pub const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
-/// The registry that an image's name leads to.
+/// Returns the `config.json` key for an image's registry.
 pub fn registry(image: &ImageReference) -> &str {
     if image.domain == "docker.io" { DOCKER_HUB } else { &image.domain }
 }
 
-/// The settings with a login added or replaced; others stay as they are.
+/// Adds or replaces the credentials for a registry, leaving the other settings unchanged.
 pub fn with(mut settings: Value, registry: &str, user: &str, password: &str) -> Value {
     if !settings.is_object() {
         settings = json!({});
@@ -31,18 +32,18 @@ fn entry(user: &str, password: &str) -> Value {
     json!({ "auth": base64(format!("{user}:{password}").as_bytes()) })
 }
 
-/// The settings without a login; none if there was no such.
+/// Removes the credentials for a registry. Returns `None` if there were none.
 pub fn without(mut settings: Value, registry: &str) -> Option<Value> {
     object_mut(settings.get_mut("auths")?).shift_remove(registry)?;
     Some(settings)
 }
 
-/// The value of `X-Registry-Auth` for a registry: its login, or an empty one.
+/// Returns the `X-Registry-Auth` value for a registry. It encodes an empty object if there are no credentials.
 pub fn header(settings: &Value, registry: &str) -> String {
     encoded(&login(settings, registry))
 }
 
-/// The value of `X-Registry-Config`: all logins, where several images may be needed.
+/// Returns the `X-Registry-Config` value, which holds all credentials for requests that may pull several images.
 pub fn headers(settings: &Value) -> String {
     let registries = settings.get("auths").and_then(Value::as_object).into_iter().flat_map(|auths| auths.keys());
     encoded(&Value::Object(registries.map(|registry| (registry.clone(), login(settings, registry))).collect()))
@@ -51,7 +52,7 @@ pub fn headers(settings: &Value) -> String {
 fn login(settings: &Value, registry: &str) -> Value {
     let auths = settings.get("auths").and_then(Value::as_object);
     let found = auths.and_then(|auths| {
-        // older files have URLs as keys
+        // Older files use URLs as keys.
         auths
             .get(registry)
             .or_else(|| auths.iter().find(|(key, _)| host(key) == host(registry)).map(|(_, entry)| entry))
@@ -72,9 +73,9 @@ fn login(settings: &Value, registry: &str) -> Value {
     login
 }
 
-/// A login as headers carry it.
+/// Encodes credentials as a header value.
 pub fn encoded(login: &Value) -> String {
-    // the alphabet for addresses, with padding
+    // Docker expects URL-safe base64 with padding.
     base64(login.to_string().as_bytes()).replace('+', "-").replace('/', "_")
 }
 
@@ -83,7 +84,7 @@ fn host(address: &str) -> &str {
     address.split('/').next().unwrap_or(address)
 }
 
-/// The file's text, indented as Docker does.
+/// Serializes `config.json`, indented with tabs as Docker does.
 pub fn to_text(settings: &Value) -> String {
     let mut out = Vec::new();
     let indented = serde_json::ser::PrettyFormatter::with_indent(b"\t");

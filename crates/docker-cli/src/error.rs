@@ -1,11 +1,11 @@
-//! How a command ends when it does not succeed: text for standard error and an exit code.
+//! The error type of commands: a message for standard error and an exit code.
 
 use std::fmt;
 
-/// Exit code of malformed flags and of `run` and `create` when the engine refused.
+/// The exit code for invalid flags, and for engine errors in `run` and `create`.
 pub const EXIT_USAGE: u8 = 125;
 
-/// A failed command. An empty message means that everything was said already and only the code counts.
+/// A command failure. If the message is empty, nothing is printed and only the exit code is used.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CliError {
     /// Text for standard error, without a final newline.
@@ -15,17 +15,17 @@ pub struct CliError {
 }
 
 impl CliError {
-    /// A plain failure: exit code 1.
+    /// Creates an error with exit code 1.
     pub fn new(message: impl Into<String>) -> Self {
         Self { message: message.into(), code: 1 }
     }
 
-    /// A failure with its own exit code.
+    /// Creates an error with the given exit code.
     pub fn with_code(code: u8, message: impl Into<String>) -> Self {
         Self { message: message.into(), code }
     }
 
-    /// Ends with the exit code of a container or an exec, without a word.
+    /// Creates an error without a message, to pass on the exit code of a container or exec.
     pub fn silent(code: u8) -> Self {
         Self { message: String::new(), code }
     }
@@ -45,5 +45,5 @@ impl From<String> for CliError {
     }
 }
 
-/// What commands return.
+/// The result type of commands.
 pub type Result<T = ()> = std::result::Result<T, CliError>;

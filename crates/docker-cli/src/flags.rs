@@ -1,12 +1,12 @@
-//! Flags as the docker CLI reads them: a small twin of Go's `pflag`.
+//! Docker-compatible flag parsing: a small reimplementation of Go's `pflag`.
 //!
-//! A command declares its flags once, with [`flags!`](crate::flags!), as a struct. The command line is read into that struct,
-//! where each value is checked by its [`Kind`], with Docker's words, and has its type from then on. A flag that the code reads
-//! and no command declares does not compile.
+//! A command declares its flags as a struct with [`flags!`](crate::flags!), and the command line is parsed into that
+//! struct. Each flag's [`Kind`] converts its value and reports errors with Docker's messages. Using an undeclared flag
+//! is a compile error.
 //!
-//! Own code rather than `clap`, because scripts see the differences: `-it`, `-p80:80`, `--tty=false`, flags that end at the
-//! first argument (`docker run IMAGE -x`), and error texts and exit codes that clap cannot be made to print.
-//! Left out: deprecated flags.
+//! This doesn't use `clap`, because scripts would notice the differences: `-it`, `-p80:80`, `--tty=false`, flags that
+//! end at the first argument (`docker run IMAGE -x`), and error messages and exit codes that clap can't reproduce.
+//! Deprecated flags are not supported.
 
 mod csv;
 mod kinds;
@@ -18,25 +18,25 @@ pub use kinds::{
 };
 pub(crate) use kinds::{pair, parse_bool, parse_bytes, parse_cpus, parse_int, parse_uint};
 
-/// What help pages, completion and the parser know of a flag.
+/// The description of a flag, used by help pages, completion and the parser.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flag {
     /// Long name without dashes.
     pub name: String,
     /// Short name.
     pub short: Option<char>,
-    /// The word for its value on help pages; switches need no value and have none.
+    /// The placeholder for the value on help pages. Empty for boolean flags.
     pub word: &'static str,
-    /// Value when not given, as the help page shows it; may be empty.
+    /// The default value as shown on the help page. May be empty.
     pub default: &'static str,
-    /// One line for the help page. Without it the flag is understood, but not shown.
+    /// The help text. If it is empty, the flag is accepted but hidden.
     pub help: &'static str,
     /// The field that holds its value.
     field: &'static str,
 }
 
 impl Flag {
-    /// Of a field; `name` is the field's own or another word for it.
+    /// Describes the flag for a field. `name` is the field's name or an alias.
     #[doc(hidden)]
     pub fn new<K: Kind>(
         field: &'static str,
@@ -49,27 +49,27 @@ impl Flag {
         Self { name, short, word: K::WORD, default, help, field }
     }
 
-    /// What is said of a value that the flag cannot take.
+    /// Returns the error message for an invalid value of this flag.
     fn refusal(&self, value: &str, reason: &str) -> String {
         let short = self.short.map_or(String::new(), |short| format!("-{short}, "));
         refusal(&format!("{short}--{}", self.name), value, reason)
     }
 }
 
-/// What is said of a value that a flag cannot take.
+/// Returns the error message for an invalid flag value.
 pub(crate) fn refusal(flag: &str, value: &str, reason: &str) -> String {
     format!("invalid argument {value:?} for {flag:?} flag: {reason}")
 }
 
-/// Whether a value could be read, or why not in Docker's words.
+/// The result of parsing a flag value. The error is Docker's message.
 pub type Taken = Result<(), String>;
 
-/// The flags of a command, or of several; made by [`flags!`](crate::flags!).
+/// A set of flags for one or more commands. Implement it with [`flags!`](crate::flags!).
 pub trait Flags: Default + 'static {
-    /// All of them, those of groups first.
+    /// Returns all flags, starting with those of embedded groups.
     fn declared() -> Vec<Flag>;
 
-    /// Reads one more value into a field; `None` if there is no such field.
+    /// Parses one occurrence of a flag into its field. Returns `None` if there is no such field.
     fn take(&mut self, field: &str, value: &str) -> Option<Taken>;
 }
 
@@ -84,20 +84,21 @@ impl Flags for () {
     }
 }
 
-/// Declares flags as a struct with a field for each:
+/// Declares a struct with one field per flag:
 ///
 /// ```text
 /// flags! { struct Flags;
-///     ..list: ListFlags;                                  // flags that other commands have too
+///     ..list: ListFlags;                                  // flags shared with other commands
 ///     detach ('d'): bool, "Do not wait";                  // -d, --detach
-///     stop_timeout: Option<i64>, "Seconds to end";        // --stop-timeout; `None` when not given
-///     mode: String = "replicated", "Kind of service";     // with a default
-///     dns_option | dns_opt: List, "DNS option";           // --dns-option, and --dns-opt, which help pages do not show
-///     rm: bool;                                           // understood, but not on the help page
+///     stop_timeout: Option<i64>, "Seconds to wait";       // --stop-timeout; `None` if not given
+///     mode: String = "replicated", "Service mode";        // with a default
+///     dns_option | dns_opt: List, "DNS option";           // --dns-option, with the hidden alias --dns-opt
+///     rm: bool;                                           // accepted, but not on the help page
 /// }
 /// ```
 ///
-/// After the colon stands a [`Kind`]; the field has the type of its values. The default of an `Option` is for the help page only.
+/// The type after the colon is a [`Kind`], and the field holds its [`Kind::Value`]. The default of an `Option` is used
+/// only on the help page.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! flags {
@@ -109,7 +110,7 @@ macro_rules! flags {
     ) => {
         $(#[$about])*
         #[derive(Debug, Clone)]
-        #[allow(missing_docs)] // the help texts say it
+        #[allow(missing_docs)] // The help texts document the fields.
         $visible struct $name {
             $(pub $group: $flags,)*
             $(pub $field: <$kind as $crate::flags::Kind>::Value,)*
@@ -151,19 +152,21 @@ macro_rules! flags {
     };
 }
 
-/// What the words after a command's name say.
+/// The parsed flags and arguments of a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Parsed<F> {
-    /// Its flags.
+    /// The flag values.
     pub flags: F,
-    /// Arguments that are not flags.
+    /// The positional arguments.
     pub args: Vec<String>,
-    /// `--help` was among the flags.
+    /// Whether `--help` was given.
     pub help: bool,
 }
 
-/// Parses words. With `interspersed` false, everything from the first non-flag on is an argument.
-/// The error is the first line that Docker prints; the caller adds the usage.
+/// Parses a command's flags and arguments. If `interspersed` is false, flag parsing stops at the first positional
+/// argument.
+///
+/// The error is the first line of Docker's message. The caller adds the usage text.
 pub fn parse<F: Flags>(words: &[String], interspersed: bool) -> Result<Parsed<F>, String> {
     let mut flags = F::default();
     let mut take = |flag: &Flag, value: &str| flags.take(flag.field, value).unwrap_or(Ok(()));

@@ -1,4 +1,5 @@
-//! What commands print: rows and pages out of the engine's JSON. Pure: the current time is passed in.
+//! Formats the engine's JSON as table rows and text pages. This module does no I/O, and callers pass in the current
+//! time.
 
 pub mod container;
 pub mod context;
@@ -24,7 +25,7 @@ use docker_api::time::UnixTime;
 use image_reference::ImageReference;
 use serde_json::{Map, Value};
 
-/// First letter large, the others small, as Docker shows states.
+/// Uppercases the first letter and lowercases the rest, as Docker does for states.
 pub fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     match chars.next() {
@@ -33,13 +34,13 @@ pub fn capitalize(text: &str) -> String {
     }
 }
 
-/// The first 12 characters of an id, without `sha256:`.
+/// Returns the first 12 characters of an ID, without the `sha256:` prefix.
 pub fn short_id(id: &str) -> String {
     let id = id.split_once(':').map_or(id, |(_, hex)| hex);
     id.chars().take(12).collect()
 }
 
-/// Cuts a text to a display width, with an ellipsis as its last character.
+/// Truncates text to a display width, ending it with an ellipsis if it was too long.
 pub fn ellipsis(text: &str, width: usize) -> String {
     use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
     if text.width() <= width {
@@ -57,7 +58,7 @@ pub fn ellipsis(text: &str, width: usize) -> String {
     out + "…"
 }
 
-/// An image as lists show it: familiar, and without a digest where there is a tag.
+/// Formats an image for lists. A tagged reference is shown in familiar form without its digest.
 pub fn display_image(image: &str) -> String {
     match image.parse::<ImageReference>() {
         Ok(reference) if reference.tag.is_some() => ImageReference { digest: None, ..reference }.familiar(),
@@ -65,7 +66,7 @@ pub fn display_image(image: &str) -> String {
     }
 }
 
-/// `key=value,...` of an object of texts.
+/// Formats an object of strings as `key=value,...`.
 pub fn labels(value: Option<&Value>, sorted: bool) -> String {
     let Some(Value::Object(map)) = value else {
         return String::new();
@@ -77,28 +78,29 @@ pub fn labels(value: Option<&Value>, sorted: bool) -> String {
     pairs.join(",")
 }
 
-/// Nanoseconds between a time of the engine and now; 0 when the time cannot be read. As in Go they are at most some 292
-/// years, which is what the time "never" shows as.
+/// Returns the nanoseconds elapsed since an engine timestamp, or 0 if it is invalid.
+///
+/// Like a Go duration, the result saturates at about 292 years, which is the age shown for Go's zero time.
 pub fn age(time: &str, now: UnixTime) -> i128 {
     let age = UnixTime::parse_rfc3339(time).map_or(0, |then| now.as_nanos() - then.as_nanos());
     age.clamp(i64::MIN.into(), i64::MAX.into())
 }
 
-/// A time as Go prints one: `2024-05-01 10:00:00.123 +0000 UTC`.
+/// Formats a time as Go does: `2024-05-01 10:00:00.123 +0000 UTC`.
 pub fn go_time(time: UnixTime) -> String {
     let text = time.to_string();
     text.replace('T', " ").replace('Z', " +0000 UTC")
 }
 
-/// Under this name a row holds the labels that the accessor `Label` looks into.
+/// The key under which a row stores the labels for the `.Label` template method.
 pub const LABEL_METHOD: &str = "\0Label";
 
-/// One row of a list: accessors and their values.
+/// Builds a list row from accessor names and their values.
 pub fn row<const N: usize>(fields: [(&str, Value); N]) -> Value {
     Value::Object(fields.into_iter().map(|(k, v)| (k.to_owned(), v)).collect::<Map<_, _>>())
 }
 
-/// Order of names with numbers in them: `web.2` before `web.10`.
+/// Compares names in natural order, so that `web.2` sorts before `web.10`.
 pub fn natural_order(a: &str, b: &str) -> std::cmp::Ordering {
     let (mut a, mut b) = (a, b);
     loop {

@@ -1,11 +1,12 @@
-//! A docker-compatible command line.
+//! A Docker-compatible CLI.
 //!
-//! The way of a command line: [`command::resolve`] finds the command and [`flags`] reads its flags; its file under
-//! [`commands`] asks the engine through [`client`] and prints through [`formatter`]. What is sent is made by [`spec`].
-//! All of that is pure or goes through [`context::Host`], so that the same commands can drive an engine in a web page;
-//! [`native`] is the host on Linux: sockets, terminal, signals, files.
+//! [`command::resolve`] finds the command and [`flags`] parses its flags. The command's module under [`commands`]
+//! builds requests with [`spec`], sends them with [`client`] and prints the result with [`formatter`].
 //!
-//! Left out: searching for images, and plugins. Those commands exist and say that they are not supported.
+//! All I/O goes through [`context::Host`], so the same commands can drive an engine in a web page. [`native`] is the
+//! Linux host, which provides sockets, the terminal, signals and files.
+//!
+//! `docker search` and `docker plugin` exist only to report that they are not supported.
 
 pub mod command;
 pub mod commands;
@@ -24,6 +25,9 @@ pub use context::client;
 #[cfg(not(target_family = "wasm"))]
 pub use native::main;
 
-/// A variable with the milliseconds that tasks must run before `docker service create` calls them stable: who replays answers
-/// looks for longer anyway, and for hundreds of them five seconds each are long. Docker has no such variable.
+/// The environment variable that overrides how long tasks must run, in milliseconds, before `docker service create`
+/// considers them stable. Docker has no such variable.
+///
+/// It speeds up replaying exercise solutions: the checks watch for longer anyway, and five seconds each adds up over
+/// hundreds of solutions.
 pub const MONITOR: &str = "SWARMLAB_MONITOR_MS";

@@ -1,4 +1,4 @@
-//! The host on Linux, and the entry point of the program.
+//! The Linux implementation of [`Host`], and the CLI's entry point.
 
 mod archive;
 mod keys;
@@ -22,7 +22,7 @@ use std::task::Poll;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// Runs a command line, the program's name not included. Ends with Docker's exit codes.
+/// Runs the CLI and returns Docker's exit code. `args` must not include the program name.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<String> = args.map(|arg| arg.to_string_lossy().into_owned()).collect();
     match run(&args) {
@@ -50,7 +50,7 @@ fn run(args: &[String]) -> Result {
         Asked::Run { job, path } => (job, path),
     };
     let endpoint = match engine(&global) {
-        // what is wrong with a context is mended by these
+        // The context commands must work even if the current context is broken, because they are used to fix it.
         Err(_) if path.starts_with("docker context ") => Endpoint::open(Address::parse("").map_err(CliError::new)?),
         found => found?,
     };
@@ -64,18 +64,18 @@ fn run(args: &[String]) -> Result {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .map_err(|e| CliError::new(format!("cannot start: {e}")))?;
+        .map_err(|e| CliError::new(format!("cannot start the async runtime: {e}")))?;
     let settings = Some(global.config).filter(|folder| !folder.is_empty());
     let named = (global.context, global.host.into_iter().next().unwrap_or_default());
     let host = Native { endpoint, settings, named, interrupts: RefCell::default() };
     let context = Context { client: Client::new(Box::new(host), version), path };
     let result = runtime.block_on(job(&context));
-    // A read of standard input may still be waiting in a thread; it must not hold the program up.
+    // A thread may still be blocked reading standard input, so don't wait for it.
     runtime.shutdown_background();
     result
 }
 
-/// Where the engine listens.
+/// Resolves the engine endpoint from the global flags and the environment.
 fn engine(global: &Global) -> Result<Endpoint> {
     if !global.host.is_empty() && !global.context.is_empty() {
         return Err(CliError::new("conflicting options: cannot specify both --host and --context"));
@@ -94,14 +94,14 @@ fn engine(global: &Global) -> Result<Endpoint> {
         .map_err(|why| CliError::new(format!("Failed to initialize: {why}")))
 }
 
-/// The host.
+/// The Linux host.
 struct Native {
     endpoint: Endpoint,
-    /// The folder that `--config` names.
+    /// The value of `--config`.
     settings: Option<String>,
-    /// The context and the address that flags name.
+    /// The values of `--context` and `--host`.
     named: (String, String),
-    /// Set by the first wait. An interrupt that comes between two waits ends the next one.
+    /// The SIGINT listener, created by the first wait. An interrupt between two waits resolves the next one.
     interrupts: RefCell<Option<Signal>>,
 }
 
@@ -153,7 +153,7 @@ impl Host for Native {
         let mut out = Vec::new();
         file.take(limit as u64 + 1).read_to_end(&mut out).map_err(|e| stdio::reason(&e))?;
         match out.len() > limit {
-            true => Err(format!("larger than {limit} bytes")),
+            true => Err(format!("file is larger than {limit} bytes")),
             false => Ok(out),
         }
     }
@@ -228,7 +228,7 @@ impl Host for Native {
             return self.read_line();
         }
         stdio::out(prompt.as_bytes());
-        let hidden = terminal::Mode::hidden().map_err(|error| format!("hiding what is typed: {error}"))?;
+        let hidden = terminal::Mode::hidden().map_err(|error| format!("cannot disable terminal echo: {error}"))?;
         let line = self.read_line();
         drop(hidden);
         stdio::out(b"\n");

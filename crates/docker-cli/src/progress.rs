@@ -1,5 +1,5 @@
-//! Watching a service converge: what to say of each look at its tasks. Pure; the looking is
-//! [`crate::commands::service::wait`]'s.
+//! Turns snapshots of a service's tasks into progress messages while it converges. This module does no I/O;
+//! [`crate::commands::service::wait`] does the polling.
 
 mod display;
 mod jobs;
@@ -14,41 +14,41 @@ use std::collections::{BTreeMap, BTreeSet};
 /// One line of progress. Later messages with the same id replace earlier ones on a terminal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
-    /// Which line.
+    /// Identifies the line.
     pub id: String,
-    /// What it says.
+    /// The status text.
     pub text: String,
-    /// How far of how much, drawn as a bar.
+    /// The current and total values of the progress bar.
     pub bar: Option<(u64, u64)>,
-    /// The same in words, behind the bar; may be empty.
+    /// The text shown after the bar. May be empty.
     pub counts: String,
 }
 
 impl Message {
-    /// A line without bar.
+    /// Creates a message without a progress bar.
     pub fn new(id: impl Into<String>, text: impl Into<String>) -> Self {
         Self { id: id.into(), text: text.into(), bar: None, counts: String::new() }
     }
 
-    /// A line with a bar.
+    /// Creates a message with a progress bar.
     pub fn with_bar(id: impl Into<String>, text: impl Into<String>, done: u64, all: u64) -> Self {
         Self { bar: Some((done, all)), ..Self::new(id, text) }
     }
 
-    /// A line with a bar, and `done/all unit` behind it.
+    /// Creates a message with a progress bar followed by `done/all unit`.
     pub fn counted(id: &str, text: &str, done: u64, all: u64, unit: &str) -> Self {
         Self { counts: format!("{done}/{all} {unit}"), ..Self::with_bar(id, text, done, all) }
     }
 }
 
-/// With more tasks than this there is a line for the whole only.
+/// The maximum number of per-task progress bars. Larger services show only overall progress.
 const MAX_BARS: u64 = 20;
-/// States on the way to running.
+/// The number of task states up to and including `running`.
 const STEPS: u64 = 9;
 /// Width of the longest state, `preparing`.
 const STATE_WIDTH: usize = 9;
 
-/// States by their order; 0 is one that does not count.
+/// Returns the 1-based position of a state in the task lifecycle, or 0 for a state that is ignored.
 fn rank(state: &str) -> u64 {
     const ORDER: &[&str] = &[
         "new",
@@ -76,27 +76,27 @@ fn desired(task: &Value) -> u64 {
     rank(text(task, "DesiredState"))
 }
 
-/// Says how a service goes from look to look.
+/// Tracks a service's progress across polls.
 #[derive(Debug, Clone)]
 pub enum Watch {
-    /// Replicated and global services.
+    /// A replicated or global service.
     Tasks(Tasks),
-    /// Jobs.
+    /// A job.
     Job(jobs::Job),
 }
 
-/// Replicated and global services.
+/// The progress of a replicated or global service.
 #[derive(Debug, Clone, Default)]
 pub struct Tasks {
     global: bool,
-    /// Slots in the order of their appearance; slot numbers may have gaps.
+    /// The slots in the order first seen. Slot numbers may have gaps.
     slots: Vec<i64>,
     started: bool,
     done: bool,
 }
 
 impl Watch {
-    /// For a service as the engine shows it.
+    /// Creates the tracker for the service's mode.
     pub fn new(service: &Value) -> Result<Self, String> {
         let mode = at(service, "Spec.Mode");
         let is = |key: &str| mode.is_some_and(|mode| at(mode, key).is_some());
@@ -111,7 +111,7 @@ impl Watch {
         }
     }
 
-    /// One look: what to say, and whether all is as it should be.
+    /// Processes one poll. Returns the messages to show and whether the service has converged.
     pub fn update(
         &mut self,
         service: &Value,
@@ -169,7 +169,8 @@ impl Tasks {
         (out, running == wanted)
     }
 
-    /// Of several tasks in one slot, or on one node, the one furthest from its end: on restarts the old one is there still.
+    /// Picks the task furthest from termination in each slot, or on each node. During a restart, the old task is still
+    /// listed.
     fn choose<'a>(&self, tasks: &'a [Value], active: &BTreeSet<String>) -> BTreeMap<(i64, &'a str), &'a Value> {
         let mut chosen: BTreeMap<(i64, &str), &Value> = BTreeMap::new();
         for task in tasks.iter().filter(|task| desired(task) != 0 && observed(task) != 0) {
@@ -210,7 +211,7 @@ impl Tasks {
     }
 }
 
-/// A task's error, or its state with a bar.
+/// Returns a message with the task's error, or with its state and a progress bar.
 fn task_message(id: String, task: &Value, steps: u64, only_alive: bool) -> Option<Message> {
     let error = text(task, "Status.Err");
     if !error.is_empty() {
@@ -223,7 +224,7 @@ fn task_message(id: String, task: &Value, steps: u64, only_alive: bool) -> Optio
     Some(Message::with_bar(id, state, observed(task), steps))
 }
 
-/// On one line, and narrow enough for any terminal.
+/// Flattens an error to one line and truncates it to fit a terminal.
 fn shortened(error: &str) -> String {
     const MAX: usize = 75;
     let flat = error.replace('\n', " ");
@@ -282,8 +283,8 @@ mod tests {
         assert_eq!((texts(&said), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
     }
 
-    /// Docker 28.2's client waits for ever as well for a service whose tasks end and are not started again
-    /// (`--restart-condition none`): what is to be done once is a job.
+    /// The Docker 28.2 CLI also waits forever if a service's tasks exit and aren't restarted (`--restart-condition
+    /// none`). One-off work should run as a job.
     #[test]
     fn a_task_that_has_done_its_work_is_no_running_one() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});

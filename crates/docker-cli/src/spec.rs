@@ -1,8 +1,8 @@
-//! From flags to the JSON that the engine takes. All pure: what must be looked up (network, secret and config ids, files)
-//! is passed in.
+//! Converts flags to Engine API request bodies. This module does no I/O: callers pass in file contents and the IDs of
+//! networks, secrets and configs.
 //!
-//! Specifications are built and changed as JSON, not as typed structs: `service update` reads a specification,
-//! changes a few fields and sends it back, and must not lose a field that this program does not know.
+//! Specs are built and edited as JSON rather than typed structs, because `service update` reads a spec, changes a few
+//! fields and sends it back, and must preserve fields that this crate doesn't know.
 
 pub mod addresses;
 pub mod authority;

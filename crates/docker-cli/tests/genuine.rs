@@ -1,7 +1,7 @@
-//! Our command line beside Docker's own, on one genuine engine: same output, same errors, same exit codes, and the
-//! same specifications. Needs root, `dockerd`, `docker` and `unshare`; elsewhere it says what is missing and passes.
+//! Runs this CLI and the Docker CLI against one real Docker Engine and compares output, errors, exit codes and the
+//! resulting specs. Needs root, `dockerd`, `docker` and `unshare`. If any is missing, the test says so and passes.
 //!
-//! The engine runs in namespaces of its own (network, mounts, hostname) with its state in a temporary folder.
+//! The engine runs in its own network, mount and UTS namespaces and keeps its state in a temporary directory.
 
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ type Result<T = ()> = std::result::Result<T, String>;
 fn main() -> ExitCode {
     let asked = |flag: &str| std::env::args().any(|arg| arg == flag);
     if asked("--list") {
-        // for `cargo nextest`, which asks for the ignored ones in particular
+        // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
         if !asked("--ignored") {
             println!("genuine: test");
         }
@@ -35,10 +35,10 @@ fn main() -> ExitCode {
     }
 }
 
-/// What this machine lacks.
+/// Returns the reason why the test can't run on this machine, if any.
 fn missing() -> Option<String> {
     if !nix::unistd::geteuid().is_root() {
-        return Some("not root: an engine of its own cannot be started".into());
+        return Some("starting a private dockerd requires root".into());
     }
     for program in ["dockerd", "docker", "unshare", "setpriv", "tar", "ldd"] {
         let found = std::env::var_os("PATH")
@@ -48,9 +48,9 @@ fn missing() -> Option<String> {
         }
     }
     let version = text(&Command::new("docker").arg("--version").output().ok()?.stdout);
-    // Texts of errors differ between Docker's own versions.
+    // Error messages differ between Docker versions.
     let known = version.contains("version 28.2");
-    (!known).then(|| format!("the texts are those of Docker 28.2, this is {}", version.trim()))
+    (!known).then(|| format!("the comparison needs Docker 28.2, but found {}", version.trim()))
 }
 
 fn compare() -> Result<usize> {
@@ -78,7 +78,7 @@ fn compare() -> Result<usize> {
     })
 }
 
-/// How many comparisons there were, and what differed.
+/// Runs the fast comparisons. Returns their count and a report of the differences.
 fn compare_quick(engine: &Engine) -> Result<(usize, String)> {
     let mut differences = String::new();
     let mut count = 0;
@@ -100,7 +100,7 @@ fn compare_quick(engine: &Engine) -> Result<(usize, String)> {
     Ok((count, differences))
 }
 
-/// Everything that a command let see.
+/// Formats a command's exit code, output and errors for comparison.
 fn shown(output: Output) -> String {
     format!("exit {:?}\n{}\nerrors:\n{}", output.status.code(), text(&output.stdout), text(&output.stderr))
 }
@@ -113,14 +113,16 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// The example binary, which is built beside every test.
+/// Returns the path of the `docker` example binary, which Cargo builds along with the tests.
 fn ours() -> Result<PathBuf> {
     let exe = std::env::current_exe().map_err(|e| e.to_string())?;
-    let target = exe.parent().and_then(Path::parent).ok_or("no target folder")?;
+    let target = exe.parent().and_then(Path::parent).ok_or("cannot find the target directory")?;
     let path = target.join("examples/docker");
     match path.is_file() {
         true => Ok(path),
-        false => Err(format!("{} is missing: cargo test builds it unless told to build one test", path.display())),
+        false => {
+            Err(format!("{} is missing: build it with `cargo build -p docker-cli --example docker`", path.display()))
+        }
     }
 }
 
@@ -135,8 +137,8 @@ impl Engine {
         let ours = ours()?;
         let folder = tempfile::Builder::new().prefix("swarmlab-genuine-").tempdir().map_err(|e| e.to_string())?;
         let d = folder.path().display();
-        // Pulls fail at once rather than waiting for a network that is not there. A private mount of /run keeps
-        // an engine of the machine apart.
+        // The DNS server is unreachable, so pulls fail immediately instead of timing out. A private `/run` isolates
+        // this engine from any engine on the host.
         let script = format!(
             "hostname clinode; ip link set lo up; ip addr add 10.79.0.1/24 dev lo; echo nameserver 127.0.0.1 > {d}/resolv.conf; \
              mount -t tmpfs tmpfs /run; mkdir -p /run/docker; mount --bind {d}/resolv.conf /etc/resolv.conf; \
@@ -171,7 +173,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// What the command lines of the list refer to.
+    /// Creates the services and containers that `commands.txt` refers to.
     fn populate(&self) -> Result {
         self.must(
             "service create -d --name web --replicas 2 --no-resolve-image -p 8080:80 --label a=1 --env X=y \
@@ -183,7 +185,7 @@ impl Engine {
         self.must("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
         self.must("create --name c2 fixture:1 ls")?;
         self.genuine("run --name c3 fixture:1 sh -c 'exit 3'")?;
-        // Lists are compared while nothing changes any more.
+        // Wait for the services to settle, so that lists don't change during the comparison.
         let deadline = Instant::now() + Duration::from_secs(60);
         let settled = "service ps bad --format '{{.CurrentState}}'; docker service ls --format '{{.Replicas}}'";
         loop {
@@ -229,7 +231,7 @@ impl Engine {
 
     fn compare_command(&self, line: &str) -> Result<String> {
         let mut difference = String::new();
-        // Times in words may tick over between the two runs; that does not happen thrice.
+        // A relative time may tick over between the two runs, so try up to three times.
         for _ in 0..3 {
             let (genuine, own) = (shown(self.genuine(line)?), shown(self.own(line)?));
             if genuine == own {
@@ -240,13 +242,13 @@ impl Engine {
         Ok(difference)
     }
 
-    /// Makes and changes a service by each client, and compares what the engine holds then.
+    /// Creates and updates a service with each client, and compares the specs that the engine stores.
     fn compare_service(&self, line: &str) -> Result<String> {
         let (create, update) = line.split_once('#').unwrap_or((line, ""));
         let mut results = Vec::new();
         for program in ["docker".to_owned(), self.ours.display().to_string()] {
-            // The engine writes a new service once more when it has allocated its ports: an update at that very moment is "out of
-            // sequence", whoever asks for it.
+            // The engine rewrites a new service after allocating its ports. An update at that moment fails with "out of
+            // sequence" for either client, so retry it.
             let script = format!(
                 "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; \
                  docker service inspect -f '{{{{json .Spec}}}}' compared; \
@@ -261,11 +263,11 @@ impl Engine {
         }
     }
 
-    /// Runs a script by each client, line by line.
+    /// Runs a script line by line with each client and compares the results.
     fn compare_script(&self, script: &str) -> Result<String> {
         let run = |program: &str| -> Result<Vec<String>> {
             let of = |line: &str| {
-                // `docker context` has a flag `--docker`
+                // Don't replace the `--docker` flag of `docker context`.
                 let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
                 let output = self.shell(&words.replace('\0', "docker"))?;
                 let (out, err) = (text(&output.stdout), text(&output.stderr));
@@ -278,7 +280,7 @@ impl Engine {
         Ok(differences.map(|(genuine, own)| differing(genuine.lines().next().unwrap_or(""), genuine, own)).collect())
     }
 
-    /// The steps that a service is seen to take differ from run to run; where it begins and ends does not.
+    /// Compares only the first and last lines of progress output, because the steps in between vary from run to run.
     fn compare_progress(&self) -> Result<String> {
         let ends = |output: Output| {
             let lines: Vec<String> = text(&output.stdout).lines().skip(1).map(str::to_owned).collect();
@@ -302,7 +304,7 @@ impl Engine {
     }
 }
 
-/// Without ids, which are never the same twice.
+/// Replaces IDs with `ID`, because they differ on every run.
 fn masked(text: &str) -> String {
     let is_id = |word: &str| {
         let hex = word.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'f'));
@@ -321,7 +323,7 @@ fn masked(text: &str) -> String {
     out + rest
 }
 
-/// Go's client writes the environment of an update in any order.
+/// Sorts a spec's environment and ports, because the Docker CLI sends an update's environment in random order.
 fn sorted_env(spec: &str) -> String {
     let Ok(mut value) = serde_json::from_str::<serde_json::Value>(spec) else { return spec.to_owned() };
     if let Some(env) = value.pointer_mut("/TaskTemplate/ContainerSpec/Env").and_then(|env| env.as_array_mut()) {
@@ -333,7 +335,7 @@ fn sorted_env(spec: &str) -> String {
     value.to_string()
 }
 
-/// Only the lines that differ, with their sides.
+/// Reports the lines that differ, each labeled with the client that printed it.
 fn differing(title: &str, genuine: &str, own: &str) -> String {
     let mut out = format!("== {title}\n");
     let (genuine_lines, own_lines): (Vec<&str>, Vec<&str>) = (genuine.lines().collect(), own.lines().collect());
@@ -357,7 +359,7 @@ impl Drop for Engine {
         while matches!(self.process.try_wait(), Ok(None)) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(50));
         }
-        // Takes what is left of the engine's processes, its containerd above all.
+        // Kill any remaining processes of the engine, especially containerd.
         let _ = nix::sys::signal::killpg(pid, nix::sys::signal::Signal::SIGKILL);
         let _ = self.process.wait();
     }

@@ -1,39 +1,39 @@
-//! An engine's address as people write it, after `-H` and in `DOCKER_HOST`.
+//! Parses engine addresses as given to `-H` and `DOCKER_HOST`.
 
 use std::fmt;
 use std::path::PathBuf;
 
 use crate::USUAL;
 
-/// Where an engine is.
+/// The address of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Address {
-    /// A socket of this machine.
+    /// A local Unix socket.
     Unix(PathBuf),
-    /// Host and port.
+    /// A TCP address as `HOST:PORT`.
     Tcp(String),
-    /// A machine that is logged in to.
+    /// A remote host reached over SSH.
     Ssh(Login),
 }
 
-/// A machine with an ssh server, and the engine on it.
+/// An SSH destination and the engine socket on that host.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Login {
-    /// Who logs in, unless ssh knows.
+    /// The user name, or `None` to use ssh's default.
     pub user: Option<String>,
-    /// The machine, as ssh knows it.
+    /// The host name, as passed to ssh.
     pub host: String,
-    /// Its server's port, unless ssh knows.
+    /// The SSH port, or `None` to use ssh's default.
     pub port: Option<u16>,
-    /// The engine's socket there, unless it is the usual one.
+    /// The path of the engine socket on the host, or `None` for the default.
     pub socket: Option<String>,
 }
 
 impl Address {
-    /// Reads it.
+    /// Parses an address.
     ///
     /// # Errors
-    /// In Docker's words.
+    /// Returns Docker's error message if the address is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let invalid = || format!("unable to resolve docker endpoint: invalid bind address format: {text}");
         let text = text.trim();
@@ -60,7 +60,7 @@ impl Address {
     }
 }
 
-/// A host, in brackets if they are there, and its port.
+/// Splits an address into host and port. An IPv6 host keeps its brackets.
 fn split(address: &str) -> Option<(&str, Option<u16>)> {
     match address.rsplit_once(':') {
         Some((host, "")) => Some((host, None)),
@@ -81,7 +81,7 @@ fn login(text: &str) -> Result<Login, String> {
         Some((user, machine)) => (Some(user.to_owned()), machine),
         None => (None, machine),
     };
-    let (host, port) = split(machine).ok_or_else(|| format!("no port number in {machine:?}"))?;
+    let (host, port) = split(machine).ok_or_else(|| format!("invalid port in {machine:?}"))?;
     let host = host.trim_matches(['[', ']']).to_owned();
     if host.is_empty() {
         return Err("hostname is empty".into());

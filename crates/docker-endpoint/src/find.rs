@@ -1,5 +1,6 @@
-//! Which engine is meant: by flags, the environment and contexts (<https://docs.docker.com/engine/manage-resources/contexts/>), in the
-//! order in which Docker's own client takes them.
+//! Selects an engine from flags, environment variables and [contexts], with the same precedence as the Docker CLI.
+//!
+//! [contexts]: https://docs.docker.com/engine/manage-resources/contexts/
 
 use std::fs::File;
 use std::io::{ErrorKind, Read};
@@ -11,36 +12,36 @@ use sha2::{Digest, Sha256};
 use crate::tls::{self, Files};
 use crate::{Address, Endpoint};
 
-/// The longest file of a client's settings.
+/// The maximum number of bytes read from a client configuration file.
 const LONGEST: u64 = 1 << 20;
-/// Where an engine is that was only said to have certificates.
+/// The default address when TLS is enabled and no host is given.
 const WITH_CERTIFICATES: &str = "tcp://localhost:2376";
 
-/// What a command line says of it; what is empty was not said.
+/// The connection flags from the command line. An empty value means that the flag wasn't given.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Wanted<'a> {
-    /// Addresses. There may be one.
+    /// The `--host` values. More than one is an error.
     pub hosts: &'a [String],
-    /// A context's name.
+    /// The context name (`--context`).
     pub context: &'a str,
-    /// The folder of the client's settings.
+    /// The client configuration directory (`--config`).
     pub settings: &'a str,
-    /// Speak TLS.
+    /// Whether to use TLS (`--tls`).
     pub tls: bool,
-    /// The same, and check who answers.
+    /// Whether to use TLS and verify the server (`--tlsverify`).
     pub verify: bool,
-    /// The authority's certificate.
+    /// The path of the CA certificate (`--tlscacert`).
     pub authority: &'a str,
-    /// The client's own.
+    /// The path of the client certificate (`--tlscert`).
     pub certificate: &'a str,
-    /// Its key.
+    /// The path of the client key (`--tlskey`).
     pub key: &'a str,
 }
 
-/// Finds the engine. `variable` tells the environment's variables.
+/// Resolves the engine endpoint. `variable` looks up an environment variable.
 ///
 /// # Errors
-/// In Docker's words: addresses that are none, contexts and certificates that are not there.
+/// Returns Docker's error message if the address is invalid, or if a context or certificate is missing.
 pub fn find(wanted: &Wanted<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Endpoint, String> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
     let folder = Some(wanted.settings.to_owned()).filter(|folder| !folder.is_empty()).or_else(|| set("DOCKER_CONFIG"));
@@ -94,7 +95,7 @@ fn of_host(
     Ok(Endpoint { address, tls: Some(tls::config(&files, verify)?) })
 }
 
-/// The client keeps what it knows of a context in folders that are named by the sum of its name.
+/// Loads a context. Docker stores it in directories named after the SHA-256 digest of the context name.
 fn of_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
     let sum = format!("{:x}", Sha256::digest(name));
     let folder = folder.join("contexts");
@@ -116,7 +117,7 @@ fn of_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
     Ok(Endpoint { address, tls: tls.then(|| tls::config(&files, verify)).transpose()? })
 }
 
-/// Why a file cannot be used.
+/// The kind and message of an error from reading a file.
 type Unread = (ErrorKind, String);
 
 fn json(path: &Path) -> Result<Value, Unread> {
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
     use crate::USUAL;
 
-    /// sha256sum of `mine`
+    /// The metadata directory of the `mine` context, named after the SHA-256 digest of `mine`.
     const MINE: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
 
     #[test]

@@ -1,5 +1,5 @@
-//! Where a Docker engine listens, found as the `docker` command finds it, and connections to it: by a socket of this machine, by TCP, in
-//! the open or with certificates, and by ssh. Leaves out what is said over them.
+//! Finds a Docker engine the way the `docker` command does, and connects to it over a Unix socket, TCP (with or without
+//! TLS) or SSH. The HTTP protocol on the connection is up to the caller.
 
 mod address;
 mod find;
@@ -18,38 +18,38 @@ pub use address::{Address, Login};
 pub use find::{Wanted, find};
 pub use tls::reason;
 
-/// Where an engine listens unless somebody says otherwise.
+/// The default engine address.
 pub const USUAL: &str = "unix:///var/run/docker.sock";
 
-/// An engine, and how it is known.
+/// An engine's address and TLS configuration.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
-    /// Where it is.
+    /// The engine's address.
     pub address: Address,
-    /// For connections by TCP.
+    /// The TLS configuration, used only for TCP connections.
     tls: Option<Arc<ClientConfig>>,
 }
 
-/// Both ways of a connection.
+/// A bidirectional connection to an engine.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
-/// Why there is no connection.
+/// An error from connecting to an engine.
 #[derive(Debug)]
 pub enum Trouble {
-    /// Nobody answers there, or not us.
+    /// The socket could not be opened, because nothing is listening or permission was denied.
     Unreached(io::Error),
-    /// Somebody does, who is not understood or not trusted; in Docker's words.
+    /// The TLS handshake failed or ssh could not be started. Contains the error message.
     Refused(String),
 }
 
 impl Endpoint {
-    /// One without certificates.
+    /// Creates an endpoint without TLS.
     pub fn open(address: Address) -> Self {
         Self { address, tls: None }
     }
 
-    /// Connects. By ssh, whether there is an engine shows only when it is spoken to.
+    /// Connects to the engine. Over SSH, an unreachable engine is only detected on the first read.
     ///
     /// # Errors
     /// See [`Trouble`].

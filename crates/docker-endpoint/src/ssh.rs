@@ -1,5 +1,5 @@
-//! An engine on a machine that is logged in to: `docker system dial-stdio` there carries one connection to it, as Docker does it. Keys,
-//! passwords and who is known are ssh's business.
+//! Connects to an engine over SSH. As in Docker, each connection runs `docker system dial-stdio` on the remote host.
+//! The `ssh` program handles keys, passwords and known hosts.
 
 use std::future::Future;
 use std::io;
@@ -12,25 +12,25 @@ use tokio::process::{ChildStdin, ChildStdout, Command};
 
 use crate::Login;
 
-/// Bytes of what ssh complains of that are shown.
+/// The maximum number of bytes of ssh's stderr to include in an error.
 const COMPLAINT: usize = 4096;
 
-/// A connection, which ends with its ssh.
+/// A connection through an ssh child process.
 pub(crate) struct Session {
     stream: Join<ChildStdout, ChildStdin>,
-    /// Has ssh, and tells how it ended.
+    /// Owns the ssh process and resolves to an error message when it exits.
     end: Pin<Box<dyn Future<Output = String> + Send>>,
-    /// Something came, or the end was told.
+    /// Whether any data has arrived or the exit error has been returned.
     heard: bool,
 }
 
-/// What ssh is started with.
+/// Returns the command-line arguments for ssh.
 fn arguments(login: &Login) -> Vec<String> {
     let text = |text: &str| text.to_owned();
     let mut arguments = vec![text("-o"), text("ConnectTimeout=30"), text("-T")];
     arguments.extend(login.user.iter().flat_map(|user| [text("-l"), user.clone()]));
     arguments.extend(login.port.iter().flat_map(|port| [text("-p"), port.to_string()]));
-    // whatever the host is called, it is no option
+    // `--` stops ssh from parsing the host name as an option.
     arguments.extend([text("--"), login.host.clone(), text("docker")]);
     arguments.extend(login.socket.iter().flat_map(|path| [text("--host"), format!("unix://{path}")]));
     arguments.extend([text("system"), text("dial-stdio")]);
@@ -42,14 +42,14 @@ impl Session {
         let arguments = arguments(login);
         let mut command = Command::new("ssh");
         command.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let failed = |error: io::Error| format!("start ssh, which has to be installed: {error}");
+        let failed = |error: io::Error| format!("cannot start ssh (is it installed?): {error}");
         let mut child = command.spawn().map_err(failed)?;
         let (Some(stdin), Some(stdout), Some(mut stderr)) =
             (child.stdin.take(), child.stdout.take(), child.stderr.take())
         else {
-            return Err("start ssh: it has no streams".into());
+            return Err("cannot start ssh: its standard streams are not available".into());
         };
-        // read on and on: ssh would wait for who does not
+        // Keep draining stderr, because ssh would block on a full pipe.
         let complaint = tokio::spawn(async move {
             let (mut said, mut piece) = (Vec::new(), [0; 1024]);
             while let Ok(count @ 1..) = stderr.read(&mut piece).await {
@@ -79,7 +79,7 @@ impl AsyncRead for Session {
                 self.heard = true;
                 return Poll::Ready(Ok(()));
             }
-            // nobody was reached: ssh knows why
+            // EOF before any data means that the connection failed, so report why ssh exited.
             let why = ready!(self.end.as_mut().poll(cx));
             self.heard = true;
             return Poll::Ready(Err(io::Error::other(why)));
@@ -91,7 +91,7 @@ impl AsyncRead for Session {
 impl AsyncWrite for Session {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match ready!(Pin::new(&mut self.stream).poll_write(cx, buf)) {
-            // the reason is read
+            // Ignore the broken pipe, because the next read reports why ssh exited.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Poll::Ready(Ok(buf.len())),
             written => Poll::Ready(written),
         }

@@ -1,4 +1,4 @@
-//! Engines that are known by certificates. Authorities that vouch for the whole world are not asked: an engine's is its operator's own.
+//! TLS connections to engines. Public root CAs are not trusted, because an engine's CA is run by its operator.
 
 use std::error::Error;
 use std::io;
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-/// What `ca.pem`, `cert.pem` and `key.pem` hold.
+/// The contents of `ca.pem`, `cert.pem` and `key.pem`.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Files {
     pub authority: Option<Vec<u8>>,
@@ -20,7 +20,7 @@ pub(crate) struct Files {
     pub key: Option<Vec<u8>>,
 }
 
-/// How a client with these files speaks. `verify`: to an engine that its authority vouches for alone.
+/// Builds the client TLS configuration. With `verify`, the server's certificate must be signed by the given CA.
 pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, String> {
     let failed = |why: String| format!("failed to retrieve context tls info: {why}");
     let mut roots = RootCertStore::empty();
@@ -31,7 +31,7 @@ pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, S
         return Err(failed("ca.pem seems invalid".into()));
     }
     if roots.is_empty() && verify {
-        return Err(failed("there is no ca.pem to know the engine by".into()));
+        return Err(failed("ca.pem is missing, so the engine's certificate cannot be verified".into()));
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let builder = ClientConfig::builder_with_provider(provider.clone()).with_safe_default_protocol_versions();
@@ -41,7 +41,7 @@ pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, S
             let verifier = WebPkiServerVerifier::builder_with_provider(roots.into(), provider).build();
             builder.with_webpki_verifier(verifier.map_err(|error| failed(error.to_string()))?)
         }
-        // as people ask for who have nothing to compare with
+        // The user turned off verification, so accept any server certificate.
         false => builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider)),
     };
     let config = match (&files.certificate, &files.key) {
@@ -59,7 +59,7 @@ pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, S
     Ok(Arc::new(config))
 }
 
-/// Agrees with whoever answers at this address, `HOST:PORT`.
+/// Performs the TLS handshake with the server at `address` (`HOST:PORT`).
 pub(crate) async fn over(
     socket: TcpStream,
     address: &str,
@@ -70,13 +70,14 @@ pub(crate) async fn over(
     TlsConnector::from(config.clone()).connect(name, socket).await.map_err(|error| reason(&error))
 }
 
-/// Why a conversation ended, where it was for a certificate; else the error's own words. An engine that does not know its client says so
-/// only after it was spoken to.
+/// Describes a connection error, using Docker's wording for TLS errors.
+///
+/// An engine that rejects the client certificate reports this only after the first request.
 pub fn reason(error: &(dyn Error + 'static)) -> String {
     let unverified = "tls: failed to verify certificate: x509:";
     match of_tls(error) {
         Some(rustls::Error::InvalidMessage(_)) => "tls: first record does not look like a TLS handshake".into(),
-        // the second: an authority of the same name has another key
+        // `BadSignature` occurs when the trusted CA has the issuer's name but a different key.
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             format!("{unverified} certificate signed by unknown authority")
         }

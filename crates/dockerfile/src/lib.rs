@@ -1,9 +1,11 @@
-//! Dockerfiles: from text to steps, and from steps to an image's configuration. Pure: files, containers and images are the
-//! caller's.
+//! Parses Dockerfiles and applies their instructions to an image configuration. This crate does no I/O: the caller
+//! handles files, containers and images.
 //!
-//! [`parse`] reads a whole file and refuses it with Docker's messages and the line; [`expand`] fills in variables, when a step's
-//! turn comes; [`Settings`] is the configuration that grows step by step.
-//! Left out, and refused by name as they need BuildKit: heredocs, `RUN --mount` and its like. Parser directives but `escape` mean nothing.
+//! [`parse`] parses a whole file and reports errors with Docker's messages and a line number. [`expand`] substitutes
+//! variables when a step runs. [`Settings`] accumulates the image configuration.
+//!
+//! Features that need BuildKit, such as heredocs and `RUN --mount`, are rejected with a specific error. Parser
+//! directives other than `escape` are ignored.
 
 mod lines;
 mod parse;
@@ -14,16 +16,16 @@ pub use parse::{Call, Command, Copying, Dockerfile, Step, parse, trigger};
 pub use settings::{Settings, joined};
 pub use words::expand;
 
-/// The longest file that is read.
+/// The maximum size of a Dockerfile in bytes.
 pub const MAX_DOCKERFILE: usize = 1 << 20;
 
-/// Why a Dockerfile cannot be used.
+/// An error in a Dockerfile.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// At a line, counted from 1.
+    /// An error on a specific line (1-based).
     #[error("dockerfile parse error on line {0}: {1}")]
     At(usize, String),
-    /// As a whole.
+    /// An error about the file as a whole.
     #[error("{0}")]
     Whole(String),
 }

@@ -1,15 +1,15 @@
-//! Lines as they belong together: comments out, continued lines joined, the escape character found.
+//! Splits a Dockerfile into logical lines: finds the escape character, strips comments and joins continuation lines.
 
 use crate::{Error, MAX_DOCKERFILE};
 
-/// An instruction with its arguments, and the line on which it begins, counted from 1.
+/// An instruction with its arguments, and the 1-based number of its first line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Line {
     pub number: usize,
     pub text: String,
 }
 
-/// The instructions, and the character that continues a line and takes the meaning from the next one.
+/// Returns the logical lines and the file's escape character.
 pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
     if text.len() > MAX_DOCKERFILE {
         return Err(Error::Whole(format!("the Dockerfile is longer than {MAX_DOCKERFILE} bytes")));
@@ -20,7 +20,7 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
     for (at, line) in text.lines().enumerate() {
         let bare = line.trim();
         if bare.starts_with('#') || bare.is_empty() {
-            // within a continued line, too
+            // Comments and blank lines are skipped even inside a continued line.
             continue;
         }
         let (part, goes_on) = match line.trim_end().strip_suffix(escape) {
@@ -38,7 +38,7 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
     Ok((lines, escape))
 }
 
-/// `# escape=` counts only among the directives at the very beginning.
+/// Returns the escape character. `# escape=` applies only among the directives at the top of the file.
 fn escape(text: &str) -> Result<char, Error> {
     for (at, line) in text.lines().enumerate() {
         let directive = line.trim().strip_prefix('#').and_then(|line| line.split_once('='));

@@ -1,96 +1,96 @@
-//! Instructions: what each takes, and Docker's words for what it does not.
+//! Parses Dockerfile instructions and reports invalid ones with Docker's messages.
 
 use crate::lines::{self, Line};
 use crate::words::{json, split};
 use crate::{Error, expand};
 
-/// A command to run: a line for a shell, or a program with its arguments.
+/// A command in shell form or exec form.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Call {
-    /// For the shell in force.
+    /// Shell form: a command line for the current `SHELL`.
     Line(String),
-    /// As it is.
+    /// Exec form: a program and its arguments.
     Program(Vec<String>),
 }
 
-/// `COPY` and `ADD`.
+/// The arguments of `COPY` or `ADD`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copying {
-    /// What is copied, with patterns.
+    /// The source paths, which may contain wildcards.
     pub sources: Vec<String>,
-    /// Where to.
+    /// The destination path.
     pub to: String,
-    /// A stage or an image rather than the context.
+    /// The stage or image to copy from. If empty, files come from the build context.
     pub from: String,
-    /// `user[:group]`.
+    /// The owner, as `user[:group]`.
     pub chown: String,
-    /// Permissions, octal.
+    /// The file mode in octal.
     pub chmod: String,
-    /// Archives are unpacked (`ADD`).
+    /// Whether archives are extracted, as `ADD` does.
     pub unpacks: bool,
 }
 
-/// An instruction. Texts still have their variables and quotes unless said otherwise.
+/// A Dockerfile instruction. Unless noted otherwise, its strings still need variable expansion and quote removal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Command {
-    /// A new stage.
+    /// `FROM`: starts a new stage.
     From {
-        /// Image or earlier stage.
+        /// The base image or an earlier stage.
         image: String,
-        /// The stage's name, in small letters.
+        /// The stage name, in lowercase.
         name: Option<String>,
     },
-    /// Names and defaults of build arguments.
+    /// `ARG`: the names and defaults of build arguments.
     Arg(Vec<(String, Option<String>)>),
-    /// Variables of the environment.
+    /// `ENV`: environment variables.
     Env(Vec<(String, String)>),
-    /// Labels.
+    /// `LABEL`: image labels.
     Label(Vec<(String, String)>),
-    /// Files.
+    /// `COPY` or `ADD`.
     Copy(Copying),
-    /// A command to run now; without variables to fill in.
+    /// `RUN`: a command to run during the build. Variables are not expanded.
     Run(Call),
-    /// What the container runs, or the arguments of its entrypoint; without variables to fill in.
+    /// `CMD`: the default command, or the entrypoint's default arguments. Variables are not expanded.
     Cmd(Call),
-    /// What the container runs; without variables to fill in.
+    /// `ENTRYPOINT`: the program that the container runs. Variables are not expanded.
     Entrypoint(Call),
-    /// The working directory.
+    /// `WORKDIR`: the working directory.
     Workdir(String),
-    /// The user.
+    /// `USER`: the user to run as.
     User(String),
-    /// Ports.
+    /// `EXPOSE`: the exposed ports.
     Expose(Vec<String>),
-    /// Volumes.
+    /// `VOLUME`: the volume mount points.
     Volume(Vec<String>),
-    /// The signal that asks the container to end.
+    /// `STOPSIGNAL`: the signal that stops the container.
     StopSignal(String),
-    /// The shell for lines.
+    /// `SHELL`: the shell for commands in shell form.
     Shell(Vec<String>),
-    /// The health check, as Docker's API writes it.
+    /// `HEALTHCHECK`: the health check in Engine API format.
     Healthcheck(serde_json::Value),
-    /// The author.
+    /// `MAINTAINER`: the author.
     Maintainer(String),
-    /// An instruction for builds that begin with the image; see [`trigger`].
+    /// `ONBUILD`: an instruction for builds that use this image as their base. See [`trigger`].
     OnBuild(String),
 }
 
-/// An instruction and where it stands.
+/// An instruction and its position in the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Step {
-    /// The line on which it begins, counted from 1.
+    /// The 1-based number of the instruction's first line.
     pub line: usize,
-    /// As it is written, in one line.
+    /// The source text, joined into one line.
     pub text: String,
-    /// What it says.
+    /// The parsed instruction.
     pub command: Command,
 }
 
-/// A whole file.
+/// A parsed Dockerfile.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dockerfile {
-    /// In their order.
+    /// The steps in file order.
     pub steps: Vec<Step>,
-    /// The character that takes the meaning from the next one.
+    /// The escape character.
     pub escape: char,
 }
 
@@ -115,10 +115,10 @@ const KNOWN: [&str; 18] = [
     "WORKDIR",
 ];
 
-/// Reads a Dockerfile. `name` is the file's, for messages.
+/// Parses a Dockerfile. `name` is the file name used in error messages.
 ///
 /// # Errors
-/// In Docker's words, with the line.
+/// Returns Docker's error message, with the line number where there is one.
 pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
     if text.is_empty() {
         return Err(Error::Whole(format!("the Dockerfile ({name}) cannot be empty")));
@@ -141,16 +141,17 @@ pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
     Ok(Dockerfile { steps, escape })
 }
 
-/// An instruction that an image has for those who build on it, and that may be somebody else's.
+/// Parses an `ONBUILD` trigger from a base image. It is validated again because the image may have been built
+/// elsewhere.
 ///
 /// # Errors
-/// In Docker's words.
+/// Returns Docker's error message if the trigger is invalid.
 pub fn trigger(text: &str) -> Result<Command, String> {
     on_build(text)?;
     single(text)
 }
 
-/// Checks what an image may have for those who build on it. The rest shows when they do, as with Docker.
+/// Checks that an instruction is allowed after `ONBUILD`. As in Docker, other errors surface when the trigger runs.
 fn on_build(text: &str) -> Result<Command, String> {
     match text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase().as_str() {
         "" => Err("ONBUILD requires at least one argument".into()),
@@ -160,12 +161,12 @@ fn on_build(text: &str) -> Result<Command, String> {
     }
 }
 
-/// One instruction, as `docker commit --change` takes them.
+/// Parses a single instruction, as given to `docker commit --change`.
 pub(crate) fn single(text: &str) -> Result<Command, String> {
     let (lines, escape) = lines::read(text).map_err(|error| error.to_string())?;
     match lines.as_slice() {
         [line] => instruction(line, escape),
-        _ => Err("one instruction is expected".into()),
+        _ => Err("expected exactly one instruction".into()),
     }
 }
 
@@ -191,8 +192,8 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
     for (name, _) in &flags {
         if word == "RUN" && ["mount", "network", "security"].contains(&name.as_str()) {
             let instead = match name.as_str() {
-                "mount" => "copy what the command needs, and do without a cache",
-                _ => "leave it out",
+                "mount" => "use COPY for the files that the command needs, and build without a cache mount",
+                _ => "remove the option",
             };
             return Err(format!("the --{name} option requires BuildKit, which this engine does not have: {instead}"));
         }
@@ -203,8 +204,8 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
     let flag = |name: &str| flags.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
     if ["RUN", "COPY", "ADD"].contains(&word.as_str()) && split(rest, escape).iter().any(|word| is_heredoc(word)) {
         let instead = match word.as_str() {
-            "RUN" => "join the lines by && \\, or copy a script and run it",
-            _ => "put the text into a file of the context",
+            "RUN" => "join the lines with && \\, or copy a script and run it",
+            _ => "put the text in a file in the build context",
         };
         return Err(format!("here-documents require BuildKit, which this engine does not have: {instead}"));
     }
@@ -268,7 +269,7 @@ fn is_heredoc(word: &str) -> bool {
     name.is_some_and(|name| !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_'))
 }
 
-/// How many characters have to be changed, added or taken away to make one word of the other.
+/// Returns the Levenshtein distance between two words.
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.bytes().enumerate() {
@@ -283,7 +284,7 @@ fn distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
-/// `--name=value` before the arguments.
+/// Splits the leading `--name=value` flags from the arguments.
 fn flags(mut rest: &str) -> (Vec<(String, String)>, &str) {
     let mut flags = Vec::new();
     while let Some(text) = rest.strip_prefix("--") {
@@ -323,7 +324,7 @@ fn from(words: &[String]) -> Result<Command, String> {
     Ok(Command::From { image: image.clone(), name })
 }
 
-/// `NAME=value ...`, or the old form `NAME the whole rest`.
+/// Parses `NAME=value ...` or the legacy form `NAME rest of line`.
 fn pairs(word: &str, rest: &str, escape: char) -> Result<Vec<(String, String)>, String> {
     let words = split(rest, escape);
     let Some(first) = words.first() else { return Err(format!("{word} requires at least one argument")) };
@@ -368,7 +369,7 @@ fn health(rest: &str, flags: &[(String, String)]) -> Result<serde_json::Value, S
     Ok(check)
 }
 
-/// A duration as Go writes them: `1m30s`, `1.5s`, `100ms`.
+/// Parses a Go duration such as `1m30s`, `1.5s` or `100ms` into nanoseconds.
 fn nanos(name: &str, text: &str) -> Result<i64, String> {
     let invalid = || format!("time: invalid duration {text:?} for --{name}");
     let (mut rest, mut sum) = (text, 0.0);
@@ -398,7 +399,7 @@ fn nanos(name: &str, text: &str) -> Result<i64, String> {
     Ok(sum as i64)
 }
 
-/// Fills in the variables of each text.
+/// Expands the variables in each string.
 pub(crate) fn expand_all(
     texts: &[String],
     escape: char,

@@ -1,24 +1,24 @@
-//! An image's configuration, changed by instructions. Kept as the JSON object that it is in an image, so that what nobody here
-//! knows of stays in it.
+//! Applies Dockerfile instructions to an image configuration. It is stored as raw JSON so that unknown fields are
+//! preserved.
 
 use serde_json::{Map, Value, json};
 
 use crate::parse::{Call, Command, expand_all, single};
 use crate::words::expand;
 
-/// What `docker inspect` shows as an image's `Config`.
+/// An image configuration, which `docker inspect` shows as `Config`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Settings {
     config: Map<String, Value>,
-    /// The Dockerfile said what to run, so that a new entrypoint does not take it away.
+    /// Whether the Dockerfile has set `CMD`. If so, a later `ENTRYPOINT` doesn't clear it.
     has_command: bool,
 }
 
-/// What a build's arguments say.
+/// Looks up the value of a build argument.
 type Arguments<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Settings {
-    /// Those of a base image; `Null` for none.
+    /// Starts from the configuration of a base image. Pass `Null` if there is none.
     pub fn new(config: Value) -> Self {
         let config = match config {
             Value::Object(config) => config,
@@ -27,7 +27,7 @@ impl Settings {
         Self { config, has_command: false }
     }
 
-    /// The configuration, without what is empty.
+    /// Returns the configuration without its empty fields.
     pub fn config(&self) -> Value {
         let is_set = |value: &Value| !matches!(value, Value::Null) && *value != json!("") && *value != json!([]);
         let set = self.config.iter().filter(|(_, value)| is_set(value));
@@ -43,7 +43,7 @@ impl Settings {
         self.config.get(key).and_then(Value::as_str).unwrap_or_default()
     }
 
-    /// A variable of the environment.
+    /// Returns the value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<String> {
         let of = |entry: &String| {
             entry.split_once('=').filter(|(known, _)| *known == name).map(|(_, value)| value.to_owned())
@@ -51,7 +51,7 @@ impl Settings {
         self.texts("Env").iter().find_map(of)
     }
 
-    /// The working directory, from the root on.
+    /// Returns the absolute path of the working directory.
     pub fn folder(&self) -> &str {
         match self.text("WorkingDir") {
             "" => "/",
@@ -59,14 +59,14 @@ impl Settings {
         }
     }
 
-    /// Takes the instructions that an image has for those who build on it.
+    /// Removes and returns the `ONBUILD` triggers.
     pub fn take_triggers(&mut self) -> Vec<String> {
         let triggers = self.texts("OnBuild");
         self.config.remove("OnBuild");
         triggers
     }
 
-    /// A command as a program and its arguments: lines are the shell's.
+    /// Returns the program and arguments of a command. Shell form is wrapped in the current shell.
     pub fn program(&self, call: &Call) -> Vec<String> {
         match call {
             Call::Program(words) => words.clone(),
@@ -81,11 +81,12 @@ impl Settings {
         }
     }
 
-    /// Applies an instruction that changes nothing but the configuration, and answers how an image's history tells it. Others
-    /// (`FROM`, `RUN`, `COPY`, `ADD`, `ARG`) are the caller's and answer nothing.
+    /// Applies an instruction that changes only the configuration, and returns its entry for the image history.
+    ///
+    /// Returns `None` for `FROM`, `RUN`, `COPY`, `ADD` and `ARG`, which the caller must handle.
     ///
     /// # Errors
-    /// In Docker's words.
+    /// Returns Docker's error message if an argument is invalid.
     pub fn apply(
         &mut self,
         command: &Command,
@@ -133,7 +134,7 @@ impl Settings {
                 let told = format!("ENTRYPOINT {}", quoted(&words));
                 self.config.insert("Entrypoint".into(), json!(words));
                 if !self.has_command {
-                    // it was meant for the entrypoint before
+                    // The inherited `Cmd` was meant for the base image's entrypoint.
                     self.config.remove("Cmd");
                 }
                 told
@@ -191,10 +192,10 @@ impl Settings {
         Ok(Some(told))
     }
 
-    /// Applies a change as `docker commit --change` takes it.
+    /// Applies an instruction given to `docker commit --change`.
     ///
     /// # Errors
-    /// In Docker's words.
+    /// Returns Docker's error message if the instruction is invalid or not allowed.
     pub fn change(&mut self, text: &str) -> Result<(), String> {
         let word = text.split_whitespace().next().unwrap_or_default().to_lowercase();
         let allowed = [
@@ -224,17 +225,17 @@ impl Settings {
         }
         match slot {
             Value::Object(map) => map,
-            _ => unreachable!("made an object above"),
+            _ => unreachable!("the value was replaced with an object above"),
         }
     }
 }
 
-/// A list as Docker's history shows it.
+/// Formats a list as `docker history` shows it.
 fn quoted(words: &[String]) -> String {
     format!("[{}]", words.iter().map(|word| format!("{word:?}")).collect::<Vec<_>>().join(" "))
 }
 
-/// A path from a folder on, without `.` and `..`.
+/// Resolves `path` against `folder` and removes `.` and `..` components.
 pub fn joined(folder: &str, path: &str) -> String {
     let folder = if path.starts_with('/') { "" } else { folder };
     let mut parts = Vec::new();
@@ -248,7 +249,7 @@ pub fn joined(folder: &str, path: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-/// `80`, `53/udp`, `8000-8010`.
+/// Expands a port or port range such as `80`, `53/udp` or `8000-8010`.
 fn range(text: &str) -> Result<Vec<String>, String> {
     let (ports, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
     let protocol = protocol.to_lowercase();

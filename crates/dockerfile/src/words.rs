@@ -1,16 +1,17 @@
-//! Words of an instruction: quotes, variables, JSON lists.
+//! Word splitting, quote removal and variable expansion for instruction arguments.
 
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// The longest text that variables may make: each can hold the one before twice.
+/// The maximum length of an expanded string. Without a limit, each variable could double the length of the previous
+/// one.
 const LONGEST: usize = 1 << 20;
 
-/// Fills in variables as a shell does (`$A`, `${A}`, `${A:-else}`, `${A:+instead}`) and takes quotes away. `value` tells a
-/// variable's value.
+/// Expands variables like a shell (`$A`, `${A}`, `${A:-default}`, `${A:+alternative}`) and removes quotes. `value`
+/// looks up a variable.
 ///
 /// # Errors
-/// A quote or a brace is not closed, or the text becomes too long.
+/// Fails if a quote or brace is not closed, or if the result is too long.
 pub fn expand(word: &str, escape: char, value: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut expansion = Expansion { escape, value, depth: 0 };
     let expanded = expansion.text(&mut word.chars().peekable(), None);
@@ -24,7 +25,7 @@ struct Expansion<'a> {
 }
 
 impl Expansion<'_> {
-    /// Up to the end, or to a character that is taken with it.
+    /// Expands up to the end of the input, or up to and including the `end` character.
     fn text(&mut self, chars: &mut Peekable<Chars<'_>>, end: Option<char>) -> Result<String, String> {
         let mut out = String::new();
         while let Some(char) = chars.next() {
@@ -42,7 +43,7 @@ impl Expansion<'_> {
                 '"' => out.push_str(&self.text(chars, Some('"'))?),
                 '$' => out.push_str(&self.variable(chars)?),
                 char if char == self.escape => match chars.next() {
-                    // between double quotes only these lose their meaning
+                    // Inside double quotes, only these characters can be escaped.
                     Some(next) if end == Some('"') && !['"', '$', self.escape].contains(&next) => {
                         out.extend([char, next]);
                     }
@@ -52,7 +53,7 @@ impl Expansion<'_> {
                 char => out.push(char),
             }
             if out.len() > LONGEST {
-                return Err(format!("the text is longer than {LONGEST} bytes"));
+                return Err(format!("the expanded text is longer than {LONGEST} bytes"));
             }
         }
         match end {
@@ -102,7 +103,7 @@ impl Expansion<'_> {
     }
 }
 
-/// Splits at blanks that are neither quoted nor escaped. Quotes stay, for [`expand`].
+/// Splits at whitespace that is neither quoted nor escaped. Quotes are kept for [`expand`].
 pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
     let (mut words, mut word, mut quote) = (Vec::new(), String::new(), None);
     let mut chars = text.chars();
@@ -131,7 +132,7 @@ pub(crate) fn split(text: &str, escape: char) -> Vec<String> {
     words
 }
 
-/// A list of texts as JSON, if it is one.
+/// Parses a JSON array of strings, or returns `None` if `text` isn't one.
 pub(crate) fn json(text: &str) -> Option<Vec<String>> {
     text.starts_with('[').then(|| serde_json::from_str(text).ok()).flatten()
 }

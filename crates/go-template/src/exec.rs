@@ -6,26 +6,27 @@ use super::parse::{Arg, ArgKind, Command, Node, Pipe, Position};
 use super::print::{Maybe, go_type, listed, print};
 use serde_json::Value;
 
-/// Most bytes that one template may produce.
+/// The maximum number of bytes that a template may produce.
 const MAX_OUTPUT: usize = 16 * 1024 * 1024;
-/// Most steps that one template may take.
+/// The maximum number of steps that a template may execute.
 const MAX_STEPS: usize = 2_000_000;
 
-/// What a field that is not there means.
+/// How a template treats a missing field.
 #[derive(Debug, Clone, Copy)]
 pub enum Absent {
-    /// An error that names this Go type, for rows of lists: their accessors are all known.
+    /// Fail with an error that names this Go type. Used for list rows, whose accessors are all known.
     Error(&'static str),
-    /// `<no value>`.
+    /// Print `<no value>`.
     NoValue,
-    /// An error, in these words for a field of what is called so (nothing: the root).
+    /// Fail with the message that this function builds from the parent's name (`None` for the root) and the field's
+    /// name.
     Fails(fn(Option<&str>, &str) -> String),
-    /// Objects of the engine: fields that it leaves out when empty are zero values; others are an error. The function
-    /// knows the zero value of a field, and perhaps Go's name of the object.
+    /// Use the zero value for fields that the engine omits when empty, and fail for any other field. Used for engine
+    /// objects.
     Zero {
-        /// The zero value of a field.
+        /// Returns the zero value of a field, or `None` if the field is unknown.
         zero: fn(&str) -> Option<Value>,
-        /// Go's name of the object, where Docker knows one.
+        /// The object's Go type name, if Docker knows it.
         type_name: Option<&'static str>,
     },
 }
@@ -186,7 +187,7 @@ impl State<'_> {
             }
             return self.arg(first, dot);
         };
-        // `and` and `or` look at no more arguments than they need.
+        // `and` and `or` short-circuit.
         if name == "and" || name == "or" {
             let mut value = None;
             for arg in &command.args[1..] {
@@ -215,7 +216,7 @@ impl State<'_> {
         self.fields(result, first)
     }
 
-    /// Calls a function of the language's own.
+    /// Calls one of the custom functions in [`Language::functions`].
     fn own(
         &self,
         name: &str,
@@ -244,7 +245,7 @@ impl State<'_> {
         }
     }
 
-    /// `.Label "key"`, where the data has such a method; headers show the last part of the key.
+    /// Calls a method such as `.Label "key"` if the data has one. In a header, it yields the last component of the key.
     fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, String> {
         let first = &command.args[0];
         let Some((name, [])) = first.fields.split_first().filter(|_| matches!(first.kind, ArgKind::Dot)) else {
@@ -286,7 +287,7 @@ impl State<'_> {
             ArgKind::Function(name) if self.language.arity(name).is_some() => {
                 return fail(
                     &arg.position,
-                    format!("can't use function {name} as an argument: put it into parentheses"),
+                    format!("can't use function {name} as an argument: wrap the call in parentheses"),
                 );
             }
             ArgKind::Function(name) => match functions::call(name, &[], self.header) {
@@ -338,7 +339,7 @@ impl State<'_> {
             }
             Absent::Error(type_name) => fail(&arg.position, format!("can't evaluate field {name} in type {type_name}")),
             Absent::Zero { zero, type_name } => {
-                // Keys of maps are the user's own; a missing one is no mistake.
+                // The keys of these maps are user-defined, so a missing key is not an error.
                 let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
                 if parent.is_some_and(is_user_map) {
                     return Ok(None);
@@ -355,7 +356,7 @@ impl State<'_> {
     }
 }
 
-/// Fields that hold maps with keys of the user's.
+/// Returns `true` for fields that hold a map with user-defined keys.
 fn is_user_map(name: &str) -> bool {
     matches!(
         name,
@@ -379,7 +380,7 @@ fn is_user_map(name: &str) -> bool {
     )
 }
 
-/// Go's type of a field that may be absent as a whole.
+/// Returns the Go pointer type of an optional field.
 fn pointer_type(field: &str) -> &'static str {
     match field {
         "UpdateStatus" => "*swarm.UpdateStatus",

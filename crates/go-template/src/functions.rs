@@ -1,20 +1,20 @@
-//! The functions of templates: Go's own, and those that Docker adds (`json`, `split`, `join`, `title`, `lower`,
-//! `upper`, `pad`, `truncate`).
+//! Template functions: Go's built-ins and those that Docker adds (`json`, `split`, `join`, `title`, `lower`, `upper`,
+//! `pad`, `truncate`).
 
 use super::Language;
 use super::print::{Maybe, go_json, go_type, listed, print, sprintf};
 use serde_json::Value;
 use std::cmp::Ordering;
 
-/// Go's own.
+/// Go's built-in functions.
 const GO: &[&str] = &[
     "and", "or", "not", "eq", "ne", "lt", "le", "gt", "ge", "len", "index", "slice", "print", "printf", "println",
     "html", "js", "urlquery",
 ];
-/// Docker's, for `--format`.
+/// The functions that Docker adds for `--format`.
 const DOCKER: &[&str] = &["json", "split", "join", "title", "lower", "upper", "pad", "truncate"];
 
-/// Largest padding that a template may ask for.
+/// The maximum padding that `pad` adds on each side.
 const MAX_PAD: i64 = 10_000;
 
 pub fn exists(name: &str, language: &Language<'_>) -> bool {
@@ -22,13 +22,13 @@ pub fn exists(name: &str, language: &Language<'_>) -> bool {
 }
 
 pub enum Error {
-    /// Wrong number or kinds of arguments.
+    /// The number or types of the arguments are wrong.
     Arguments(String),
     /// The function itself failed.
     Call(String),
 }
 
-/// Go's idea of truth: zero, empty and absent are false.
+/// Returns whether Go treats a value as true. Zero, empty and missing values are false.
 pub fn is_true(value: &Maybe) -> bool {
     value.as_ref().is_some_and(|value| !crate::is_empty(value))
 }
@@ -259,7 +259,8 @@ fn compare(a: &Value, b: &Value) -> Result<Ordering, Error> {
     }
 }
 
-/// Go's `Sprint` puts spaces between two operands when neither is a text; `Sprintln` always.
+/// Implements Go's `Sprint`, which adds a space between two operands if neither is a string, and `Sprintln`, which
+/// always does.
 fn print_all(args: &[Maybe], line: bool) -> String {
     let mut out = String::new();
     let is_text = |value: &Maybe| matches!(value, Some(Value::String(_)));

@@ -1,6 +1,6 @@
-//! Template text to tokens. Outside of `{{ }}` all is text; inside, words, operators and literals with their position.
+//! The template lexer. Everything outside `{{ }}` is plain text. Inside, it produces words, operators and literals.
 
-/// One token and the byte at which it begins.
+/// A token and its byte offset.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Token {
     pub kind: Kind,
@@ -17,7 +17,7 @@ pub enum Kind {
     Dot,
     /// `.Name`, without the dot.
     Field(String),
-    /// `$` or `$name`, with the dollar.
+    /// `$` or `$name`, including the `$`.
     Variable(String),
     /// A function or a keyword.
     Word(String),
@@ -33,7 +33,7 @@ pub enum Kind {
     RightParen,
 }
 
-/// Line of a byte, from 1.
+/// Returns the 1-based line number of a byte offset.
 pub fn line_of(text: &str, pos: usize) -> usize {
     text.as_bytes()[..pos.min(text.len())].iter().filter(|b| **b == b'\n').count() + 1
 }
@@ -64,7 +64,7 @@ pub fn lex(text: &str) -> Result<Vec<Token>, String> {
         } else {
             tokens.push(Token { kind: Kind::Open, pos: open });
             let end = action(text, inside, &mut tokens)?;
-            // `}}`, or `-}}` where what follows is trimmed.
+            // The delimiter is `}}`, or `-}}` if the following text is trimmed.
             tokens.push(Token { kind: Kind::Close, pos: end.0 - if end.1 { 3 } else { 2 } });
             end
         };
@@ -98,7 +98,7 @@ fn comment(text: &str, at: usize) -> Result<(usize, bool), String> {
     }
 }
 
-/// Lexes up to the closing delimiter; returns the byte after it and whether the following text is to be trimmed.
+/// Lexes up to the closing delimiter. Returns the offset after it and whether to trim the following text.
 fn action(text: &str, mut at: usize, tokens: &mut Vec<Token>) -> Result<(usize, bool), String> {
     let mut depth = 0usize;
     loop {

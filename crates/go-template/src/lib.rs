@@ -1,11 +1,11 @@
-//! Go templates over JSON values: what `--format` needs of them, and what Docker fills in for each task.
+//! Go templates over JSON values, for `--format` and for the templates that Docker expands for each task.
 //!
-//! Known: fields, variables, pipelines, `if`, `range`, `with`, `else if`, `break`, `continue`, comments, trimming,
-//! and the functions of [`functions`]. Left out: `define`, `template`, `block`, complex numbers, methods with arguments other than
-//! [`METHOD`].
+//! Supports fields, variables, pipelines, `if`, `range`, `with`, `else if`, `break`, `continue`, comments, whitespace
+//! trimming, and Go's and Docker's functions. Doesn't support `define`, `template`, `block`, complex numbers, or
+//! methods with arguments except through [`METHOD`].
 //!
-//! Go decides by type whether an absent field is an error, a zero or `<no value>`; JSON has no types. [`Absent`] says
-//! what an absent field means for a given root.
+//! Go uses static types to decide whether a missing field is an error, a zero value or `<no value>`. JSON lacks that
+//! information, so the caller chooses with [`Absent`].
 
 mod exec;
 mod functions;
@@ -17,25 +17,26 @@ pub use exec::Absent;
 
 use serde_json::Value;
 
-/// In front of the name of a method that takes a key, in data: `{"\0Label": {"a": "b"}}` makes `{{.Label "a"}}` b.
+/// The key prefix that marks a map as a one-argument method. With `{"\0Label": {"a": "b"}}`, `{{.Label "a"}}` yields
+/// `b`.
 pub const METHOD: char = '\0';
 
-/// Longest template text: more than the largest config.
+/// The maximum length of a template in bytes. It exceeds the maximum size of a config.
 const MAX_TEMPLATE: usize = 1024 * 1024;
 
-/// A function's name and the texts that it is called with, to a text.
+/// Calls a custom function, given its name and string arguments.
 pub type Function<'a> = dyn Fn(&str, &[&str]) -> Result<String, String> + 'a;
 
-/// What a template may call beside Go's own functions, and what errors call it.
+/// The functions that a template may call in addition to Go's built-ins, and the template's name.
 #[derive(Clone, Copy)]
 pub struct Language<'a> {
-    /// The template's name in errors.
+    /// The template's name in error messages.
     pub name: &'a str,
-    /// With the functions that Docker adds for `--format`: `json`, `join`, `upper` and so on.
+    /// Enables the functions that Docker adds for `--format`, such as `json`, `join` and `upper`.
     pub docker: bool,
-    /// Functions of the caller's and how many texts each takes (nothing: any number). They hide others of the same name.
+    /// The names and argument counts of custom functions (`None` if variadic). They shadow built-ins of the same name.
     pub functions: &'a [(&'a str, Option<usize>)],
-    /// Calls one of these; an error is told with the position.
+    /// Calls a custom function. Errors are reported with their position in the template.
     pub call: &'a Function<'a>,
 }
 
@@ -44,12 +45,12 @@ const FORMAT: Language<'static> =
     Language { name: "", docker: true, functions: &[], call: &|_, _| Err("not a function".into()) };
 
 impl Language<'_> {
-    /// How many texts a function of the caller's takes; `None` where there is no such function.
+    /// Returns the argument count of a custom function, or `None` if there is no such function.
     fn arity(&self, name: &str) -> Option<Option<usize>> {
         self.functions.iter().find(|(known, _)| *known == name).map(|(_, arity)| *arity)
     }
 
-    /// An error of an unnamed template, with this one's name.
+    /// Inserts the template's name into an error message.
     fn named(&self, error: String) -> String {
         match error.strip_prefix("template: :") {
             Some(rest) if !self.name.is_empty() => {
@@ -61,20 +62,20 @@ impl Language<'_> {
     }
 }
 
-/// Parses and runs a template in one go. Errors are worded as Go words them.
+/// Parses and executes a template. Error messages match Go's.
 pub fn expand(text: &str, data: &Value, absent: Absent, language: &Language<'_>) -> Result<String, String> {
     let template = Template::read(text, language).map_err(|error| language.named(error))?;
     exec::execute(&template.nodes, data, absent, false, language).map_err(|error| language.named(error))
 }
 
-/// A parsed template of `--format`.
+/// A parsed `--format` template.
 #[derive(Debug, Clone)]
 pub struct Template {
     nodes: Vec<parse::Node>,
 }
 
 impl Template {
-    /// Parses. Errors are worded as Go words them, from `template: :1:` on.
+    /// Parses a template. Error messages match Go's and start with `template: :LINE:`.
     pub fn parse(text: &str) -> Result<Self, String> {
         Self::read(text, &FORMAT)
     }
@@ -91,13 +92,13 @@ impl Template {
         exec::execute(&self.nodes, data, absent, false, &FORMAT)
     }
 
-    /// Runs the template on column headers: functions that change texts leave headers as they are.
+    /// Runs the template on column headers. Functions that transform strings leave headers unchanged.
     pub fn execute_header(&self, headers: &Value) -> Result<String, String> {
         exec::execute(&self.nodes, headers, Absent::Error("map[string]string"), true, &FORMAT)
     }
 }
 
-/// Is this what Go's `omitempty` leaves out?
+/// Returns `true` if Go's `omitempty` would omit this value.
 pub fn is_empty(value: &Value) -> bool {
     match value {
         Value::Null => true,

@@ -1,10 +1,10 @@
-//! Tokens to a tree.
+//! Parses template tokens into a syntax tree.
 
 use super::Language;
 use super::functions;
 use super::lex::{Kind, Token, lex, line_of};
 
-/// Deepest nesting of blocks and parentheses.
+/// The maximum nesting depth of blocks and parentheses.
 const MAX_DEPTH: usize = 100;
 
 #[derive(Debug, Clone)]
@@ -18,11 +18,11 @@ pub enum Node {
     Continue,
 }
 
-/// `$a, $b := command | command`
+/// A pipeline: `$a, $b := command | command`.
 #[derive(Debug, Clone)]
 pub struct Pipe {
     pub variables: Vec<String>,
-    /// `=` rather than `:=`.
+    /// Whether the operator is `=` rather than `:=`.
     pub assigns: bool,
     pub commands: Vec<Command>,
 }
@@ -34,7 +34,7 @@ pub struct Command {
     pub position: Position,
 }
 
-/// Where something stands, for errors: line, column, and the text.
+/// A source position and its text, for error messages.
 #[derive(Debug, Clone)]
 pub struct Position {
     pub line: usize,
@@ -76,7 +76,7 @@ pub fn parse(text: &str, language: &Language<'_>) -> Result<Vec<Node>, String> {
 enum End {
     Eof,
     Closed,
-    /// The parser stands after the word `else`.
+    /// The parser has just consumed `else`.
     Else,
 }
 
@@ -197,7 +197,7 @@ impl Parser<'_> {
         })
     }
 
-    /// What follows the word `else`: `if ...`, `with ...`, or a plain list up to `end`.
+    /// Parses the branch after `else`: `if ...`, `with ...`, or a list of nodes up to `end`.
     fn otherwise(&mut self, word: &str) -> Result<Vec<Node>, String> {
         self.skip_space();
         if let Some(Kind::Word(next)) = self.peek()
@@ -215,7 +215,7 @@ impl Parser<'_> {
         }
     }
 
-    /// A pipeline up to and with its closing token.
+    /// Parses a pipeline, including its closing token.
     fn pipe(&mut self, close: &Kind, context: &str) -> Result<Pipe, String> {
         self.deeper()?;
         let (variables, assigns) = self.declaration(context)?;
@@ -335,7 +335,7 @@ impl Parser<'_> {
         {
             return Err(self.error(format!("unexpected . after term {:?}", &self.text[start..last_field])));
         }
-        // Go names the position of a chain's second link.
+        // For a chain of fields, Go reports the position of the second field.
         let chained = usize::from(matches!(kind, ArgKind::Dot) && fields.len() > 1);
         let column = match chained {
             1 => start + 1 + fields[0].len(),

@@ -1,19 +1,19 @@
-//! Values as Go prints them: `%v`, JSON, and the verbs of `printf`.
+//! Formats values as Go does: `%v`, JSON and the `printf` verbs.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-/// A value, or the absence of one.
+/// A template value, or `None` for `<no value>`.
 pub type Maybe = Option<Value>;
 
-/// Widest field of `printf`.
+/// The maximum width and precision of a `printf` verb.
 const MAX_WIDTH: usize = 10_000;
 
-/// Under this key alone, base64: bytes, which JSON has no kind of its own for.
+/// JSON has no byte string type, so bytes are stored as an object with base64 under this single key.
 const BYTES: &str = "\0bytes";
 
-/// Bytes as a value of templates: printed as numbers, by `%s` as text, by `json` as base64.
+/// Wraps bytes as a template value. They print as numbers by default, as text with `%s`, and as base64 with `json`.
 pub fn bytes(content: &[u8]) -> Value {
     json!({ BYTES: STANDARD.encode(content) })
 }
@@ -22,7 +22,7 @@ fn as_bytes(value: &Value) -> Option<Vec<u8>> {
     value.get(BYTES).and_then(Value::as_str).and_then(|text| STANDARD.decode(text).ok())
 }
 
-/// Bytes as the list of numbers that they are, anything else as it is.
+/// Converts wrapped bytes to an array of numbers. Other values are returned unchanged.
 pub fn listed(value: Value) -> Value {
     match as_bytes(&value) {
         Some(content) => content.into(),
@@ -30,7 +30,7 @@ pub fn listed(value: Value) -> Value {
     }
 }
 
-/// As `%v`.
+/// Formats a value like Go's `%v`.
 pub fn print(value: &Value) -> String {
     if let Some(content) = as_bytes(value) {
         return print(&content.into());
@@ -55,7 +55,7 @@ pub fn print(value: &Value) -> String {
     }
 }
 
-/// Shortest form, with an exponent where Go uses one.
+/// Formats a float in its shortest form, with an exponent where Go uses one.
 fn float(f: f64) -> String {
     if f != 0.0 && (f.abs() < 1e-4 || f.abs() >= 1e21) {
         let text = format!("{f:e}");
@@ -67,7 +67,7 @@ fn float(f: f64) -> String {
     format!("{f}")
 }
 
-/// JSON on one line, without HTML escapes, as Docker's `json` function writes it. Methods are no fields.
+/// Serializes a value like Docker's `json` function: on one line and without HTML escapes. Methods are omitted.
 pub fn go_json(value: &Value) -> String {
     fn plain(value: &mut Value) {
         if let Some(text) = value.get_mut(BYTES) {
@@ -88,12 +88,12 @@ pub fn go_json(value: &Value) -> String {
     value.to_string()
 }
 
-/// JSON with `<`, `>` and `&` escaped, as Go writes it unless told otherwise.
+/// Escapes `<`, `>` and `&` in JSON, as Go's encoder does by default.
 pub fn go_json_escaped(json: &str) -> String {
     json.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026")
 }
 
-/// The type that Go would name.
+/// Returns the name of the equivalent Go type.
 pub fn go_type(value: &Value) -> &'static str {
     match value {
         Value::Null => "nil",

@@ -1,7 +1,7 @@
-//! Image references: what a person types (`nginx`), what it means (`docker.io/library/nginx:latest`), and the short
-//! form that lists show.
+//! Parses image references and converts between the familiar form (`nginx`) and the normalized form
+//! (`docker.io/library/nginx:latest`).
 //!
-//! Left out: whether an image exists, and registries.
+//! This crate doesn't contact registries or check whether an image exists.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,26 +11,26 @@ const OFFICIAL_PREFIX: &str = "library/";
 const MAX_NAME: usize = 255;
 const MAX_TAG: usize = 128;
 
-/// A normalised reference: registry domain, path, and a tag, a digest, both or neither.
+/// A normalized reference: a registry domain, a path, an optional tag and an optional digest.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ImageReference {
-    /// Registry, `docker.io` unless given.
+    /// The registry. Defaults to `docker.io`.
     pub domain: String,
-    /// Repository inside the registry, `library/...` for official images.
+    /// The repository within the registry. Official images start with `library/`.
     pub path: String,
-    /// Tag, without the colon.
+    /// The tag, without the `:`.
     pub tag: Option<String>,
-    /// Digest such as `sha256:...`, without the at sign.
+    /// The digest, such as `sha256:...`, without the `@`.
     pub digest: Option<String>,
 }
 
 impl ImageReference {
-    /// Reads a text that means one image: `nginx` is `nginx:latest`.
+    /// Parses a reference and applies the default tag, so `nginx` becomes `nginx:latest`.
     pub fn tagged(text: &str) -> Result<Self, ReferenceError> {
         text.parse().map(Self::with_default_tag)
     }
 
-    /// With the tag `latest` when there is neither tag nor digest.
+    /// Sets the tag to `latest` if the reference has neither a tag nor a digest.
     pub fn with_default_tag(mut self) -> Self {
         if self.tag.is_none() && self.digest.is_none() {
             self.tag = Some("latest".into());
@@ -38,12 +38,12 @@ impl ImageReference {
         self
     }
 
-    /// Registry and path: `docker.io/library/nginx`.
+    /// Returns the registry and path, such as `docker.io/library/nginx`.
     pub fn repository(&self) -> String {
         format!("{}/{}", self.domain, self.path)
     }
 
-    /// The name without tag and digest as people write it: `nginx`, `user/app`, `registry:5000/app`.
+    /// Returns the familiar name without tag or digest: `nginx`, `user/app`, `registry:5000/app`.
     pub fn familiar_name(&self) -> String {
         match self.domain.as_str() {
             DEFAULT_DOMAIN => self.path.strip_prefix(OFFICIAL_PREFIX).unwrap_or(&self.path).to_owned(),
@@ -51,7 +51,7 @@ impl ImageReference {
         }
     }
 
-    /// The whole reference as people write it: `nginx:1.27`.
+    /// Returns the whole reference in familiar form, such as `nginx:1.27`.
     pub fn familiar(&self) -> String {
         self.suffixed(self.familiar_name())
     }
@@ -69,12 +69,12 @@ impl ImageReference {
     }
 }
 
-/// An image's name as people write it, with the tag that it means; a text that is no reference stays as it is.
+/// Returns the familiar form of `text` with the default tag applied. An invalid reference is returned unchanged.
 pub fn familiar(text: &str) -> String {
     ImageReference::tagged(text).map_or_else(|_| text.to_owned(), |reference| reference.familiar())
 }
 
-/// The full form, `docker.io/library/nginx:1.27`.
+/// Formats the normalized reference, such as `docker.io/library/nginx:1.27`.
 impl fmt::Display for ImageReference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.suffixed(self.repository()))
@@ -108,7 +108,8 @@ impl FromStr for ImageReference {
     }
 }
 
-/// The part before the first slash is a registry when it looks like a host: a dot, a port, capitals, or `localhost`.
+/// Splits a name into registry and path. The first component is a registry if it is `localhost` or contains a dot, a
+/// port or an uppercase letter.
 fn split_domain(name: &str) -> (String, String) {
     let (domain, path) = match name.split_once('/') {
         Some((first, rest)) if first.contains(['.', ':']) || first == "localhost" || first.to_lowercase() != first => {
@@ -149,7 +150,8 @@ fn check_path(path: &str) -> Result<(), ReferenceError> {
     if path.split('/').all(component_ok) { Ok(()) } else { Err(ReferenceError::Format) }
 }
 
-/// Letters and digits, parted by one dot, one or two underscores, or any number of dashes.
+/// Checks that a path component is lowercase letters and digits, separated by one dot, one or two underscores, or any
+/// number of dashes.
 fn component_ok(component: &str) -> bool {
     let bytes = component.as_bytes();
     let is_word = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();
@@ -188,22 +190,22 @@ fn parse_digest(digest: &str) -> Result<String, ReferenceError> {
     Ok(digest.to_owned())
 }
 
-/// Why a text is no image reference; the texts are Docker's.
+/// An invalid image reference. The messages match Docker's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReferenceError {
-    /// None of the forms.
+    /// The reference is malformed.
     #[error("invalid reference format")]
     Format,
-    /// Capital letters in the repository.
+    /// The repository name contains uppercase letters.
     #[error("invalid reference format: repository name ({0}) must be lowercase")]
     Uppercase(String),
-    /// An image id, which names no repository.
+    /// The input is an image ID, not a repository name.
     #[error("invalid repository name ({0}), cannot specify 64-byte hexadecimal strings")]
     IsId(String),
-    /// Name above 255 bytes.
+    /// The name is longer than 255 bytes.
     #[error("repository name must not be more than 255 characters")]
     TooLong,
-    /// A digest of unknown kind.
+    /// The digest uses an unknown algorithm.
     #[error("unsupported digest algorithm")]
     Digest,
 }

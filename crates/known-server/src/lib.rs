@@ -1,6 +1,7 @@
-//! TLS with servers whose certificates are judged otherwise than by authorities, names and time alone, which are
-//! [`rustls::client::WebPkiServerVerifier`]'s: by a digest that came another way, or not at all. That the server has the certificate's key
-//! is checked as ever.
+//! Custom TLS server certificate verifiers, for pinning a digest obtained out of band or for skipping verification.
+//!
+//! For the usual checks of issuer, name and validity period, use [`rustls::client::WebPkiServerVerifier`]. The
+//! verifiers here still check that the server holds the certificate's private key.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +11,8 @@ use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signat
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 
-/// Takes the servers that `judge` lets pass, by what [`ServerCertVerifier::verify_server_cert`] is told of them.
+/// Returns a verifier that delegates to `judge`, which gets the arguments of
+/// [`ServerCertVerifier::verify_server_cert`].
 pub fn judged_by(
     provider: Arc<CryptoProvider>,
     judge: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], &ServerName<'_>, &[u8], UnixTime) -> Result<(), Error>
@@ -21,7 +23,7 @@ pub fn judged_by(
     Arc::new(Judged { provider, judge })
 }
 
-/// Takes the servers whose certificate `knows` lets pass, whatever name it bears, whoever issued it and however old it is.
+/// Returns a verifier that accepts any certificate that `knows` accepts, regardless of name, issuer or expiry.
 pub fn by_certificate(
     provider: Arc<CryptoProvider>,
     knows: impl Fn(&CertificateDer<'_>) -> Result<(), Error> + Send + Sync + 'static,
@@ -29,7 +31,8 @@ pub fn by_certificate(
     judged_by(provider, move |certificate, _, _, _, _| knows(certificate))
 }
 
-/// Takes any server: for questions whose answers are no secret, and are checked in another way or not trusted.
+/// Returns a verifier that accepts any server. Use it only if the response isn't secret and is either verified another
+/// way or not trusted.
 pub fn anyone(provider: Arc<CryptoProvider>) -> Arc<dyn ServerCertVerifier> {
     by_certificate(provider, |_| Ok(()))
 }

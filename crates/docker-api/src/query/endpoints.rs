@@ -22,18 +22,18 @@ macro_rules! endpoint {
 }
 
 endpoint! {
-    /// Lists that take filters only: nodes, tasks, networks, volumes, secrets, configs.
+    /// List endpoints that accept only filters: nodes, tasks, networks, volumes, secrets and configs.
     ListFiltered {
-        /// See the endpoint for the keys that it knows.
+        /// The filters. The supported keys depend on the endpoint.
         filters: Filters = "filters",
     }
 }
 endpoint! {
     /// `GET /services`
     ListServices {
-        /// `id`, `label`, `mode`, `name`.
+        /// Filters by `id`, `label`, `mode` or `name`.
         filters: Filters = "filters",
-        /// Adds `ServiceStatus` with the running and desired tasks (1.41 and later).
+        /// Includes `ServiceStatus` with the running and desired task counts (API 1.41 and later).
         status: bool = "status",
     }
 }
@@ -47,131 +47,131 @@ endpoint! {
 endpoint! {
     /// `POST /services/{id}/update`
     UpdateService {
-        /// Version of the object that the client read; required.
+        /// The object version that the client last read. Required.
         version: Option<u64> = "version",
-        /// `spec` or `previous-spec`: whence the registry credentials come.
+        /// Where to find the registry credentials: `spec` or `previous-spec`.
         registry_auth_from: String = "registryAuthFrom",
-        /// `previous` rolls back on the engine's side.
+        /// Set to `previous` to request a server-side rollback.
         rollback: String = "rollback",
     }
 }
 endpoint! {
     /// `POST /nodes/{id}/update`, `POST /secrets/{id}/update`, `POST /configs/{id}/update`
     UpdateVersioned {
-        /// Version of the object that the client read; required.
+        /// The object version that the client last read. Required.
         version: Option<u64> = "version",
     }
 }
 endpoint! {
     /// `DELETE /nodes/{id}`, `POST /swarm/leave`, `DELETE /volumes/{name}`
     Forced {
-        /// Although it would be refused otherwise.
+        /// Performs the operation even if it would normally be rejected.
         force: bool = "force",
     }
 }
 endpoint! {
     /// `POST /swarm/update`
     UpdateSwarm {
-        /// Version of the object that the client read; required.
+        /// The object version that the client last read. Required.
         version: Option<u64> = "version",
-        /// Makes a new worker token.
+        /// Rotates the worker join token.
         rotate_worker_token: bool = "rotateWorkerToken",
-        /// Makes a new manager token.
+        /// Rotates the manager join token.
         rotate_manager_token: bool = "rotateManagerToken",
-        /// Makes a new unlock key.
+        /// Rotates the unlock key.
         rotate_manager_unlock_key: bool = "rotateManagerUnlockKey",
     }
 }
 endpoint! {
     /// `GET /services/{id}/logs`, `GET /tasks/{id}/logs`, `GET /containers/{id}/logs`
     Logs {
-        /// Adds `key=value` pairs of the task in front of each message.
+        /// Prefixes each message with the task's `key=value` attributes.
         details: bool = "details",
         /// Keeps the stream open.
         follow: bool = "follow",
-        /// Wants standard output.
+        /// Includes standard output.
         stdout: bool = "stdout",
-        /// Wants standard error.
+        /// Includes standard error.
         stderr: bool = "stderr",
-        /// Only messages after this; see [`crate::time::parse_param`].
+        /// Returns only messages after this time. See [`crate::time::parse_param`].
         since: String = "since",
-        /// Only messages before this.
+        /// Returns only messages before this time.
         until: String = "until",
-        /// Puts a time in front of each message.
+        /// Prefixes each message with a timestamp.
         timestamps: bool = "timestamps",
-        /// Number of messages from the end, or `all`.
+        /// The number of messages to return from the end of the log, or `all`.
         tail: String = "tail",
     }
 }
 endpoint! {
     /// `GET /containers/json`
     ListContainers {
-        /// Stopped ones too.
+        /// Includes stopped containers.
         all: bool = "all",
-        /// At most this many, the newest.
+        /// Returns at most this many of the newest containers.
         limit: Option<i64> = "limit",
-        /// Adds sizes.
+        /// Includes container sizes.
         size: bool = "size",
-        /// `ancestor`, `id`, `label`, `name`, `status`, `health`, `is-task`, ...
+        /// Filters by `ancestor`, `id`, `label`, `name`, `status`, `health`, `is-task` and others.
         filters: Filters = "filters",
-        /// Only containers created since this one (name or id; old form of the filter).
+        /// Returns only containers created after this one (name or ID). This is the legacy form of the filter.
         since: String = "since",
-        /// Only containers created before this one (name or id; old form of the filter).
+        /// Returns only containers created before this one (name or ID). This is the legacy form of the filter.
         before: String = "before",
     }
 }
 endpoint! {
     /// `POST /containers/create`
     CreateContainer {
-        /// Name, generated when empty.
+        /// The container name. The engine generates one if this is empty.
         name: String = "name",
-        /// `os/arch`, checked against the image when not empty.
+        /// The platform as `os/arch`. If set, it is checked against the image.
         platform: String = "platform",
     }
 }
 endpoint! {
     /// `GET /containers/{id}/json`
     InspectContainer {
-        /// Adds sizes.
+        /// Includes the container's size.
         size: bool = "size",
     }
 }
 endpoint! {
     /// `POST /containers/{id}/start`
     StartContainer {
-        /// Keys that detach an attached terminal.
+        /// The key sequence for detaching from the container.
         detach_keys: String = "detachKeys",
     }
 }
 endpoint! {
     /// `POST /containers/{id}/stop`, `POST /containers/{id}/restart`
     StopContainer {
-        /// Signal instead of the container's own.
+        /// Overrides the container's stop signal.
         signal: String = "signal",
-        /// Seconds of grace; -1 waits for ever; absent is the container's own.
+        /// The grace period in seconds, or -1 to wait forever. Defaults to the container's stop timeout.
         timeout: Option<i64> = "t",
     }
 }
 endpoint! {
     /// `POST /containers/{id}/kill`
     KillContainer {
-        /// Name or number, `SIGKILL` when empty.
+        /// The signal name or number. Defaults to `SIGKILL`.
         signal: String = "signal",
     }
 }
 endpoint! {
     /// `POST /containers/{id}/wait`
     WaitContainer {
-        /// `not-running` (also when empty), `next-exit` or `removed`.
+        /// The state to wait for: `not-running` (the default), `next-exit` or `removed`.
         condition: String = "condition",
     }
 }
 endpoint! {
     /// `DELETE /containers/{id}`
     RemoveContainer {
-        /// Its anonymous volumes too.
+        /// Also removes the container's anonymous volumes.
         volumes: bool = "v",
-        /// A running one too.
+        /// Removes the container even if it is running.
         force: bool = "force",
         /// Removes a link instead (legacy).
         link: bool = "link",
@@ -180,42 +180,42 @@ endpoint! {
 endpoint! {
     /// `POST /containers/{id}/attach`
     AttachContainer {
-        /// Keys that detach an attached terminal.
+        /// The key sequence for detaching from the container.
         detach_keys: String = "detachKeys",
         /// Replays the logs first.
         logs: bool = "logs",
-        /// Goes on with what comes.
+        /// Streams new output as it is produced.
         stream: bool = "stream",
-        /// Wants to write standard input.
+        /// Attaches to standard input.
         stdin: bool = "stdin",
-        /// Wants standard output.
+        /// Attaches to standard output.
         stdout: bool = "stdout",
-        /// Wants standard error.
+        /// Attaches to standard error.
         stderr: bool = "stderr",
     }
 }
 endpoint! {
     /// `POST /containers/{id}/resize`, `POST /exec/{id}/resize`
     Resize {
-        /// Rows.
+        /// The terminal height in rows.
         height: Option<u16> = "h",
-        /// Columns.
+        /// The terminal width in columns.
         width: Option<u16> = "w",
     }
 }
 endpoint! {
     /// `GET /containers/{id}/top`
     TopContainer {
-        /// Arguments of `ps`, `-ef` when empty.
+        /// The arguments for `ps`. Defaults to `-ef`.
         ps_args: String = "ps_args",
     }
 }
 endpoint! {
     /// `GET /containers/{id}/stats`
     StatsContainer {
-        /// Keeps on; absent means yes.
+        /// Streams samples continuously. Defaults to true.
         stream: Option<bool> = "stream",
-        /// With `stream=false`: does not wait for a second measurement.
+        /// With `stream=false`, returns without waiting for a second sample.
         one_shot: bool = "one-shot",
     }
 }
@@ -229,33 +229,33 @@ endpoint! {
 endpoint! {
     /// `GET /images/json`
     ListImages {
-        /// Intermediate images too.
+        /// Includes intermediate images.
         all: bool = "all",
-        /// `dangling`, `label`, `reference`, `before`, `since`, `until`.
+        /// Filters by `dangling`, `label`, `reference`, `before`, `since` or `until`.
         filters: Filters = "filters",
-        /// Adds digests.
+        /// Includes digests.
         digests: bool = "digests",
-        /// Adds `SharedSize`.
+        /// Includes `SharedSize`.
         shared_size: bool = "shared-size",
-        /// Adds `Manifests`.
+        /// Includes `Manifests`.
         manifests: bool = "manifests",
     }
 }
 endpoint! {
     /// `POST /images/load`
     LoadImages {
-        /// No progress in the answer.
+        /// Omits progress messages from the response.
         quiet: bool = "quiet",
-        /// Only this platform (JSON of an OCI platform), may be repeated.
+        /// The platforms to load, each an OCI platform in JSON.
         platform: Vec<String> = "platform",
     }
 }
 endpoint! {
     /// `GET /images/get`
     SaveImages {
-        /// Images, by name or id.
+        /// The names or IDs of the images.
         names: Vec<String> = "names",
-        /// Only this platform (JSON of an OCI platform), may be repeated.
+        /// The platforms to save, each an OCI platform in JSON.
         platform: Vec<String> = "platform",
     }
 }
@@ -270,129 +270,129 @@ endpoint! {
         repo: String = "repo",
         /// Tag or digest.
         tag: String = "tag",
-        /// `os/arch`.
+        /// The platform as `os/arch`.
         platform: String = "platform",
-        /// Remarks on the import.
+        /// The commit message for the imported image.
         message: String = "message",
-        /// Dockerfile instructions that change the import's settings.
+        /// Dockerfile instructions to apply to the imported image's configuration.
         changes: Vec<String> = "changes",
     }
 }
 endpoint! {
     /// `POST /images/{name}/push`
     PushImage {
-        /// Only this tag; all when empty.
+        /// The tag to push. If empty, all tags are pushed.
         tag: String = "tag",
-        /// Only this platform (JSON of an OCI platform).
+        /// The platform to push, as an OCI platform in JSON.
         platform: String = "platform",
     }
 }
 endpoint! {
     /// `POST /images/{name}/tag`
     TagImage {
-        /// Repository.
+        /// The target repository.
         repo: String = "repo",
-        /// Tag, `latest` when empty.
+        /// The target tag. Defaults to `latest`.
         tag: String = "tag",
     }
 }
 endpoint! {
     /// `DELETE /images/{name}`
     RemoveImage {
-        /// Although tags or stopped containers refer to it.
+        /// Removes the image even if other tags or stopped containers refer to it.
         force: bool = "force",
-        /// Leaves untagged parents.
+        /// Keeps untagged parent images.
         noprune: bool = "noprune",
     }
 }
 endpoint! {
     /// `GET /events`
     Events {
-        /// From this time on; see [`crate::time::parse_param`].
+        /// Returns events from this time onward. See [`crate::time::parse_param`].
         since: String = "since",
-        /// Until this time.
+        /// Ends the stream at this time.
         until: String = "until",
-        /// `type`, `event`, `container`, `service`, `node`, `label`, `scope`, ...
+        /// Filters by `type`, `event`, `container`, `service`, `node`, `label`, `scope` and others.
         filters: Filters = "filters",
     }
 }
 endpoint! {
     /// `GET /networks/{id}`
     InspectNetwork {
-        /// Adds the tasks and nodes of a swarm network.
+        /// Includes the tasks and nodes of a swarm network.
         verbose: bool = "verbose",
-        /// `local`, `swarm` or `global`.
+        /// The network scope: `local`, `swarm` or `global`.
         scope: String = "scope",
     }
 }
 endpoint! {
     /// `GET /system/df`
     DiskUsage {
-        /// `container`, `image`, `volume`, `build-cache`; all when empty.
+        /// The object types to report: `container`, `image`, `volume` or `build-cache`. Defaults to all.
         kinds: Vec<String> = "type",
     }
 }
 endpoint! {
     /// `GET`, `HEAD` and `PUT /containers/{id}/archive`
     ContainerPath {
-        /// Path in the container; required.
+        /// The path in the container. Required.
         path: String = "path",
-        /// `PUT`: refuses to put a folder in the place of a file, or a file in that of a folder.
+        /// For `PUT`, fails instead of replacing a file with a directory or vice versa.
         same_kind: bool = "noOverwriteDirNonDir",
-        /// `PUT`: makes all the container's user's.
+        /// For `PUT`, makes the container's user the owner of the copied files.
         users: bool = "copyUIDGID",
     }
 }
 endpoint! {
     /// `POST /commit`
     Commit {
-        /// The container.
+        /// The name or ID of the container.
         container: String = "container",
-        /// Repository of the image's name.
+        /// The repository of the new image.
         repo: String = "repo",
-        /// Its tag.
+        /// The tag of the new image.
         tag: String = "tag",
-        /// Remarks.
+        /// The commit message.
         comment: String = "comment",
-        /// Who made it.
+        /// The author of the image.
         author: String = "author",
-        /// Lets the container stand still meanwhile; absent means yes.
+        /// Pauses the container during the commit. Defaults to true.
         pause: Option<bool> = "pause",
-        /// Dockerfile instructions that change the image's settings.
+        /// Dockerfile instructions to apply to the image's configuration.
         changes: Vec<String> = "changes",
     }
 }
 endpoint! {
     /// `POST /build`
     BuildImage {
-        /// Path of the Dockerfile in the context, `Dockerfile` when empty.
+        /// The path of the Dockerfile within the build context. Defaults to `Dockerfile`.
         dockerfile: String = "dockerfile",
-        /// Names of the image.
+        /// The names to tag the image with.
         names: Vec<String> = "t",
-        /// Only the image's id in the answer.
+        /// Returns only the image ID.
         quiet: bool = "q",
-        /// Does all steps again.
+        /// Disables the build cache.
         no_cache: bool = "nocache",
-        /// Looks for newer base images in their registries.
+        /// Checks the registries for newer base images.
         pull: bool = "pull",
         /// Build arguments as a JSON object.
         arguments: String = "buildargs",
         /// Labels as a JSON object.
         labels: String = "labels",
-        /// Last stage to build.
+        /// The stage at which the build stops.
         target: String = "target",
-        /// Where the context is, if it is not sent.
+        /// The location of a remote build context, used instead of the request body.
         remote: String = "remote",
-        /// `2` for BuildKit.
+        /// The builder version. `2` selects BuildKit.
         version: String = "version",
     }
 }
 endpoint! {
     /// `POST /build/prune`
     PruneBuilds {
-        /// What is still of use, too.
+        /// Also removes cache entries that are still usable.
         all: bool = "all",
-        /// `label`, `until`, ...
+        /// Filters by `label`, `until` and others.
         filters: Filters = "filters",
     }
 }

@@ -1,17 +1,17 @@
-//! Help pages, laid out as Docker lays them out.
+//! Renders help pages in Docker's layout.
 
 use super::Command;
 use crate::flags::Flag;
 
-/// Width that pages are wrapped to.
+/// The column at which help pages wrap.
 const WIDTH: usize = 80;
 
-/// `docker service create [OPTIONS] IMAGE [COMMAND] [ARG...]`
+/// Returns a usage line such as `docker service create [OPTIONS] IMAGE [COMMAND] [ARG...]`.
 pub fn usage_line(command: &Command, path: &str) -> String {
     format!("{path} {}", command.usage).trim_end().to_owned()
 }
 
-/// The page of a command.
+/// Renders the help page of a command.
 pub fn command(command: &Command, path: &str) -> String {
     let mut out = format!("Usage:  {}\n\n{}\n", usage_line(command, path), command.about);
     let mut also: Vec<String> = command.also.iter().map(|line| (*line).to_owned()).collect();
@@ -30,7 +30,7 @@ pub fn command(command: &Command, path: &str) -> String {
     out
 }
 
-/// The page of a group, or of `docker` itself.
+/// Renders the help page of a group or of `docker` itself.
 pub fn group(command: &Command, path: &str) -> String {
     let is_root = !path.contains(' ');
     let usage = if is_root { "docker [OPTIONS] COMMAND".to_owned() } else { format!("{path} COMMAND") };

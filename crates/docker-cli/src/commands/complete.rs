@@ -1,8 +1,8 @@
-//! `docker __complete WORDS...`: what the last word could become, for a shell's Tab key.
+//! `docker __complete WORDS...`: shell completion for the last word.
 //!
-//! As Docker's own: one candidate on a line, after a tab what it is, and at the end a line that begins with a colon. A
-//! shell's script for the genuine program works with this one. What a word can be is told by the tree of commands; the
-//! names of objects are asked of the engine, and left out where it does not answer.
+//! The output format is Docker's, so Docker's completion scripts work unchanged: one candidate per line, optionally
+//! followed by a tab and a description, then a final line that starts with a colon. Commands and flags come from the
+//! command tree. Object names come from the engine and are omitted if it is unreachable.
 
 use serde_json::Value;
 
@@ -10,19 +10,19 @@ use crate::command::Command;
 use crate::context::Context;
 use crate::error::Result;
 
-/// Tells a shell that the words are no file names.
+/// The directive that tells the shell not to complete file names.
 const NO_FILES: &str = ":4";
 
-/// What may come next.
+/// The completion candidates for a word.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Next {
-    /// One of these words, each with a line about it.
+    /// A fixed list of words, each with a description.
     Words(Vec<(String, String)>),
     /// The name of an object of this kind.
     Object(&'static str),
 }
 
-/// What the last of these words may be.
+/// Returns the candidates for the last of `words`.
 pub fn next(root: &Command, words: &[String]) -> Next {
     let (partial, before) = words.split_last().map_or(("", words), |(last, before)| (last.as_str(), before));
     let mut command = root;
@@ -43,7 +43,7 @@ pub fn next(root: &Command, words: &[String]) -> Next {
     }
     match (group, command.name) {
         ("service", "create") => Next::Object("image"),
-        // a new object has no name yet
+        // A new object has no existing name to complete.
         (_, "create" | "init" | "join") if group != "container" => Next::Words(Vec::new()),
         ("service" | "node" | "network" | "volume" | "secret" | "config", "ls" | "prune") => Next::Words(Vec::new()),
         ("service", _) => Next::Object("service"),
@@ -65,7 +65,7 @@ pub fn next(root: &Command, words: &[String]) -> Next {
     }
 }
 
-/// The command.
+/// Returns the hidden `__complete` command.
 pub(super) fn command() -> Command {
     Command::hidden("__complete", run)
 }

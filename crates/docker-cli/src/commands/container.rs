@@ -1,4 +1,4 @@
-//! `docker container`, and the same commands without the word `container`.
+//! `docker container` and its top-level shortcuts.
 
 mod attach;
 mod commit;
@@ -35,7 +35,7 @@ crate::flags! { struct Show;
     size ('s'): bool, "Add sizes";
 }
 
-/// The group.
+/// Returns the `docker container` group.
 pub fn group() -> Command {
     let inspect = Command::new(
         "inspect",
@@ -49,7 +49,7 @@ pub fn group() -> Command {
     Command::group("container", "Containers of this node", commands)
 }
 
-/// Those that `docker` knows under the same name without the word `container`.
+/// Returns the subcommands that are also available at the top level under the same name.
 pub fn shortcuts() -> Vec<Command> {
     let mut commands = vec![
         attach::command(),

@@ -1,5 +1,7 @@
-//! `docker context`: which engines there are to talk to, and which of them is meant. They are kept in Docker's own files, which
-//! `docker-endpoint` reads. Left out: `export` and `import`.
+//! `docker context`: manages named engine endpoints and selects the current one.
+//!
+//! Contexts are stored in Docker's own file format, which `docker-endpoint` reads. `export` and `import` are not
+//! implemented.
 
 use crate::command::{Arity, Command};
 use crate::commands::settings::{self, LIMIT, write_file};
@@ -12,11 +14,11 @@ use crate::spec::json::{object_mut, text};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-/// The engine that flags and the environment name, or the usual one.
+/// The built-in context, whose endpoint comes from flags, the environment or the default socket.
 const DEFAULT: &str = "default";
 const ABOUT_DEFAULT: &str = "Current DOCKER_HOST based configuration";
 const USUAL: &str = "unix:///var/run/docker.sock";
-/// Certificates and keys by the settings that name their files.
+/// The `--docker` keys for TLS material, and the file name under which each is stored.
 const MATERIAL: [(&str, &str); 3] = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
 
 crate::flags! { struct LsFlags;
@@ -39,7 +41,7 @@ crate::flags! { struct RmFlags;
     force ('f'): bool, "Also remove the current one";
 }
 
-/// The group.
+/// Returns the `docker context` group.
 pub fn group() -> Command {
     let commands = vec![
         Command::new("create", "[OPTIONS] CONTEXT", "Remember an engine", Arity::Exactly(1), create),
@@ -61,7 +63,7 @@ fn host_variable(context: &Context) -> Option<String> {
     context.host().env("DOCKER_HOST").filter(|host| !host.is_empty())
 }
 
-/// The context that is meant, in the order in which Docker looks.
+/// Returns the name of the current context, using Docker's precedence rules.
 fn current(context: &Context) -> Result<String> {
     let (named, host) = context.host().named();
     if !named.is_empty() {
@@ -76,7 +78,7 @@ fn current(context: &Context) -> Result<String> {
     Ok(if chosen.is_empty() { DEFAULT.into() } else { chosen })
 }
 
-/// The folders of what is known of a context, and of its certificates.
+/// Returns a context's metadata directory and TLS directory.
 fn folders(context: &Context, name: &str) -> (String, String) {
     let (folder, sum) = (context.host().settings(), format!("{:x}", Sha256::digest(name)));
     (format!("{folder}/contexts/meta/{sum}"), format!("{folder}/contexts/tls/{sum}"))
@@ -97,7 +99,7 @@ fn find(context: &Context, name: &str) -> Result<Value> {
     serde_json::from_slice(&read).map_err(|error| CliError::new(format!("context {name:?}: parsing {path}: {error}")))
 }
 
-/// The same with what lists say of the default context.
+/// Like [`find`], but adds the description that lists show for the default context.
 fn find_described(context: &Context, name: &str) -> Result<Value> {
     let mut found = find(context, name)?;
     if name == DEFAULT {
@@ -119,7 +121,7 @@ fn check_name(name: &str) -> Result {
     }
 }
 
-/// How an engine is reached: what is known of it, and its certificates by the names of their files.
+/// A context's endpoint settings and its TLS files by file name.
 struct Reached {
     engine: Value,
     files: Vec<(&'static str, Vec<u8>)>,
@@ -170,7 +172,7 @@ fn reached(context: &Context, wanted: &Pairs) -> Result<Reached> {
     Ok(Reached { engine, files: MATERIAL.into_iter().filter_map(read).collect::<Result<_>>()? })
 }
 
-/// Puts a context on disk: its certificates first, so that nobody finds it without.
+/// Saves a context. The TLS files are written first so that the context is never visible without them.
 async fn store(context: &Context, about: &Value, files: Option<&[(&str, Vec<u8>)]>) -> Result {
     let (folder, material) = folders(context, text(about, "Name"));
     let store = async {
@@ -286,7 +288,7 @@ async fn show(context: &Context, flags: InspectFlags, mut args: Vec<String>) -> 
     inspect::each(context, &flags.format, &args, Some("context.contextWithTLSListing"), full).await
 }
 
-/// Has the settings name this context; the default one needs no name.
+/// Saves `name` as the current context. The default context is saved by removing the setting.
 async fn set_current(context: &Context, name: &str) -> Result {
     let before = settings::read(context)?;
     let mut after = before.clone();

@@ -1,4 +1,4 @@
-//! `docker image`, and the same commands without the word `image`.
+//! `docker image` and its top-level shortcuts.
 
 pub mod build;
 pub mod history;
@@ -18,7 +18,7 @@ use crate::commands::{InspectFlags, inspect};
 use crate::context::Context;
 use crate::error::Result;
 
-/// The group.
+/// Returns the `docker image` group.
 pub fn group() -> Command {
     let inspect = Command::new("inspect", "[OPTIONS] IMAGE [IMAGE...]", "Show images in full", Arity::AtLeast(1), show);
     Command::group(

@@ -1,4 +1,4 @@
-//! `docker inspect`, and the helper that all inspects share.
+//! `docker inspect`, and helpers shared by all `inspect` commands.
 
 use crate::client::{Answer, ClientError, path};
 use crate::command::{Arity, Command};
@@ -15,7 +15,7 @@ crate::flags! { struct Flags;
     r#type: Option<String>, "Look for objects of this kind only";
 }
 
-/// `docker inspect`
+/// Returns the `docker inspect` command.
 pub fn command() -> Command {
     Command::new(
         "inspect",
@@ -26,7 +26,7 @@ pub fn command() -> Command {
     )
 }
 
-/// Kinds in the order in which Docker looks for a name.
+/// The object types, in the order in which Docker searches them.
 const KINDS: &[(&str, &str, &str)] = &[
     ("container", "/containers", "/json"),
     ("image", "/images", "/json"),
@@ -77,7 +77,8 @@ async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<V
     Err(CliError::new(format!("Error: No such object: {name}")))
 }
 
-/// Is this the answer of an engine that has no such object, or no such kind of objects here?
+/// Returns `true` if the error means that the object doesn't exist or that the engine doesn't serve this type of
+/// object.
 fn skips(error: &ClientError) -> bool {
     match error {
         ClientError::Refused { status, message } => {
@@ -91,7 +92,7 @@ fn skips(error: &ClientError) -> bool {
     }
 }
 
-/// Inspects several objects: those found are printed, those not found are named at the end.
+/// Inspects several objects. Prints those that were found, then reports the errors for the rest.
 pub async fn each<'a, F>(
     context: &'a Context,
     format: &str,
@@ -121,7 +122,7 @@ where
     }
 }
 
-/// The object at a path.
+/// Fetches the object at `{prefix}/{name}{suffix}`.
 pub async fn object(context: &Context, prefix: &str, name: &str, suffix: &str) -> Result<Value> {
     let answer: Answer = context.client.get(&path(prefix, name, suffix)).await;
     Ok(answer?)

@@ -15,22 +15,22 @@ crate::flags! { struct Flags;
     username ('u'): String, "Name";
 }
 
-/// `docker login`
+/// Returns the `docker login` command.
 pub fn login() -> Command {
     Command::new("login", "[OPTIONS] [SERVER]", "Log in to a registry", Arity::AtMost(1), log_in)
 }
 
-/// `docker logout`
+/// Returns the `docker logout` command.
 pub fn logout() -> Command {
     Command::new("logout", "[SERVER]", "Log out from a registry", Arity::AtMost(1), log_out)
 }
 
-/// The login for an image's registry, as a header for the engine.
+/// Returns the `X-Registry-Auth` header value for the image's registry.
 pub fn login_for(context: &Context, image: &ImageReference) -> String {
     credentials::header(&settings_or_none(context), credentials::registry(image))
 }
 
-/// All logins, as a header for builds, which may pull several images.
+/// Returns the `X-Registry-Config` header value. It holds all credentials, because a build may pull several images.
 pub fn all_logins(context: &Context) -> String {
     credentials::headers(&settings_or_none(context))
 }
@@ -47,7 +47,7 @@ fn settings_or_none(context: &Context) -> Value {
     })
 }
 
-/// The key of a server in the settings, for its name or URL.
+/// Returns the `config.json` key for the registry given by name or URL.
 fn server(args: &[String]) -> String {
     match args.first().map_or("", String::as_str) {
         "" | "docker.io" | "index.docker.io" | "registry-1.docker.io" => DOCKER_HUB.to_owned(),

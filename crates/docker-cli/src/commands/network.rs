@@ -9,7 +9,7 @@ mod rm;
 
 use crate::command::Command;
 
-/// The group.
+/// Returns the `docker network` group.
 pub fn group() -> Command {
     Command::group(
         "network",

@@ -8,7 +8,7 @@ mod update;
 
 use crate::command::Command;
 
-/// The group.
+/// Returns the `docker node` group.
 pub fn group() -> Command {
     Command::group(
         "node",

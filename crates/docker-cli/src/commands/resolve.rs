@@ -1,4 +1,4 @@
-//! Names to ids and ids to names, asked of the engine once each.
+//! Resolves names to IDs and IDs to names, querying the engine once for each.
 
 use crate::client::{Client, path};
 use crate::commands::filters;
@@ -11,14 +11,14 @@ use docker_api::query::{InspectNetwork, ListFiltered};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// `self` is the node that answers.
+/// Resolves `self` to the ID of the connected node. Other names are returned unchanged.
 pub async fn node_reference(client: &Client, name: &str) -> Result<String> {
     if name != "self" {
         return Ok(name.to_owned());
     }
     let info = client.get("/info").await?;
     match text(&info, "Swarm.NodeID") {
-        // Asking for nodes makes the engine say why it cannot.
+        // Listing nodes makes the engine return an error that explains why there is no node ID.
         "" => match client.get("/nodes").await {
             Err(error) => Err(error.into()),
             Ok(_) => Err(CliError::new("node ID not found in /info")),
@@ -27,7 +27,7 @@ pub async fn node_reference(client: &Client, name: &str) -> Result<String> {
     }
 }
 
-/// Tasks with the names of their services and nodes; the ids themselves when `resolve` is false.
+/// Pairs each task with its service and node names, or with their IDs if `resolve` is false.
 pub async fn name_tasks(client: &Client, tasks: Vec<Value>, resolve: bool) -> Vec<Named> {
     let mut services = BTreeMap::new();
     let mut nodes = BTreeMap::new();
@@ -41,7 +41,7 @@ pub async fn name_tasks(client: &Client, tasks: Vec<Value>, resolve: bool) -> Ve
     out
 }
 
-/// The name of a service or node; its id when the engine does not know it any more.
+/// Returns the name of a service or node, or its ID if the lookup fails. Results are cached in `known`.
 pub async fn name(client: &Client, known: &mut BTreeMap<String, String>, prefix: &str, id: String) -> String {
     if id.is_empty() {
         return id;
@@ -60,14 +60,14 @@ pub async fn name(client: &Client, known: &mut BTreeMap<String, String>, prefix:
     name
 }
 
-/// The id of a swarm network.
+/// Returns the ID of a swarm network.
 pub async fn network_id(client: &Client, name: &str) -> Result<String> {
     let query = InspectNetwork { scope: "swarm".into(), ..Default::default() };
     let network = client.get_with(&path("/networks", name, ""), &query).await?;
     Ok(text(&network, "Id").to_owned())
 }
 
-/// `--network` values as attachments of a service.
+/// Converts `--network` values to a service's network attachments.
 pub async fn networks(client: &Client, requests: &[NetworkRequest]) -> Result<Vec<Value>> {
     let mut out = Vec::new();
     for request in requests {
@@ -79,7 +79,7 @@ pub async fn networks(client: &Client, requests: &[NetworkRequest]) -> Result<Ve
     Ok(out)
 }
 
-/// `--secret` or `--config` values as references with ids.
+/// Converts `--secret` or `--config` values to references with IDs. Duplicate targets are rejected.
 pub async fn files(client: &Client, wanted: &[(String, Value)], what: &str) -> Result<Vec<Value>> {
     let mut targets = BTreeSet::new();
     for (_, reference) in wanted {
@@ -91,7 +91,7 @@ pub async fn files(client: &Client, wanted: &[(String, Value)], what: &str) -> R
     with_ids(client, wanted.to_vec(), what).await
 }
 
-/// References by their names, with the ids that belong to these.
+/// Looks up secrets or configs by name and adds their IDs to the references.
 pub async fn with_ids(client: &Client, wanted: Vec<(String, Value)>, what: &str) -> Result<Vec<Value>> {
     if wanted.is_empty() {
         return Ok(Vec::new());
@@ -113,7 +113,7 @@ pub async fn with_ids(client: &Client, wanted: Vec<(String, Value)>, what: &str)
     Ok(out)
 }
 
-/// `-e` and `--env-file` values: files first, names without value filled from the environment.
+/// Combines `--env-file` and `-e` values, in that order. A bare name takes its value from the environment.
 pub fn environment(host: &dyn crate::context::Host, files: &[String], texts: &[String]) -> Result<Vec<String>> {
     let lookup = |name: &str| host.env(name);
     let mut out = Vec::new();

@@ -1,15 +1,15 @@
-//! Progress while a command waits for the swarm: shows it, and ends with an interrupt. What there is to say is
-//! [`crate::progress`]'s.
+//! Displays progress while a command waits for the swarm, and stops on Ctrl-C. The messages come from
+//! [`crate::progress`].
 
 use crate::context::Context;
 use crate::progress::{Display, Message};
 use futures_util::future::{Either, select};
 use std::time::Duration;
 
-/// Time between looks, as Docker has it.
+/// The polling interval, which matches Docker's.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Where progress is shown.
+/// The progress display of a command.
 pub struct Screen<'a> {
     context: &'a Context,
     display: Display,
@@ -17,9 +17,10 @@ pub struct Screen<'a> {
 }
 
 impl<'a> Screen<'a> {
-    /// For this command's output; a quiet one says nothing. From here on an interrupt only ends the watching: also one that comes
-    /// before the first pause, which would otherwise end the program without a word, or be lost where it was started with
-    /// interrupts ignored.
+    /// Creates a display on standard output. If `quiet` is set, it prints nothing.
+    ///
+    /// This also installs the interrupt handler, so that Ctrl-C only stops the wait. Otherwise an interrupt before the
+    /// first pause would kill the process silently, or be lost if the process was started with SIGINT ignored.
     pub async fn new(context: &'a Context, quiet: bool) -> Self {
         let host = context.host();
         let columns = host.stdout_is_terminal().then(|| host.terminal_size().map_or(80, |(_, columns)| columns));
@@ -27,7 +28,7 @@ impl<'a> Screen<'a> {
         Self { context, display: Display::new(columns), quiet }
     }
 
-    /// Draws a line.
+    /// Draws or updates a progress line.
     pub fn say(&mut self, message: &Message) {
         if !self.quiet {
             let text = self.display.draw(message);
@@ -35,7 +36,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// Text that belongs to no line.
+    /// Prints text that isn't part of a progress line.
     pub fn plain(&mut self, text: &str) {
         if !self.quiet {
             let text = self.display.plain(text);
@@ -43,7 +44,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// Waits until it is time for another look; false: the user does not want one.
+    /// Sleeps until the next poll. Returns `false` if the user interrupted.
     pub async fn pause(&self) -> bool {
         let host = self.context.host();
         matches!(select(host.sleep(LOOK), host.interrupted()).await, Either::Left(_))

@@ -1,4 +1,4 @@
-//! `docker secret` and `docker config`, which differ in little more than their names.
+//! `docker secret` and `docker config`, which share almost all of their code.
 
 mod create;
 mod inspect;
@@ -8,7 +8,7 @@ mod rm;
 use crate::command::Command;
 use crate::context::Context;
 
-/// `docker secret`
+/// Returns the `docker secret` group.
 pub fn secrets() -> Command {
     let commands = vec![
         create::secret(),
@@ -19,7 +19,7 @@ pub fn secrets() -> Command {
     Command::group("secret", "Secrets of the swarm", commands)
 }
 
-/// `docker config`
+/// Returns the `docker config` group.
 pub fn configs() -> Command {
     let commands = vec![
         create::config(),
@@ -30,7 +30,7 @@ pub fn configs() -> Command {
     Command::group("config", "Configs of the swarm", commands)
 }
 
-/// Which of the two a command line is about.
+/// Whether a command operates on secrets or configs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Noun {
     Secret,
@@ -45,7 +45,7 @@ impl Noun {
         }
     }
 
-    /// Where the engine has them.
+    /// Returns the API path of the collection.
     fn path(self) -> &'static str {
         match self {
             Self::Secret => "/secrets",

@@ -21,7 +21,7 @@ use crate::spec::json::{int, strings, text};
 use docker_api::query::{QueryParams, UpdateService};
 use serde_json::Value;
 
-/// The group.
+/// Returns the `docker service` group.
 pub fn group() -> Command {
     Command::group(
         "service",
@@ -44,7 +44,7 @@ async fn get(context: &Context, name: &str) -> Result<Value> {
     Ok(context.client.get(&path("/services", name, "")).await?)
 }
 
-/// Sends a changed specification; returns what the engine warns of.
+/// Sends an updated service spec and returns the engine's warnings.
 async fn put(
     context: &Context,
     service: &Value,

@@ -1,18 +1,18 @@
-//! The client's settings, `config.json`: logins, and which context is meant.
+//! The client's `config.json`, which holds registry credentials and the current context.
 
 use crate::context::Context;
 use crate::credentials::to_text;
 use crate::error::{CliError, Result};
 use serde_json::{Value, json};
 
-/// No settings are longer.
+/// The maximum size of a configuration file in bytes.
 pub(super) const LIMIT: usize = 1024 * 1024;
 
 pub(super) fn file(context: &Context) -> String {
     format!("{}/config.json", context.host().settings())
 }
 
-/// The settings; none are as good as empty ones.
+/// Reads `config.json`. A missing or empty file is treated as an empty object.
 pub(super) fn read(context: &Context) -> Result<Value> {
     let path = file(context);
     match context.host().read_file(&path, LIMIT) {
@@ -24,13 +24,13 @@ pub(super) fn read(context: &Context) -> Result<Value> {
     }
 }
 
-/// Replaces them.
+/// Replaces `config.json`.
 pub(super) async fn write(context: &Context, settings: &Value) -> std::result::Result<(), String> {
     context.host().make_folder(&context.host().settings())?;
     write_file(context, &file(context), to_text(settings).into_bytes()).await
 }
 
-/// Writes or replaces a small file that is the owner's alone.
+/// Writes or replaces a small file that only its owner can access.
 pub(super) async fn write_file(context: &Context, path: &str, content: Vec<u8>) -> std::result::Result<(), String> {
     context.host().write_file(path, Box::pin(futures_util::stream::iter([Ok(content.into())]))).await
 }

@@ -1,4 +1,4 @@
-//! `docker stack`: what a Compose file describes, as one thing.
+//! `docker stack`: manages the objects in a Compose file as a unit.
 
 mod config;
 mod deploy;
@@ -16,10 +16,10 @@ use docker_api::query::ListFiltered;
 use futures_util::StreamExt;
 use serde_json::Value;
 
-/// The longest file that is read.
+/// The maximum size of a Compose file, or of a file that it refers to, in bytes.
 const LIMIT: usize = 4 * 1024 * 1024;
 
-/// The group.
+/// Returns the `docker stack` group.
 pub fn group() -> Command {
     Command::group(
         "stack",
@@ -30,7 +30,7 @@ pub fn group() -> Command {
 
 const COMPOSE_FILE_HELP: &str = "Compose file to read, \"-\" for standard input";
 
-/// Refuses a name of nothing but spaces and quotes.
+/// Rejects a name that consists only of whitespace and quotes.
 fn check_name(name: &str) -> Result {
     match name.trim_matches(|c: char| c.is_whitespace() || matches!(c, '"' | '\'')).is_empty() {
         true => Err(CliError::new(format!("invalid stack name: {name:?}"))),
@@ -38,21 +38,21 @@ fn check_name(name: &str) -> Result {
     }
 }
 
-/// The filters of a list, and one for what belongs to the stack.
+/// Adds a filter for the stack's label to `filters`.
 fn wanted(stack: &str, mut filters: Filters) -> Result<Filters> {
     check_name(stack)?;
     filters.add("label", format!("{STACK}={stack}"));
     Ok(filters)
 }
 
-/// All of a kind that belongs to a stack: `/services`, `/networks` ...
+/// Lists the stack's objects at an API path such as `/services` or `/networks`.
 async fn of_stack(context: &Context, stack: &str, path: &str) -> Result<Vec<Value>> {
     let mut filters = Filters::default();
     filters.add("label", format!("{STACK}={stack}"));
     Ok(context.client.list(path, &ListFiltered { filters }).await?)
 }
 
-/// Reads the files that `--compose-file` names.
+/// Reads the files given to `--compose-file`.
 async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::result::Result<File, Wrong>> {
     let host = context.host();
     let Some(first) = names.first() else {
@@ -62,7 +62,7 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
     for name in names {
         texts.push(text(context, name).await.map_err(CliError::new)?);
     }
-    // relative paths begin where the first file is
+    // Relative paths are resolved against the directory of the first file.
     let own = host.folder();
     let folder = match first.rsplit_once('/') {
         _ if first == "-" => own,

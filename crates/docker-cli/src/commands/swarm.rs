@@ -17,10 +17,10 @@ use crate::spec::json::{child, object_mut, text};
 use crate::spec::kinds::{ExternalCa, ListenAddress};
 use serde_json::{Value, json};
 
-/// More than a certificate has, in bytes.
+/// The maximum size of a PEM file in bytes, which is ample for a certificate.
 const LIMIT: usize = 256 << 10;
 
-/// The group.
+/// Returns the `docker swarm` group.
 pub fn group() -> Command {
     Command::group(
         "swarm",
@@ -39,7 +39,7 @@ pub fn group() -> Command {
 }
 
 crate::flags! {
-    /// Settings of the swarm.
+    /// Flags for swarm-wide settings.
     #[derive(PartialEq)]
     struct Settings;
     autolock: Option<bool>, "Lock managers when they stop: starting one needs the unlock key";
@@ -52,7 +52,7 @@ crate::flags! {
 }
 
 impl Settings {
-    /// Applies those that were given; `authorities` are those of [`external_cas`].
+    /// Applies the flags that were given to `spec`. `authorities` is the result of [`external_cas`].
     fn apply(&self, authorities: Option<Vec<Value>>, spec: &mut Value) {
         for (section, key, value) in [
             ("Orchestration", "TaskHistoryRetentionLimit", json!(self.task_history_limit)),
@@ -70,7 +70,7 @@ impl Settings {
     }
 }
 
-/// The authorities of `--external-ca` with their certificates, if there are any.
+/// Returns the `--external-ca` values with their certificates loaded, or `None` if there are none.
 fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command) -> Result<Option<Vec<Value>>> {
     let read = |path: &str| {
         let read = read_pem(context, path, "CA cert for external CA must be in PEM format");
@@ -86,7 +86,7 @@ fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command
     Ok(Some(authorities.collect::<Result<Vec<_>>>()?).filter(|authorities| !authorities.is_empty()))
 }
 
-/// The text of a file in PEM; `otherwise` says what is wrong with one that is not.
+/// Reads a PEM file. `otherwise` is the error message to use if the file isn't PEM.
 fn read_pem(context: &Context, path: &str, otherwise: &str) -> std::result::Result<String, String> {
     let bytes = context.host().read_file(path, LIMIT).map_err(|error| format!("open {path}: {error}"))?;
     String::from_utf8(bytes).ok().filter(|text| has_pem(text)).ok_or_else(|| otherwise.to_owned())
@@ -99,7 +99,7 @@ fn has_pem(text: &str) -> bool {
 }
 
 crate::flags! {
-    /// How a node takes part in a swarm.
+    /// Flags shared by `swarm init` and `swarm join`.
     struct Membership;
     advertise_addr: String, "Address that other nodes reach this one at, IP or INTERFACE, perhaps with :PORT";
     availability: Option<String> = "active", "\"active\", \"pause\" or \"drain\"";
@@ -119,7 +119,7 @@ impl Membership {
     }
 }
 
-/// The command line that joins a node, in words.
+/// Prints the `docker swarm join` instructions for the selected roles.
 async fn print_join_command(context: &Context, node: &str, worker: bool, manager: bool) -> Result {
     let node = context.client.get(&crate::client::path("/nodes", node, "")).await?;
     let swarm = context.client.get("/swarm").await?;

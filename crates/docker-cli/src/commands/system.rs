@@ -9,7 +9,7 @@ pub mod version;
 
 use crate::command::Command;
 
-/// The group.
+/// Returns the `docker system` group.
 pub fn group() -> Command {
     let commands = vec![df::command(), dial_stdio::command(), events::command(), info::command(), prune::command()];
     Command::group("system", "The engine", commands)

@@ -1,4 +1,4 @@
-//! Commands of Docker's that this program does not have yet: they say so, and fail.
+//! Stubs for Docker commands that aren't implemented. They fail with a "not supported" error.
 
 use crate::command::{Arity, Command};
 use crate::context::Context;
@@ -7,7 +7,7 @@ use crate::error::{CliError, Result};
 const NAMES: &[(&str, &str, &str)] =
     &[("search", "Search for images", "Common Commands"), ("plugin", "Plugins", "Management Commands")];
 
-/// All of them. They take any arguments, so that the answer is the same however they are called.
+/// Returns the stubs. They accept any arguments, so that the error is always the same.
 pub fn commands() -> Vec<Command> {
     NAMES
         .iter()

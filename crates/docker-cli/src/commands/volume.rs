@@ -12,7 +12,7 @@ use crate::formatter::{list, natural_order, volume};
 use crate::spec::json::{array, text};
 use docker_api::query::ListFiltered;
 
-/// The group.
+/// Returns the `docker volume` group.
 pub fn group() -> Command {
     let ls = Command::new("ls", "[OPTIONS]", "List volumes", Arity::None, ls).aliases(&["list"]);
     let show = Command::new("inspect", "[OPTIONS] VOLUME [VOLUME...]", "Show volumes in full", Arity::AtLeast(1), show);
@@ -30,7 +30,7 @@ async fn ls(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {
     volumes.sort_by(|a, b| natural_order(text(a, "Name"), text(b, "Name")));
     let rows: Vec<_> = volumes.iter().map(volume::list_row).collect();
     let format = match (flags.quiet, flags.format.as_str()) {
-        // Volumes have names where others have ids.
+        // Volumes have no IDs, so `--quiet` prints their names.
         (true, "" | "table") => "{{.Name}}",
         (_, format) => format,
     };

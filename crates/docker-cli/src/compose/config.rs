@@ -1,13 +1,13 @@
-//! From the text of files to a [`File`], and back to the text that `docker stack config` prints.
+//! Parses Compose files into a [`File`], and renders it for `docker stack config`.
 
 use super::{File, Surroundings, is_external, shape};
 use crate::spec::values::env_file;
 use serde_json::{Map, Value, json};
 
-/// The version of a file that names none.
+/// The version assumed for a file that doesn't specify one.
 const NEWEST: &str = "3.13";
 
-/// What a swarm has no use for, as Docker lists it.
+/// The options that swarm mode ignores, as listed by Docker.
 const UNSUPPORTED: [&str; 16] = [
     "build",
     "cgroupns_mode",
@@ -27,7 +27,7 @@ const UNSUPPORTED: [&str; 16] = [
     "userns_mode",
 ];
 
-/// What was of use once, and why it is not any more.
+/// Deprecated options and their explanations.
 const DEPRECATED: [(&str, &str); 2] = [
     ("container_name", "Setting the container name is not supported."),
     (
@@ -36,7 +36,7 @@ const DEPRECATED: [(&str, &str); 2] = [
     ),
 ];
 
-/// What is refused, and what to write instead.
+/// Forbidden options and what to use instead.
 const FORBIDDEN: [(&str, &str); 8] = [
     ("cpu_quota", "Set resource limits using deploy.resources"),
     ("cpu_shares", "Set resource limits using deploy.resources"),
@@ -54,12 +54,12 @@ const FORBIDDEN: [(&str, &str); 8] = [
     ),
 ];
 
-/// Why files cannot be read.
+/// An error from loading Compose files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Wrong {
-    /// This.
+    /// A general error message.
     Said(String),
-    /// Fields that are refused, with what to write instead.
+    /// A list of the forbidden options that were used, with their replacements.
     Forbidden(String),
 }
 
@@ -69,7 +69,7 @@ impl From<String> for Wrong {
     }
 }
 
-/// Reads files, each over those before it. `open` reads an `env_file`.
+/// Loads and merges Compose files. Later files override earlier ones. `open` reads an `env_file`.
 pub fn read(
     texts: &[String],
     around: &Surroundings<'_>,
@@ -97,14 +97,15 @@ fn parse(text: &str) -> Result<Value, String> {
     if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
 }
 
-/// Docker's words for anchors without end, where the parser's speak of its own workings. All else it shows better than Docker does.
+/// Formats a YAML error. Recursive anchors and excessive aliasing use Docker's messages, because the parser's describe
+/// its internals. For other errors, the parser's messages are clearer than Docker's.
 fn no_yaml(text: &str, error: &serde_saphyr::Error) -> String {
     use serde_saphyr::Error;
     let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
     match error.original_error() {
         Error::RecursiveReferencesRequireWeakTypes { location } => {
             let line = text.lines().zip(1..).find(|(_, number)| *number == location.line()).unwrap_or_default().0;
-            // the column is that of the `*`
+            // The reported column points at the `*`.
             let name = line.chars().zip(1..).filter(|(_, column)| *column > location.column()).map(|(char, _)| char);
             let name: String = name.take_while(|char| !char.is_whitespace() && !",]}".contains(*char)).collect();
             format!("yaml: anchor '{name}' value contains itself")
@@ -192,7 +193,7 @@ fn section(
     };
     let mut out = Map::new();
     for (key, value) in map.iter().filter(|(key, _)| !key.starts_with("x-")) {
-        // `front:` is a network with nothing to say of it; a service is not
+        // A bare key such as `front:` is a valid empty network, but not a valid service.
         let empty = Value::Object(Map::new());
         let value = if value.is_null() && name != "services" { &empty } else { value };
         out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), around)?));
@@ -201,7 +202,8 @@ fn section(
     Ok(out)
 }
 
-/// Variables of the service: those of its files, then its own. One without a value takes that of the environment.
+/// Merges a service's `env_file` entries with its `environment`, which takes precedence. A variable without a value is
+/// taken from the caller's environment.
 fn environment(
     service: &mut Value,
     around: &Surroundings<'_>,
@@ -228,7 +230,7 @@ fn environment(
     Ok(())
 }
 
-/// Gives external objects without a name the name that they have in the file.
+/// Validates an external object and defaults its name to its key in the file.
 fn external(one: &mut Value, name: &str, what: &str) -> Result<(), String> {
     let former = one["external"]["name"].as_str().map(str::to_owned);
     if former.is_none() && !is_external(one) {
@@ -251,7 +253,7 @@ fn external(one: &mut Value, name: &str, what: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The whole as one file.
+/// Renders the merged configuration as YAML.
 pub fn show(file: &File) -> Result<String, String> {
     let mut out = json!({ "version": file.version });
     for (name, map) in [
@@ -266,15 +268,15 @@ pub fn show(file: &File) -> Result<String, String> {
             out[name] = in_order(entries.collect());
         }
     }
-    // long texts stay on their line
+    // Don't fold long strings.
     let options = serde_saphyr::ser_options! { compact_list_indent: false, folded_wrap_chars: 100_000 };
     serde_saphyr::to_string_with_options(&out, options).map_err(|error| error.to_string())
 }
 
-/// Fields whose keys the author chose; they are kept even when empty.
+/// Mappings with user-defined keys. Their entries are kept even if empty.
 const PAIRS: [&str; 7] = ["args", "labels", "environment", "driver_opts", "options", "sysctls", "networks"];
 
-/// Keys as Go's YAML orders them: letters after all else, numbers by their value.
+/// Sorts keys like Go's YAML encoder: letters come last, and numbers sort by value.
 fn in_order(map: Map<String, Value>) -> Value {
     let rank = |name: &str| {
         let mut parts: Vec<(u8, u64, char)> = Vec::new();

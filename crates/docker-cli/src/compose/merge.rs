@@ -1,17 +1,17 @@
-//! A second file over a first: what it says counts, what it does not say stays. Lists of a service grow, and those whose entries have
-//! a key have each once.
+//! Merges Compose files. Values in the later file override those in the earlier one. A service's lists are
+//! concatenated, except that an entry replaces an earlier one with the same key.
 
 use super::File;
 use serde_json::{Map, Value};
 
-/// Lists of a service with the field that tells their entries apart.
+/// The service lists with keyed entries, and the key field of each.
 const KEYED: [(&str, &str); 4] =
     [("ports", "published"), ("volumes", "target"), ("secrets", "source"), ("configs", "source")];
-/// What is a whole.
+/// The lists that are replaced rather than concatenated.
 const WHOLE: [&str; 2] = ["command", "entrypoint"];
 
 impl File {
-    /// Puts another over this one.
+    /// Merges `over` into this file.
     pub(super) fn merge(&mut self, over: File) {
         for (name, service) in over.services {
             match self.services.get_mut(&name) {
@@ -44,7 +44,7 @@ fn add(base: &mut Map<String, Value>, over: Value) {
         let key = KEYED.iter().find(|(list, _)| *list == name).map(|(_, key)| *key);
         match (base.get_mut(&name), value) {
             (Some(Value::Object(base)), value @ Value::Object(_)) => {
-                // another driver has other options
+                // Options for the previous log driver don't apply to a different one.
                 if name == "logging" && base.get("driver") != value.get("driver") && value.get("driver").is_some() {
                     base.clear();
                 }

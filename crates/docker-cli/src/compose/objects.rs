@@ -1,13 +1,14 @@
-//! What a stack has besides services: networks, secrets and configs, as the engine takes them.
+//! Converts a stack's networks, secrets and configs to Engine API specs.
 
 use super::{File, is_external, labels, scoped};
 use crate::spec::json::{base64, set};
 use serde_json::{Value, json};
 
-/// The network of services that name none.
+/// The network for services that don't list any.
 pub(super) const DEFAULT: &str = "default";
 
-/// Networks that services of the file use: those to be there already, and those to be made, with their names.
+/// Returns the networks that the services use: the names of the external ones, and the names and specs of those to
+/// create.
 pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>) {
     let (mut there, mut made) = (Vec::new(), Vec::new());
     let mut used: Vec<&str> = Vec::new();
@@ -46,7 +47,7 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
     (there, made)
 }
 
-/// Secrets or configs to be made: with their names and contents, which `open` reads.
+/// Returns the names and specs of the secrets or configs to create. `open` reads their contents.
 pub fn contents(
     stack: &str,
     definitions: &serde_json::Map<String, Value>,

@@ -1,4 +1,4 @@
-//! A service of a Compose file as the engine takes it.
+//! Converts a Compose service to an Engine API service spec.
 
 use super::objects::DEFAULT;
 use super::{File, is_external, labels, scoped};
@@ -9,12 +9,12 @@ use crate::spec::networks::is_user_defined;
 use docker_api::time::parse_duration;
 use serde_json::{Map, Value, json};
 
-/// The label that keeps an image as the file names it, while the service may have its digest.
+/// The label that records the image as written in the file, since the spec's image may be pinned to a digest.
 pub const IMAGE: &str = "com.docker.stack.image";
 
 type Read<T = Value> = Result<T, String>;
 
-/// The secrets or configs of a service: their names in the swarm, and the files that they become in its containers.
+/// Returns a service's secrets or configs as pairs of swarm name and target file.
 pub fn references(stack: &str, service: &Value, kind: &str, known: &Map<String, Value>) -> Read<Vec<(String, Value)>> {
     let mut out = Vec::new();
     for one in service[kind].as_array().into_iter().flatten() {
@@ -35,7 +35,7 @@ pub fn references(stack: &str, service: &Value, kind: &str, known: &Map<String, 
     Ok(out)
 }
 
-/// The specification of a service. `secrets` and `configs` are its references with their ids.
+/// Builds a service spec. `secrets` and `configs` are the service's references with their IDs resolved.
 pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: Vec<Value>) -> Read {
     let service = &file.services[name];
     let deploy = &service["deploy"];
@@ -155,7 +155,7 @@ fn update(config: &Value) -> Read {
     Ok(out)
 }
 
-/// The policy under `deploy`, else the one that single engines know.
+/// Converts `deploy.restart_policy`, falling back to the standalone `restart` option.
 fn restart(service: &Value) -> Read {
     let policy = &service["deploy"]["restart_policy"];
     if policy.is_object() {

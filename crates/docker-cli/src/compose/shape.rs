@@ -1,5 +1,6 @@
-//! The schema of a Compose file: its fields, in the order in which Docker writes them, and how short forms become long ones.
-//! Errors have Docker's words, which name the field: `services.web.ports must be a list`.
+//! The Compose file schema: the fields, in Docker's output order, and the expansion of short syntax.
+//!
+//! Error messages match Docker's and name the field, as in `services.web.ports must be a list`.
 
 use super::{Surroundings, template, volume};
 use crate::flags::parse_bytes;
@@ -8,57 +9,57 @@ use crate::spec::values::split_words;
 use docker_api::time::{format_duration, parse_duration};
 use serde_json::{Map, Value, json};
 
-/// Fields by name.
+/// The names and shapes of a mapping's fields.
 pub type Fields = &'static [(&'static str, Shape)];
 
-/// What a value may be.
+/// The expected type of a value.
 #[derive(Debug, Clone, Copy)]
 pub enum Shape {
-    /// A text.
+    /// A string.
     Text,
-    /// A whole number.
+    /// An integer.
     Integer,
     /// Any number.
     Number,
-    /// True or false.
+    /// A boolean.
     Truth,
-    /// `1m30s`
+    /// A duration such as `1m30s`.
     Duration,
-    /// `64M`; kept as a number of bytes.
+    /// A size such as `64M`, normalized to bytes.
     Bytes,
-    /// A list of texts or numbers.
+    /// A list of strings or numbers.
     Texts,
-    /// One text or several.
+    /// A string or a list of strings.
     OneOrMore,
-    /// A command line, or its words.
+    /// A command line or a list of arguments.
     Words,
-    /// A command line for a shell, or the words of a health check.
+    /// A health check test: a shell command or a list of arguments.
     Test,
-    /// Names with values, as a mapping or as `NAME=VALUE`. Whether a value may be missing.
+    /// A mapping or a list of `NAME=VALUE`. If the flag is set, a missing value stays null instead of becoming empty.
     Pairs(bool),
-    /// `NAME:ADDRESS`, in the order of the file.
+    /// `NAME:ADDRESS` entries. A list keeps its order.
     Hosts,
     /// Published ports.
     Ports,
-    /// Mounts of a service.
+    /// A service's mounts.
     Volumes,
-    /// Secrets or configs that a service gets.
+    /// A service's secret or config references.
     References,
-    /// Networks of a service: names, or a mapping of them.
+    /// A service's networks, as a list of names or a mapping.
     Networks,
-    /// A limit, or a soft and a hard one.
+    /// A ulimit: a single value, or soft and hard values.
     Limit,
-    /// True, or formerly the name elsewhere.
+    /// A boolean, or the legacy mapping with the external `name`.
     External,
     /// A mapping with these fields.
     Fields(Fields),
-    /// A list of the same.
+    /// A list whose items have this shape.
     Each(&'static Shape),
-    /// A mapping of any names to the same.
+    /// A mapping from arbitrary names to values of this shape.
     Named(&'static Shape),
-    /// How an image is built: the folder, or more. Nobody here builds it.
+    /// The `build` option: a context directory or a mapping. It is parsed, but nothing is built.
     Building,
-    /// What is ignored anyway.
+    /// Any value. Used for ignored options.
     Anything,
 }
 
@@ -132,7 +133,7 @@ const VOLUME: Fields = &[
 
 const REFERENCE: Fields = &[("source", Text), ("target", Text), ("uid", Text), ("gid", Text), ("mode", Integer)];
 
-/// Whatever else stands there is the builder's alone.
+/// The `build` fields that are kept. Others matter only to the builder and are dropped.
 const BUILD: Fields = &[
     ("context", Text),
     ("dockerfile", Text),
@@ -147,7 +148,7 @@ const BUILD: Fields = &[
 const ATTACHMENT: Fields =
     &[("aliases", Texts), ("driver_opts", Pairs(false)), ("ipv4_address", Text), ("ipv6_address", Text)];
 
-/// A service.
+/// The fields of a service.
 pub const SERVICE: Fields = &[
     ("build", Building),
     ("cap_add", Texts),
@@ -204,7 +205,7 @@ pub const SERVICE: Fields = &[
     ("working_dir", Text),
 ];
 
-/// A network.
+/// The fields of a network.
 pub const NETWORK: Fields = &[
     ("name", Text),
     ("driver", Text),
@@ -216,7 +217,7 @@ pub const NETWORK: Fields = &[
     ("labels", Pairs(false)),
 ];
 
-/// A volume.
+/// The fields of a named volume.
 pub const NAMED_VOLUME: Fields = &[
     ("name", Text),
     ("driver", Text),
@@ -225,7 +226,7 @@ pub const NAMED_VOLUME: Fields = &[
     ("labels", Pairs(false)),
 ];
 
-/// A secret or a config.
+/// The fields of a secret or config.
 pub const CONTENT: Fields = &[
     ("name", Text),
     ("file", Text),
@@ -236,7 +237,7 @@ pub const CONTENT: Fields = &[
     ("template_driver", Text),
 ];
 
-/// Checks the value of the field `at` and makes its short forms long.
+/// Validates the value at the field path `at` and expands its short syntax.
 pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, String> {
     let must = |what: &str| Err(format!("{at} must be a {what}"));
     let list = || value.as_array().ok_or_else(|| format!("{at} must be a list"));
@@ -358,7 +359,7 @@ fn named(shape: &Shape, value: &Value, at: &str, around: &Surroundings<'_>) -> R
     each.collect::<Result<_, String>>().map(Value::Object)
 }
 
-/// The fields of a mapping, in the order of the table. Those that begin with `x-` are the author's own.
+/// Validates a mapping and returns its fields in schema order. Extension fields (`x-*`) are ignored.
 pub fn known(fields: Fields, value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Map<String, Value>, String> {
     let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
     let unknown = |name: &&String| !name.starts_with("x-") && !fields.iter().any(|(known, _)| known == name);
@@ -383,20 +384,20 @@ fn filled(text: &str, at: &str, around: &Surroundings<'_>) -> Result<String, Str
     })
 }
 
-/// A number that a variable gave. A text that merely looks like one is none.
+/// Parses a number that came from interpolation. A literal string is rejected even if it looks like a number.
 fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, around: &Surroundings<'_>) -> Result<T, String> {
     let now = filled(text, at, around)?;
     if now == text {
         return Err(format!("{at} must be a {what}"));
     }
-    now.parse().map_err(|_| not_cast(at, &format!("{now:?} is no {what}")))
+    now.parse().map_err(|_| not_cast(at, &format!("{now:?} is not a valid {what}")))
 }
 
 fn not_cast(at: &str, why: &str) -> String {
     format!("error while interpolating {at}: failed to cast to expected type: {why}")
 }
 
-/// A text, or what YAML took for a number.
+/// Returns a string, number or boolean as a string.
 fn scalar(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
     match value {
         Value::String(text) => filled(text, at, around),
@@ -429,7 +430,7 @@ fn pairs(value: &Value, at: &str, around: &Surroundings<'_>, bare: bool) -> Resu
         }
         _ => return Err(format!("{at} must be a mapping")),
     }
-    // Docker keeps them in a map, and writes those in order
+    // Docker stores these in a map and prints them sorted by key.
     out.sort_keys();
     Ok(out)
 }
@@ -454,7 +455,7 @@ fn hosts(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, St
     Ok(texts.iter().filter_map(host).collect())
 }
 
-/// A port as a file has it, from what the engine takes.
+/// Converts an Engine API port configuration to the Compose long syntax.
 fn written_port(port: &Value) -> Value {
     let mut out = json!({ "mode": port["PublishMode"], "target": port["TargetPort"] });
     if let Some(published) = port.get("PublishedPort") {

@@ -1,9 +1,11 @@
-//! Variables in a Compose file: `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME-default}`, `${NAME:?message}`, `${NAME?message}`,
-//! and `$$` for the sign itself.
+//! Variable interpolation in Compose files: `$NAME`, `${NAME}`, `${NAME:-default}`, `${NAME-default}`,
+//! `${NAME:?message}`, `${NAME?message}`, and `$$` for a literal `$`.
 //!
-//! Docker reads what follows a name as part of it without braces too: of `$TAG-alpine` only the value of `TAG` is left. So do we.
+//! As in Docker, modifiers also apply without braces. `$TAG-alpine` treats `alpine` as the default, so it expands to
+//! just the value of `TAG`.
 
-/// Fills a text, or says what of it cannot be.
+/// Interpolates the variables in `text`. The error is the malformed text or a message about a missing required
+/// variable.
 pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -29,7 +31,7 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
     Ok(out)
 }
 
-/// The length of a name with what may follow it; 0 where there is none.
+/// Returns the length of the variable name and its modifier, or 0 if `text` doesn't start with a name.
 fn substitution(text: &str) -> usize {
     let is_name = |(at, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || (at > 0 && c.is_ascii_digit());
     let name = text.char_indices().take_while(|one| is_name(*one)).count();
@@ -48,7 +50,7 @@ fn value(substitution: &str, variable: &dyn Fn(&str) -> Option<String>) -> Resul
         let missing = || format!("required variable {name} is missing a value: {message}");
         Some(variable(name).filter(counts).ok_or_else(missing))
     };
-    // in Docker's order: a default may hold the other signs
+    // Try the operators in Docker's order, because a default value may contain the other operators.
     if let Some(found) = default(":-", |value| !value.is_empty()).or_else(|| default("-", |_| true)) {
         return Ok(found);
     }

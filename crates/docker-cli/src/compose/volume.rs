@@ -1,10 +1,10 @@
-//! `SOURCE:TARGET:OPTIONS`, the short form of a service's volume.
+//! The short syntax for a service's volume: `SOURCE:TARGET:OPTIONS`.
 
 use serde_json::{Value, json};
 
 const PROPAGATIONS: [&str; 6] = ["private", "rprivate", "shared", "rshared", "slave", "rslave"];
 
-/// The long form of it.
+/// Converts the short syntax to the long syntax.
 pub fn long_form(text: &str) -> Result<Value, String> {
     if text.is_empty() {
         return Err("invalid empty volume spec".into());
@@ -31,7 +31,7 @@ pub fn long_form(text: &str) -> Result<Value, String> {
             "ro" => volume["read_only"] = true.into(),
             "nocopy" => volume["volume"] = json!({ "nocopy": true }),
             option if PROPAGATIONS.contains(&option) => volume["bind"] = json!({ "propagation": option }),
-            // Docker ignores what it does not know
+            // Docker ignores unknown options.
             _ => {}
         }
     }

@@ -1,4 +1,4 @@
-//! The engine as seen from commands: requests with a version, answers as JSON or streams, Docker's errors.
+//! The Engine API client: versioned requests, JSON or streaming responses, and Docker's error messages.
 
 use super::{Conversation, Host, Local};
 use crate::error::CliError;
@@ -11,87 +11,87 @@ use serde_json::Value;
 use std::cell::Cell;
 use std::pin::Pin;
 
-/// Bytes that arrive bit by bit.
+/// An asynchronous stream of byte chunks.
 pub type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes, String>> + Send>>;
 
 /// A request's body.
 pub enum Body {
-    /// Nothing.
+    /// No body.
     Empty,
-    /// A document.
+    /// A JSON document.
     Json(Value),
-    /// A stream of a kind.
+    /// A content type and a stream of that type.
     Stream(&'static str, ByteStream),
 }
 
 /// A request to the engine.
 pub struct Request {
-    /// `GET`, `POST`, ...
+    /// The HTTP method.
     pub method: &'static str,
-    /// Path with the version, and the query.
+    /// The path, including the version prefix and the query.
     pub target: String,
-    /// Header fields that not every request has.
+    /// Additional headers.
     pub headers: Vec<(&'static str, String)>,
-    /// Body.
+    /// The request body.
     pub body: Body,
 }
 
-/// An answer, its body not yet read.
+/// A response whose body hasn't been read yet.
 pub struct Response {
-    /// Status code.
+    /// The HTTP status code.
     pub status: u16,
-    /// Header fields, names in lower case.
+    /// The headers, with lowercase names.
     pub headers: Vec<(String, String)>,
-    /// Body.
+    /// The response body.
     pub body: ByteStream,
 }
 
 impl Response {
-    /// A header field.
+    /// Returns the value of a header. `name` must be lowercase.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(n, _)| n == name).map(|(_, v)| v.as_str())
     }
 
-    /// The whole body, up to the limit for answers.
+    /// Reads the whole body. Fails if it exceeds [`MAX_JSON_RESPONSE`].
     pub async fn bytes(mut self) -> Result<Vec<u8>, ClientError> {
         let mut out = Vec::new();
         while let Some(chunk) = self.body.next().await {
             out.extend_from_slice(&chunk.map_err(ClientError::Broken)?);
             if out.len() > MAX_JSON_RESPONSE {
-                return Err(ClientError::Broken(format!("answer is longer than {MAX_JSON_RESPONSE} bytes")));
+                return Err(ClientError::Broken(format!("response is longer than {MAX_JSON_RESPONSE} bytes")));
             }
         }
         Ok(out)
     }
 }
 
-/// Why there is no good answer.
+/// An error from an engine request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// Nobody listens.
+    /// Nothing is listening at the engine's address.
     #[error("Cannot connect to the Docker daemon at {0}. Is the docker daemon running?")]
     Unreachable(String),
-    /// The socket may not be opened.
+    /// Permission to open the socket was denied.
     #[error("permission denied while trying to connect to the Docker daemon socket at {0}: {1}")]
     Denied(String, String),
-    /// A name that is none: the engine is not even asked.
+    /// The object name is empty, so no request was sent.
     #[error("invalid {0} name or ID: value is empty")]
     EmptyName(String),
-    /// The engine refused.
+    /// The engine returned an error status.
     #[error("Error response from daemon: {message}")]
     Refused {
-        /// Status code.
+        /// The HTTP status code.
         status: u16,
-        /// The engine's words.
+        /// The engine's error message.
         message: String,
     },
-    /// The connection broke, or the answer cannot be read.
+    /// The connection failed or the response is malformed.
     #[error("error during connect: {0}")]
     Broken(String),
 }
 
 impl ClientError {
-    /// Did the engine not know the object?
+    /// Returns `true` if the engine responded with 404 Not Found.
     pub fn is_not_found(&self) -> bool {
         matches!(self, Self::Refused { status: 404, .. })
     }
@@ -106,24 +106,25 @@ impl From<ClientError> for CliError {
 /// The result of a request.
 pub type Answer<T = Value> = Result<T, ClientError>;
 
-/// The engine.
+/// An Engine API client.
 pub struct Client {
     host: Box<dyn Host>,
     version: Cell<Option<ApiVersion>>,
 }
 
 impl Client {
-    /// An engine behind a host. Without a version the first request asks for one.
+    /// Creates a client that sends requests through `host`. If `version` is `None`, it is negotiated on the first
+    /// request.
     pub fn new(host: Box<dyn Host>, version: Option<ApiVersion>) -> Self {
         Self { host, version: Cell::new(version) }
     }
 
-    /// The host.
+    /// Returns the host.
     pub fn host(&self) -> &dyn Host {
         &*self.host
     }
 
-    /// The version in use, agreed on at the first call.
+    /// Returns the API version, negotiating it on the first call.
     pub async fn version(&self) -> Answer<ApiVersion> {
         if let Some(version) = self.version.get() {
             return Ok(version);
@@ -152,7 +153,7 @@ impl Client {
         checked(self.host.send(request).await?).await
     }
 
-    /// The same, with header fields.
+    /// Like [`Self::send`], with additional headers.
     pub async fn send_with(
         &self,
         headers: Vec<(&'static str, String)>,
@@ -165,7 +166,7 @@ impl Client {
         checked(self.host.send(request).await?).await
     }
 
-    /// Turns a connection into a two-way stream.
+    /// Sends a `POST` request and upgrades the connection to a bidirectional stream.
     pub async fn converse(&self, path: &str, query: &str, body: Body) -> Answer<Box<dyn Conversation>> {
         let request = self.request("POST", path, query, body).await?;
         self.host.converse(request).await
@@ -175,7 +176,7 @@ impl Client {
         document(self.send(method, path, query, body).await?, path).await
     }
 
-    /// `POST` of a document with header fields.
+    /// Sends a `POST` request with a JSON body and additional headers.
     pub async fn post_with(
         &self,
         headers: Vec<(&'static str, String)>,
@@ -186,32 +187,32 @@ impl Client {
         document(self.send_with(headers, "POST", path, query, Body::Json(body)).await?, path).await
     }
 
-    /// `GET` with header fields.
+    /// Sends a `GET` request with additional headers.
     pub async fn get_as(&self, headers: Vec<(&'static str, String)>, path: &str) -> Answer {
         document(self.send_with(headers, "GET", path, "", Body::Empty).await?, path).await
     }
 
-    /// `GET`
+    /// Sends a `GET` request.
     pub async fn get(&self, path: &str) -> Answer {
         self.json("GET", path, "", Body::Empty).await
     }
 
-    /// `GET` with parameters.
+    /// Sends a `GET` request with query parameters.
     pub async fn get_with(&self, path: &str, query: &impl QueryParams) -> Answer {
         self.json("GET", path, &query.to_query(), Body::Empty).await
     }
 
-    /// `POST` with parameters and perhaps a document.
+    /// Sends a `POST` request with a query and an optional JSON body.
     pub async fn post(&self, path: &str, query: &str, body: Option<Value>) -> Answer {
         self.json("POST", path, query, body.map_or(Body::Empty, Body::Json)).await
     }
 
-    /// `DELETE` with parameters.
+    /// Sends a `DELETE` request with a query.
     pub async fn delete(&self, path: &str, query: &str) -> Answer {
         self.json("DELETE", path, query, Body::Empty).await
     }
 
-    /// `GET` of a list; null is an empty one.
+    /// Fetches a list. A `null` response is treated as an empty list.
     pub async fn list(&self, path: &str, query: &impl QueryParams) -> Answer<Vec<Value>> {
         match self.get_with(path, query).await? {
             Value::Array(items) => Ok(items),
@@ -225,7 +226,7 @@ async fn document(response: Response, path: &str) -> Answer {
     if bytes.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Null);
     }
-    serde_json::from_slice(&bytes).map_err(|e| ClientError::Broken(format!("cannot read the answer to {path}: {e}")))
+    serde_json::from_slice(&bytes).map_err(|e| ClientError::Broken(format!("invalid JSON response from {path}: {e}")))
 }
 
 async fn checked(response: Response) -> Answer<Response> {
@@ -237,7 +238,7 @@ async fn checked(response: Response) -> Answer<Response> {
     Err(refused(status, message))
 }
 
-/// An error answer; an empty one says at least its status.
+/// Builds the error for an error response. If the message is empty, the status code is reported instead.
 pub fn refused(status: u16, message: String) -> ClientError {
     let message = message.trim().to_owned();
     match message.is_empty() {
@@ -246,24 +247,24 @@ pub fn refused(status: u16, message: String) -> ClientError {
     }
 }
 
-/// A path with one name in it, encoded: `/services/NAME/logs`. Space around the name is not part of it.
+/// Builds a path such as `/services/NAME/logs`. The name is trimmed and percent-encoded.
 pub fn path(prefix: &str, name: &str, suffix: &str) -> String {
     format!("{prefix}/{}{suffix}", encode(name.trim()))
 }
 
-/// Lines of JSON as they arrive.
+/// A reader for a stream of JSON documents.
 pub struct JsonLines {
     body: ByteStream,
     buffer: Vec<u8>,
 }
 
 impl JsonLines {
-    /// Reads the body of an answer.
+    /// Creates a reader for the response body.
     pub fn new(response: Response) -> Self {
         Self { body: response.body, buffer: Vec::new() }
     }
 
-    /// The next document, or none at the end.
+    /// Returns the next document, or `None` at the end of the stream.
     pub fn read(&mut self) -> Local<'_, Answer<Option<Value>>> {
         Box::pin(async move {
             loop {
@@ -275,12 +276,14 @@ impl JsonLines {
                         return Ok(Some(value));
                     }
                     Some(Err(e)) if !e.is_eof() => {
-                        return Err(ClientError::Broken(format!("cannot read the stream: {e}")));
+                        return Err(ClientError::Broken(format!("invalid JSON in the response stream: {e}")));
                     }
                     _ => {}
                 }
                 if self.buffer.len() > MAX_STREAM_LINE {
-                    return Err(ClientError::Broken(format!("a line is longer than {MAX_STREAM_LINE} bytes")));
+                    return Err(ClientError::Broken(format!(
+                        "a line in the response stream is longer than {MAX_STREAM_LINE} bytes"
+                    )));
                 }
                 match self.body.next().await {
                     Some(chunk) => self.buffer.extend_from_slice(&chunk.map_err(ClientError::Broken)?),

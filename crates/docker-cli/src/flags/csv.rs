@@ -1,7 +1,7 @@
-//! Comma-separated values inside one flag, as Go reads them.
+//! Parses comma-separated flag values like Go's `encoding/csv`.
 
-/// The first record of comma-separated fields, where a field may be quoted to hold a comma or a line's end. Columns in
-/// errors count bytes from 1, as Go counts them.
+/// Parses the first CSV record. Quoted fields may contain commas and newlines. As in Go, error columns are 1-based byte
+/// offsets.
 pub fn csv(text: &str) -> Result<Vec<String>, String> {
     // Empty lines are skipped.
     let text = text.trim_start_matches(['\n', '\r']);
@@ -10,7 +10,7 @@ pub fn csv(text: &str) -> Result<Vec<String>, String> {
     }
     let mut fields = Vec::new();
     let mut rest = text;
-    // The line that `rest` begins in, and where that line begins.
+    // Track the current line number and the offset at which that line starts.
     let (mut line, mut line_start) = (1, 0);
     let failure = |line: usize, column: usize, what: &str| {
         let record = if line > 1 { "record on line 1; " } else { "" };

@@ -1,33 +1,33 @@
-//! What flags take: for each kind the type that the code gets, the word on help pages, and how a text is read, with Docker's
-//! complaints about those that cannot be. Kinds that only the swarm or containers know are [`crate::spec::kinds`].
+//! Flag value types. Each kind defines the Rust type, the placeholder on help pages, and a parser with Docker's error
+//! messages. Kinds specific to containers or the swarm are in [`crate::spec::kinds`].
 
 use super::csv;
 use docker_api::Filters;
 use docker_api::time::parse_duration;
 use serde_json::{Map as JsonMap, Value as Json};
 
-/// What a flag takes.
+/// The type of a flag's value.
 pub trait Kind {
-    /// What the code gets.
+    /// The parsed value.
     type Value: Default;
 
-    /// The word for a value on help pages; empty for switches.
+    /// The placeholder for the value on help pages. Empty for boolean flags.
     const WORD: &'static str;
 
-    /// Reads one more text from the command line into the value.
+    /// Parses one occurrence of the flag into `value`.
     fn take(value: &mut Self::Value, text: &str) -> Result<(), String>;
 
-    /// The value of a flag that was not given. `default` is what the help page shows.
+    /// Returns the value of a flag that wasn't given. `default` is the default shown on the help page.
     fn unset(default: &str) -> Self::Value {
         let mut value = Self::Value::default();
         if !default.is_empty() && Self::take(&mut value, default).is_err() {
-            debug_assert!(false, "{default} is no {}", Self::WORD);
+            debug_assert!(false, "{default} is not a valid {}", Self::WORD);
         }
         value
     }
 }
 
-/// Tells whether the flag was given.
+/// An optional flag, which is `None` if it wasn't given.
 impl<K: Kind> Kind for Option<K> {
     type Value = Option<K::Value>;
     const WORD: &'static str = K::WORD;
@@ -41,7 +41,7 @@ impl<K: Kind> Kind for Option<K> {
     }
 }
 
-/// Of `one` the last text counts, `many` collects what each text says.
+/// Implements [`Kind`]. With `one`, the last occurrence of the flag wins. With `many`, all occurrences are collected.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! kind {
@@ -75,7 +75,7 @@ macro_rules! kind {
     };
 }
 
-/// Declares kinds: `one` or `many`, name, type of the value, word on help pages, and how a text is read.
+/// Declares kinds. Each entry has `one` or `many`, a name, the value type, the help placeholder and a parser.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! kinds {
@@ -97,32 +97,32 @@ kind!(one f64, f64, "float", |text| {
     text.parse().map_err(|_| format!("strconv.ParseFloat: parsing {text:?}: invalid syntax"))
 });
 
-/// Keys and values, in the order in which they were first named. A text without `=` is a key whose value is "".
+/// Key-value pairs in insertion order. An entry without `=` has an empty value.
 pub type Pairs = JsonMap<String, Json>;
 
 kinds! {
-    /// Nanoseconds.
+    /// A duration in nanoseconds.
     one Duration: i64, "duration", |text| parse_duration(text).map_err(|error| error.to_string());
-    /// Nanoseconds, not negative.
+    /// A non-negative duration in nanoseconds.
     one PositiveDuration: i64, "duration", |text| match parse_duration(text).map_err(|error| error.to_string())? {
         ns if ns < 0 => Err("duration cannot be negative".into()),
         ns => Ok(ns),
     };
-    /// Billionths of a CPU.
+    /// A number of CPUs, in billionths of a CPU.
     one Cpus: i64, "decimal", parse_cpus;
-    /// A size, `64m`.
+    /// A size such as `64m`, in bytes.
     one Bytes: i64, "bytes", parse_bytes;
-    /// A size, or -1 for any.
+    /// A size in bytes, or -1 for unlimited.
     one SwapBytes: i64, "bytes", |text| if text == "-1" { Ok(-1) } else { parse_bytes(text) };
-    /// Any texts.
+    /// A list of strings.
     many List: Vec<String>, "list", |text| Ok([text.to_owned()]);
-    /// Texts that may also be given as one, with commas between.
+    /// A list of strings, where each occurrence may hold several separated by commas.
     many Commas: Vec<String>, "strings", |text| if text.is_empty() { Ok(Vec::new()) } else { csv(text) };
-    /// `KEY=VALUE`, as a list.
+    /// `KEY=VALUE` pairs, shown as `list` on help pages.
     many PairList: Pairs, "list", |text| Ok([pair(text)]);
-    /// `KEY=VALUE`, as a map.
+    /// `KEY=VALUE` pairs, shown as `map` on help pages.
     many Map: Pairs, "map", |text| Ok([pair(text)]);
-    /// `KEY=VALUE,KEY=VALUE`
+    /// Comma-separated `KEY=VALUE` pairs.
     many Settings: Pairs, "stringToString", |text| {
         let one = |text: String| match text.contains('=') {
             true => Ok(pair(&text)),
@@ -130,7 +130,7 @@ kinds! {
         };
         csv(text)?.into_iter().map(one).collect::<Result<Vec<_>, _>>()
     };
-    /// `KEY=VALUE` where the key is a word.
+    /// `KEY=VALUE` labels. A key must be non-empty and contain no whitespace.
     many Label: Pairs, "list", |text| {
         match text.split('=').next().unwrap_or("").trim_start_matches([' ', '\t']) {
             "" => Err(format!("invalid label '{text}': empty name")),
@@ -138,14 +138,14 @@ kinds! {
             _ => Ok([pair(text)]),
         }
     };
-    /// `NAME=VALUE`, or a name whose value the environment has.
+    /// Environment variables: `NAME=VALUE`, or a bare name to be looked up in the environment.
     many Variable: Vec<String>, "list", |text| match text.split('=').next() {
         None | Some("") => Err(format!("invalid environment variable: {text}")),
         _ => Ok([text.to_owned()]),
     };
 }
 
-/// `KEY=VALUE`; keys are read without regard to case, as Docker does.
+/// `KEY=VALUE` filters. As in Docker, keys are case-insensitive.
 #[derive(Debug)]
 pub struct Filter;
 
@@ -163,13 +163,13 @@ impl Kind for Filter {
     }
 }
 
-/// `KEY=VALUE` as both.
+/// Splits `KEY=VALUE` into key and value.
 pub(crate) fn pair(text: &str) -> (String, Json) {
     let (key, value) = text.split_once('=').unwrap_or((text, ""));
     (key.to_owned(), value.into())
 }
 
-/// Go's reading of a truth.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     match text {
         "1" | "t" | "T" | "true" | "TRUE" | "True" => Ok(true),
@@ -178,7 +178,7 @@ pub(crate) fn parse_bool(text: &str) -> Result<bool, String> {
     }
 }
 
-/// An unsigned number of so many bits.
+/// Parses an unsigned integer that fits in `bits` bits.
 pub(crate) fn parse_uint(value: &str, bits: u32) -> Result<u64, String> {
     let syntax = || format!("strconv.ParseUint: parsing {value:?}: invalid syntax");
     if value.is_empty() || !value.bytes().all(|b| b.is_ascii_digit()) {
@@ -190,7 +190,7 @@ pub(crate) fn parse_uint(value: &str, bits: u32) -> Result<u64, String> {
     }
 }
 
-/// A signed number.
+/// Parses a signed integer.
 pub(crate) fn parse_int(value: &str) -> Result<i64, String> {
     value.parse().map_err(|e: std::num::ParseIntError| {
         let reason = match e.kind() {
@@ -201,7 +201,7 @@ pub(crate) fn parse_int(value: &str) -> Result<i64, String> {
     })
 }
 
-/// CPUs as a decimal or a fraction, in billionths.
+/// Parses a decimal or fractional number of CPUs into billionths of a CPU.
 pub(crate) fn parse_cpus(value: &str) -> Result<i64, String> {
     let invalid = || format!("failed to parse {value} as a rational number");
     let number: f64 = match value.split_once('/') {
@@ -223,7 +223,7 @@ pub(crate) fn parse_cpus(value: &str) -> Result<i64, String> {
     Ok(nano.round() as i64)
 }
 
-/// A size such as `64m` or `1.5GiB`, in bytes; units are powers of 1024.
+/// Parses a size such as `64m` or `1.5GiB` into bytes. Units are powers of 1024.
 pub(crate) fn parse_bytes(value: &str) -> Result<i64, String> {
     let at = value.rfind(|c: char| c.is_ascii_digit() || c == '.' || c == ' ');
     let Some(at) = at else {

@@ -1,4 +1,4 @@
-//! Containers: the list of `ps`.
+//! Formats containers for `docker ps`.
 
 use super::list::Kind;
 use super::units::{human_duration, human_size};
@@ -9,7 +9,7 @@ use docker_api::time::UnixTime;
 use image_reference::ImageReference;
 use serde_json::{Value, json};
 
-/// `docker ps`
+/// The layout of `docker ps`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "CONTAINER ID"),
@@ -36,7 +36,7 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// The same with `--size`.
+/// The layout of `docker ps --size`.
 pub const LIST_WITH_SIZE: Kind = Kind {
     table: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.RunningFor}}\t{{.Status}}\t{{.Ports}}\t{{.Names}}\t{{.Size}}",
     raw: Some((
@@ -46,13 +46,13 @@ pub const LIST_WITH_SIZE: Kind = Kind {
     ..LIST
 };
 
-/// A container as a row.
+/// Converts a container to a list row.
 pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     let id = text(container, "Id");
     let created = UnixTime::new(int(container, "Created"), 0);
     let mut names: Vec<String> =
         strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
-    // A name with a slash is a link of another container.
+    // A name that contains a slash is a link from another container.
     if trunc && let Some(own) = names.iter().find(|name| !name.contains('/')).cloned() {
         names = vec![own];
     }
@@ -115,7 +115,8 @@ fn image(container: &Value, trunc: bool) -> String {
     image.to_owned()
 }
 
-/// `0.0.0.0:8080->80/tcp, 443/tcp`; neighbours with the same port on both sides are joined.
+/// Formats ports like `0.0.0.0:8080->80/tcp, 443/tcp`. Consecutive ports are merged into a range unless they are
+/// remapped.
 pub fn ports(ports: &[Value]) -> String {
     struct Group {
         key: String,

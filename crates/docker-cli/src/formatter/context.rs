@@ -1,11 +1,11 @@
-//! Contexts: the list.
+//! Formats contexts for `docker context ls`.
 
 use super::list::Kind;
 use super::{ellipsis, row};
 use crate::spec::json::text;
 use serde_json::{Value, json};
 
-/// `docker context ls`
+/// The layout of `docker context ls`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("Name", "NAME"),
@@ -19,10 +19,10 @@ pub const LIST: Kind = Kind {
     raw: None,
 };
 
-/// How much of a failure is shown.
+/// The maximum width of the `ERROR` column.
 const LONGEST: usize = 45;
 
-/// A context as a row, or why it cannot be read.
+/// Converts a context, or the error from loading it, to a list row.
 pub fn list_row(name: &str, is_current: bool, context: &Result<Value, String>) -> Value {
     let found = context.as_ref().unwrap_or(&Value::Null);
     row([

@@ -1,4 +1,4 @@
-//! `docker system df`: sums of images, containers and volumes, and what of it could be freed.
+//! Formats `docker system df`: the total and reclaimable disk usage of images, containers and volumes.
 
 use super::list::{self, Kind};
 use super::units::human_size;
@@ -10,7 +10,7 @@ use go_template::print::{go_json, go_json_escaped};
 use image_reference::ImageReference;
 use serde_json::{Value, json};
 
-/// The sums.
+/// The layout of the summary table.
 pub const SUMMARY: Kind = Kind {
     headers: &[
         ("Type", "TYPE"),
@@ -29,22 +29,22 @@ pub const SUMMARY: Kind = Kind {
 
 const TYPE: &str = "*formatter.diskUsageContext";
 
-/// Each image, as `--verbose` shows it.
+/// The layout of the `--verbose` image table.
 pub const IMAGES: Kind = Kind {
     table: "{{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{.CreatedSince}}\t{{.Size}}\t{{.SharedSize}}\t{{.UniqueSize}}\t{{.Containers}}",
     ..image::LIST
 };
 
-/// Each container.
+/// The layout of the `--verbose` container table.
 pub const CONTAINERS: Kind = Kind {
     table: "{{.ID}}\t{{.Image}}\t{{.Command}}\t{{.LocalVolumes}}\t{{.Size}}\t{{.RunningFor}}\t{{.Status}}\t{{.Names}}",
     ..container::LIST
 };
 
-/// Each volume.
+/// The layout of the `--verbose` volume table.
 pub const VOLUMES: Kind = Kind { table: "{{.Name}}\t{{.Links}}\t{{.Size}}", ..volume::LIST };
 
-/// What BuildKit keeps, which is nothing here.
+/// The layout of the BuildKit cache table, which is always empty.
 pub const CACHE: Kind = Kind {
     headers: &[
         ("ID", "CACHE ID"),
@@ -60,17 +60,17 @@ pub const CACHE: Kind = Kind {
     raw: None,
 };
 
-/// Each image, container and volume as a row.
+/// The rows of the `--verbose` tables.
 pub struct Rows {
-    /// By their first names.
+    /// The images, each listed under its first tag.
     pub images: Vec<Value>,
-    /// With the sizes of their own layers alone.
+    /// The containers, with the size of their writable layer only.
     pub containers: Vec<Value>,
     /// Local volumes.
     pub volumes: Vec<Value>,
 }
 
-/// The rows that `--verbose` shows. With `trunc`, ids and long texts are cut, as tables have them.
+/// Returns the rows for `--verbose`. If `trunc` is set, IDs and long values are truncated.
 pub fn rows(usage: &Value, now: UnixTime, trunc: bool) -> Rows {
     let image = |image: &Value| {
         let name = strings(image, "RepoTags").first().and_then(|name| name.parse::<ImageReference>().ok());
@@ -90,7 +90,8 @@ pub fn rows(usage: &Value, now: UnixTime, trunc: bool) -> Rows {
     }
 }
 
-/// `--verbose` with a format of the user's, which sees all rows at once: `{{range .Images}}{{.Size}} {{end}}`.
+/// Renders `--verbose` with a custom format. The template sees all rows at once, as in `{{range .Images}}{{.Size}}
+/// {{end}}`.
 pub fn fill_in(format: &str, rows: &Rows) -> Result<String, String> {
     let list = |rows: &[Value]| rows.iter().map(list::sorted).collect::<Value>();
     let all = row([
@@ -106,7 +107,7 @@ pub fn fill_in(format: &str, rows: &Rows) -> Result<String, String> {
     }
 }
 
-/// What the format `raw` stands for.
+/// Returns the template for the `raw` format.
 fn raw() -> String {
     let kinds = [
         ("Images", "Image", image::LIST_WITH_DIGESTS),
@@ -120,7 +121,7 @@ fn raw() -> String {
     kinds.map(of).concat()
 }
 
-/// The rows of [`SUMMARY`].
+/// Returns the rows of [`SUMMARY`].
 pub fn summary(usage: &Value) -> Vec<Value> {
     let line = |kind: &str, all: &[Value], active: &dyn Fn(&Value) -> bool, size: i64, free: i64| {
         let percent = if size > 0 { format!(" ({}%)", free * 100 / size) } else { String::new() };

@@ -1,11 +1,11 @@
-//! Events, one line each.
+//! Formats events for `docker events`.
 
 use crate::spec::json::{at, int, text};
 use docker_api::time::{UnixTime, format_fixed};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// `2024-05-01T10:00:00.123456789Z service create ID (name=web)`
+/// Formats an event as one line: `2024-05-01T10:00:00.123456789Z service create ID (name=web)`.
 pub fn line(event: &Value) -> String {
     let nanos = int(event, "timeNano");
     let time = match nanos {
@@ -24,8 +24,9 @@ pub fn line(event: &Value) -> String {
     out
 }
 
-/// Docker's templates see Go's field names, some of which differ from the JSON keys. Only those in `format` are added, so that
-/// `{{json .}}` prints the event as it came.
+/// Adds the Go field names that Docker's templates use where they differ from the JSON keys.
+///
+/// Only names that appear in `format` are added, so that `{{json .}}` prints the event unchanged.
 pub fn with_go_names(mut event: Value, format: &str) -> Value {
     for (field, key) in [("Time", "time"), ("TimeNano", "timeNano"), ("Scope", "scope")] {
         if let Some(fields) = event.as_object_mut().filter(|_| format.contains(&format!(".{field}"))) {

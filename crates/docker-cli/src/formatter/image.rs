@@ -1,4 +1,4 @@
-//! Images: the list, and the history of one.
+//! Formats images for `docker images` and `docker history`.
 
 use super::list::Kind;
 use super::units::{human_duration, human_size};
@@ -22,7 +22,7 @@ const HEADERS: &[(&str, &str)] = &[
     ("UniqueSize", "UNIQUE SIZE"),
 ];
 
-/// `docker images`
+/// The layout of `docker images`.
 pub const LIST: Kind = Kind {
     headers: HEADERS,
     table: "{{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{if .CreatedSince }}{{.CreatedSince}}{{else}}N/A{{end}}\t{{.Size}}",
@@ -33,7 +33,7 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// `docker images --digests`
+/// The layout of `docker images --digests`.
 pub const LIST_WITH_DIGESTS: Kind = Kind {
     table: "{{.Repository}}\t{{.Tag}}\t{{.Digest}}\t{{.ID}}\t{{if .CreatedSince }}{{.CreatedSince}}{{else}}N/A{{end}}\t{{.Size}}",
     raw: Some((
@@ -43,7 +43,8 @@ pub const LIST_WITH_DIGESTS: Kind = Kind {
     ..LIST
 };
 
-/// One row for each tag; `digests` adds rows for names that have digests only.
+/// Returns one row per tag, plus rows for repositories that have only a digest. If `digests` is set, a tag gets one row
+/// per digest.
 pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Vec<Value> {
     let parse = |key: &str| -> Vec<ImageReference> {
         strings(image, key).iter().filter_map(|reference| reference.parse().ok()).collect()
@@ -75,7 +76,7 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Ve
     names.into_iter().map(|name| list_row(image, name, now, trunc)).collect()
 }
 
-/// The row of an image under one of its names: repository, tag, digest.
+/// Returns an image's row for one repository, tag and digest.
 pub fn list_row(
     image: &Value,
     (repository, tag, digest): (String, String, String),
@@ -101,7 +102,7 @@ pub fn list_row(
     ])
 }
 
-/// `docker history`
+/// The layout of `docker history`.
 pub const HISTORY: Kind = Kind {
     headers: &[
         ("ID", "IMAGE"),
@@ -116,9 +117,9 @@ pub const HISTORY: Kind = Kind {
     raw: None,
 };
 
-/// One layer of an image's history.
+/// Converts a layer of an image's history to a list row.
 pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Value {
-    /// 2000-01-01: images of reproducible builds carry times near 1970, which say nothing.
+    /// 2000-01-01. Earlier times are meaningless, because reproducible builds set timestamps near 1970.
     const EPOCH: i64 = 946_684_800;
     let id = text(layer, "Id");
     let created = UnixTime::new(int(layer, "Created"), 0);

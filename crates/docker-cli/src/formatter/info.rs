@@ -1,10 +1,10 @@
-//! `docker info`.
+//! Formats the output of `docker info`.
 
 use super::units::{bytes_size, human_duration};
 use crate::spec::json::{array, at, int, strings, text, truth};
 use serde_json::{Value, json};
 
-/// The page, without the warnings, which go to standard error.
+/// Renders the output of `docker info`, except for the warnings, which go to standard error.
 pub fn page(info: &Value) -> String {
     let mut p = Page(String::new());
     p.line(format_args!(
@@ -178,7 +178,7 @@ impl Page {
         self.line(format_args!("  Root Rotation In Progress: {}", truth(cluster, "RootRotationInProgress")));
     }
 
-    /// `name=seccomp,profile=default`
+    /// Writes the security options, which have the form `name=seccomp,profile=default`.
     fn security(&mut self, info: &Value) {
         let options = strings(info, "SecurityOptions");
         if !options.is_empty() {

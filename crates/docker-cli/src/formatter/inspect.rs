@@ -1,13 +1,15 @@
-//! `inspect`: objects as the engine sent them, indented, or through a template.
+//! Formats `inspect` output as indented JSON or with a template.
 
 use go_template::print::go_json_escaped;
 use go_template::{Absent, Template};
 use serde_json::{Value, json};
 
-/// Objects as an indented array, or each through the template on its own line. `type_name` is Go's name of the
-/// objects, where Docker knows it. Returns what could be rendered, and why the rest could not.
+/// Renders objects as an indented JSON array, or applies the template to each and prints one per line.
+///
+/// `type_name` is the objects' Go type, if Docker knows it. Returns the output and the errors for objects that failed
+/// to render.
 pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
-    // Docker shows objects of known type as Go writes them, and others byte for byte as the engine sent them.
+    // Docker re-encodes objects of known type with Go's escaping, and prints others exactly as the engine sent them.
     let finish = |json: String| match type_name {
         Some(_) => go_json_escaped(&json) + "\n",
         None => json + "\n",
@@ -36,22 +38,22 @@ fn through_template(format: &str, objects: &[Value], type_name: Option<&'static 
         }
         Err(error) => failures.push(error),
     }
-    // Docker ends its output with a line even where there is none.
+    // Docker prints a newline even if there is no output.
     if out.is_empty() {
         out.push('\n');
     }
     (out, failures)
 }
 
-/// What an absent field means for objects of which Docker does not know the type either.
+/// The handling of missing fields for objects whose Go type Docker doesn't know.
 pub const UNTYPED: Absent = Absent::Zero { zero, type_name: None };
 
-/// Parses a template with the words that Docker puts before a failure.
+/// Parses a template, adding Docker's prefix to any error.
 pub fn parse(format: &str) -> Result<Template, String> {
     Template::parse(format).map_err(|e| format!("template parsing error: {e}"))
 }
 
-/// Four spaces, as Docker indents.
+/// Serializes a value with Docker's four-space indentation.
 pub fn indented(value: &Value) -> Result<String, String> {
     use serde::Serialize;
     let mut out = Vec::new();
@@ -61,7 +63,7 @@ pub fn indented(value: &Value) -> Result<String, String> {
     String::from_utf8(out).map_err(|e| e.to_string())
 }
 
-/// What a field is that the engine left out because it is empty. Go knows it from the type of the object.
+/// Returns the zero value of a field that the engine omits when empty. Docker gets this from the object's Go type.
 pub fn zero(field: &str) -> Option<Value> {
     Some(match field {
         "Labels" | "Options" | "Opts" | "DriverOpts" | "Sysctls" | "Containers" | "Annotations" | "Volumes"

@@ -1,20 +1,20 @@
-//! Lists: `--format`, `-q`, `table`, `json`, and the default table of each kind.
+//! Renders lists: the default tables, `-q`, and `--format` with `table`, `json` or a template.
 
 use super::tabwriter::{LIST, align};
 use go_template::print::{go_json, go_json_escaped};
 use go_template::{Absent, Template};
 use serde_json::{Map, Value};
 
-/// What a list of some kind can show.
+/// The columns and default formats of a list.
 #[derive(Debug, Clone, Copy)]
 pub struct Kind {
-    /// Accessor and column header.
+    /// Pairs of accessor name and column header.
     pub headers: &'static [(&'static str, &'static str)],
-    /// The default table, after the word `table`.
+    /// The template of the default table, without the `table` prefix.
     pub table: &'static str,
-    /// Go's name of a row, which errors show.
+    /// The Go type name of a row, used in error messages.
     pub type_name: &'static str,
-    /// What the format `raw` stands for, with `-q` and without.
+    /// The templates for the `raw` format, with and without `-q`.
     pub raw: Option<(&'static str, &'static str)>,
 }
 
@@ -45,19 +45,19 @@ pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<S
     }
     let headers: Map<String, Value> =
         kind.headers.iter().map(|(name, header)| ((*name).to_owned(), Value::from(*header))).collect();
-    // Go runs the header template for what it is worth and ignores its failure.
+    // Docker ignores errors when it renders the header.
     let header = template.execute_header(&Value::Object(headers)).unwrap_or_default();
     Ok(align(&format!("{header}\n{body}"), LIST))
 }
 
-/// The template of a format, with or without the word `table` in front.
+/// Parses a format as a template, after stripping any `table` prefix.
 pub fn parse(format: &str) -> Result<Template, String> {
     let text = format.strip_prefix("table").unwrap_or(format).trim_matches(' ');
     let text = text.replace("\\t", "\t").replace("\\n", "\n");
     Template::parse(&text).map_err(|e| format!("template parsing error: {e}"))
 }
 
-/// Go writes the fields of a row in order of their names.
+/// Sorts a row's fields by name, which is the order in which Go prints them.
 pub fn sorted(row: &Value) -> Value {
     let Value::Object(map) = row else {
         return row.clone();

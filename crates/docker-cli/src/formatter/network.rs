@@ -1,4 +1,4 @@
-//! Networks: the list.
+//! Formats networks for `docker network ls`.
 
 use super::list::Kind;
 use super::{LABEL_METHOD, go_time, labels, row, short_id};
@@ -6,7 +6,7 @@ use crate::spec::json::{at, text, truth};
 use docker_api::time::UnixTime;
 use serde_json::{Value, json};
 
-/// `docker network ls`
+/// The layout of `docker network ls`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "NETWORK ID"),
@@ -27,7 +27,7 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// A network as a row.
+/// Converts a network to a list row.
 pub fn list_row(network: &Value, trunc: bool) -> Value {
     let id = text(network, "Id");
     let created = UnixTime::parse_rfc3339(text(network, "Created")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Nodes: the list, and the page of `node inspect --pretty`.
+//! Formats nodes for `docker node ls` and `docker node inspect --pretty`.
 
 use super::list::Kind;
 use super::units::bytes_size;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// `docker node ls`
+/// The layout of `docker node ls`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "ID"),
@@ -28,7 +28,8 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// A node as a row. `info` is the engine's, for its own id and the cluster's certificates.
+/// Converts a node to a list row. `info` is the `/info` response, which provides the local node ID and the cluster's
+/// TLS info.
 pub fn list_row(node: &Value, info: &Value) -> Value {
     let manager = at(node, "ManagerStatus").map_or(String::new(), |status| match truth(status, "Leader") {
         true => "Leader".into(),
@@ -53,7 +54,7 @@ pub fn list_row(node: &Value, info: &Value) -> Value {
     ])
 }
 
-/// `node inspect --pretty`
+/// Renders the output of `docker node inspect --pretty`.
 pub fn page(node: &Value) -> String {
     let mut out = String::new();
     let o = &mut out;

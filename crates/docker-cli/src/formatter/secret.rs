@@ -1,4 +1,4 @@
-//! Secrets and configs: lists, and the pages of `inspect --pretty`.
+//! Formats secrets and configs for `ls` and `inspect --pretty`.
 
 use super::list::Kind;
 use super::units::human_duration;
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
-/// `docker secret ls`
+/// The layout of `docker secret ls`.
 pub const SECRETS: Kind = Kind {
     headers: &[
         ("ID", "ID"),
@@ -24,7 +24,7 @@ pub const SECRETS: Kind = Kind {
     raw: None,
 };
 
-/// `docker config ls`
+/// The layout of `docker config ls`.
 pub const CONFIGS: Kind = Kind {
     headers: &[
         ("ID", "ID"),
@@ -38,14 +38,14 @@ pub const CONFIGS: Kind = Kind {
     raw: None,
 };
 
-/// A secret as a row.
+/// Converts a secret to a list row.
 pub fn secret_row(secret: &Value, now: UnixTime) -> Value {
     let mut row = config_row(secret, now);
     row["Driver"] = json!(text(secret, "Spec.Driver.Name"));
     row
 }
 
-/// A config as a row.
+/// Converts a config to a list row.
 pub fn config_row(object: &Value, now: UnixTime) -> Value {
     let ago = |key| format!("{} ago", human_duration(age(text(object, key), now)));
     row([
@@ -58,16 +58,16 @@ pub fn config_row(object: &Value, now: UnixTime) -> Value {
     ])
 }
 
-/// `docker secret inspect --pretty`
+/// Renders the output of `docker secret inspect --pretty`.
 pub fn secret_page(secret: &Value) -> String {
-    // Docker puts eight spaces here and tabs on the page of configs.
+    // Docker aligns secrets with spaces but configs with tabs.
     let mut out = head(secret, "ID:              ", "Name:              ");
     let _ = write!(out, "\nDriver:            {}", text(secret, "Spec.Driver.Name"));
     times(&mut out, secret, "Created at:        ", "Updated at:        ");
     out
 }
 
-/// `docker config inspect --pretty`
+/// Renders the output of `docker config inspect --pretty`.
 pub fn config_page(config: &Value) -> String {
     let mut out = head(config, "ID:\t\t\t", "Name:\t\t\t");
     times(&mut out, config, "Created at:            \t", "Updated at:            \t");

@@ -1,11 +1,11 @@
-//! Services: the list.
+//! Formats services for `docker service ls`.
 
 use super::list::Kind;
 use super::{display_image, row, short_id};
 use crate::spec::json::{array, at, int, text};
 use serde_json::{Value, json};
 
-/// `docker service ls`
+/// The layout of `docker service ls`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "ID"),
@@ -23,7 +23,7 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// A service as a row.
+/// Converts a service to a list row.
 pub fn list_row(service: &Value) -> Value {
     row([
         ("ID", json!(short_id(text(service, "ID")))),
@@ -35,7 +35,7 @@ pub fn list_row(service: &Value) -> Value {
     ])
 }
 
-/// The mode in words.
+/// Returns the display name of the service's mode.
 pub fn mode(service: &Value) -> &'static str {
     let modes = [
         ("Global", "global"),
@@ -72,7 +72,7 @@ struct Range<'a> {
     protocol: &'a str,
 }
 
-/// Ports of the routing mesh, neighbours joined to ranges: `*:80-81->80-81/tcp`.
+/// Formats the ingress ports, merging consecutive ones into ranges such as `*:80-81->80-81/tcp`.
 fn ports(service: &Value) -> String {
     let Some(endpoint) = at(service, "Endpoint") else {
         return String::new();
@@ -87,7 +87,7 @@ fn ports(service: &Value) -> String {
             let is_range = last.target.0 != last.target.1;
             let continues = protocol == last.protocol
                 && published - last.published.1 <= 1
-                // Two equal targets in a row join; one below the last never does.
+                // The target must equal or directly follow the previous one. A lower target starts a new range.
                 && (0..=1).contains(&(target - last.target.1))
                 && !(is_range && target <= last.target.1);
             if continues {
@@ -101,7 +101,7 @@ fn ports(service: &Value) -> String {
     let span = |(a, b): (i64, i64)| {
         if b > a { format!("{a}-{b}") } else { a.to_string() }
     };
-    // A port that is not chosen yet is not shown.
+    // Skip ports that haven't been allocated yet.
     let shown = ranges.iter().filter(|r| r.published.0 > 0);
     let texts: Vec<String> =
         shown.map(|r| format!("*:{}->{}/{}", span(r.published), span(r.target), r.protocol)).collect();

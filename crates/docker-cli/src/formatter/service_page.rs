@@ -1,4 +1,4 @@
-//! The page of `service inspect --pretty`. Docker's own spacing is uneven; scripts read it, so it is kept.
+//! Formats `docker service inspect --pretty`. Docker's uneven spacing is reproduced because scripts parse this output.
 
 use super::age;
 use super::units::{bytes_size, human_duration};
@@ -8,7 +8,7 @@ use go_template::print::print;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The page. `networks` maps network ids to names.
+/// Renders the service. `networks` maps network IDs to names.
 pub fn page(service: &Value, networks: &BTreeMap<String, String>, now: UnixTime) -> String {
     let mut p = Page(String::new());
     let empty = json!({});
@@ -26,7 +26,7 @@ pub fn page(service: &Value, networks: &BTreeMap<String, String>, now: UnixTime)
     p.container(container);
     p.log_driver(task);
     p.resources(task);
-    // One that is gone is shown by its id.
+    // A network that no longer exists is shown by its ID.
     let name = |network| {
         let id = text(network, "Target");
         networks.get(id).map_or(id, String::as_str)

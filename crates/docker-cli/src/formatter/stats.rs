@@ -1,4 +1,4 @@
-//! Resource use of containers: the list of `stats`.
+//! Formats container resource usage for `docker stats`.
 
 use super::list::Kind;
 use super::units::{bytes_size, human_size};
@@ -6,7 +6,7 @@ use super::{row, short_id};
 use crate::spec::json::{array, at, int, text};
 use serde_json::{Value, json};
 
-/// `docker stats`
+/// The layout of `docker stats`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("BlockIO", "BLOCK I/O"),
@@ -24,7 +24,7 @@ pub const LIST: Kind = Kind {
     raw: None,
 };
 
-/// One measurement as a row. `container` is the name or id that was asked for.
+/// Converts a sample to a list row. `container` is the name or ID that the user gave.
 pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     let id = text(stats, "id");
     let used = int(stats, "memory_stats.usage") - cache(stats);
@@ -58,7 +58,7 @@ pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     ])
 }
 
-/// Pages that the kernel would give back count as used, yet not as the container's need.
+/// Returns the reclaimable page cache, which the kernel counts as used memory but `docker stats` excludes.
 fn cache(stats: &Value) -> i64 {
     ["memory_stats.stats.total_inactive_file", "memory_stats.stats.inactive_file"]
         .iter()

@@ -1,12 +1,12 @@
-//! Columns: Go's `text/tabwriter` with padding by spaces, as Docker sets it up.
+//! Aligns columns like Go's `text/tabwriter`, padded with spaces as Docker configures it.
 //!
-//! A cell is text ended by a tab; text after the last tab of a line belongs to no column. Adjacent lines that have a
-//! cell in the same column share its width.
+//! A cell is text terminated by a tab. Text after the last tab of a line isn't part of any column. Adjacent lines that
+//! have a cell in the same column share its width.
 
 /// How columns are laid out.
 #[derive(Debug, Clone, Copy)]
 pub struct Layout {
-    /// Least width of a column, padding included.
+    /// The minimum width of a column, including padding.
     pub min_width: usize,
     /// Spaces after the longest cell.
     pub padding: usize,
@@ -15,7 +15,7 @@ pub struct Layout {
 /// The layout of Docker's lists.
 pub const LIST: Layout = Layout { min_width: 10, padding: 3 };
 
-/// Replaces tabs by spaces such that columns line up.
+/// Replaces tabs with spaces so that the columns line up.
 pub fn align(text: &str, layout: Layout) -> String {
     let lines: Vec<Vec<&str>> = text.split('\n').map(|line| line.split('\t').collect()).collect();
     let mut out = String::with_capacity(text.len() * 2);
@@ -30,7 +30,7 @@ pub fn align(text: &str, layout: Layout) -> String {
             }
             let end = (start..lines.len()).find(|at| widths[*at].len() <= column).unwrap_or(lines.len());
             let longest = lines[start..end].iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-            // A column of nothing takes no room, as with Go's DiscardEmptyColumns unset it still takes the minimum.
+            // An empty column still gets the minimum width, as in Go without `DiscardEmptyColumns`.
             let width = (longest + layout.padding).max(layout.min_width);
             for line in &mut widths[start..end] {
                 line[column] = width;

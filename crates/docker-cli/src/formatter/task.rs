@@ -1,4 +1,4 @@
-//! Tasks: the list of `service ps` and `node ps`, with its history indented.
+//! Formats tasks for `docker service ps` and `docker node ps`. A slot's older tasks are indented.
 
 use super::list::Kind;
 use super::units::human_duration;
@@ -7,7 +7,7 @@ use crate::spec::json::{array, at, int, text};
 use docker_api::time::UnixTime;
 use serde_json::{Value, json};
 
-/// `docker service ps`, `docker node ps`
+/// The layout of `docker service ps` and `docker node ps`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "ID"),
@@ -27,18 +27,18 @@ pub const LIST: Kind = Kind {
     )),
 };
 
-/// A task with the names behind its ids.
+/// A task with its service and node names resolved.
 #[derive(Debug, Clone)]
 pub struct Named {
     /// The task.
     pub task: Value,
-    /// Name of the service, or its id when it is gone.
+    /// The service's name, or its ID if the name is unknown.
     pub service: String,
-    /// Name of the node, or its id.
+    /// The node's name, or its ID if the name is unknown.
     pub node: String,
 }
 
-/// Rows in Docker's order: by name, the newest of a slot first, older ones marked when `indent`.
+/// Returns rows in Docker's order: by name, then newest first. If `indent` is set, a slot's older tasks are indented.
 pub fn list_rows(mut tasks: Vec<Named>, now: UnixTime, trunc: bool, indent: bool) -> Vec<Value> {
     tasks.sort_by(|a, b| {
         natural_order(&name(a), &name(b))
@@ -58,7 +58,7 @@ pub fn list_rows(mut tasks: Vec<Named>, now: UnixTime, trunc: bool, indent: bool
     rows
 }
 
-/// `web.1`, or for tasks of global services `web.NODEID`.
+/// Returns a task's name: `web.1`, or `web.NODEID` for a global service.
 pub fn name(task: &Named) -> String {
     match int(&task.task, "Slot") {
         0 => format!("{}.{}", task.service, text(&task.task, "NodeID")),

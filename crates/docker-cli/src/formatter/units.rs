@@ -1,13 +1,13 @@
-//! Durations and sizes in words, as Docker rounds them.
+//! Human-readable durations and sizes, rounded as in Docker.
 
 pub use docker_api::time::human_duration;
 
-/// `1.23kB`: powers of 1000, so many significant digits.
+/// Formats a size in powers of 1000 with `precision` significant digits, such as `1.23kB`.
 pub fn human_size(bytes: f64, precision: usize) -> String {
     scaled(bytes, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB", "EB", "ZB", "YB"], precision)
 }
 
-/// `1.5GiB`: powers of 1024, four significant digits.
+/// Formats a size in powers of 1024 with four significant digits, such as `1.5GiB`.
 pub fn bytes_size(bytes: f64) -> String {
     scaled(bytes, 1024.0, &["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB", "ZiB", "YiB"], 4)
 }
@@ -21,7 +21,7 @@ fn scaled(mut size: f64, base: f64, units: &[&str], precision: usize) -> String 
     format!("{}{}", significant(size, precision), units[unit])
 }
 
-/// Go's `%.Ng`: so many significant digits, no trailing zeros.
+/// Formats a number like Go's `%.Ng`, with `digits` significant digits and no trailing zeros.
 pub fn significant(value: f64, digits: usize) -> String {
     if value == 0.0 {
         return "0".into();

@@ -1,10 +1,11 @@
-//! `docker version`.
+//! Formats the output of `docker version`.
 
 use super::tabwriter::{Layout, align};
 use crate::spec::json::{array, at, text};
 use serde_json::{Value, json};
 
-/// What the client says of itself. `api` is the version in use, `default_api` the newest that it speaks.
+/// Returns the client's version information. `api` is the API version in use and `default_api` is the newest supported
+/// one.
 pub fn client(api: &str, default_api: &str) -> Value {
     json!({
         "Version": env!("CARGO_PKG_VERSION"),
@@ -27,7 +28,7 @@ fn arch() -> &'static str {
     }
 }
 
-/// The page.
+/// Renders the output of `docker version`.
 pub fn page(client: &Value, server: Option<&Value>) -> String {
     let mut out = String::from("Client:\n");
     let api = match (text(client, "ApiVersion"), text(client, "DefaultAPIVersion")) {

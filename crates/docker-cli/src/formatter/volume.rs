@@ -1,4 +1,4 @@
-//! Volumes: the list.
+//! Formats volumes for `docker volume ls`.
 
 use super::list::Kind;
 use super::units::human_size;
@@ -6,7 +6,7 @@ use super::{LABEL_METHOD, labels, row};
 use crate::spec::json::{at, int, text};
 use serde_json::{Value, json};
 
-/// `docker volume ls`
+/// The layout of `docker volume ls`.
 pub const LIST: Kind = Kind {
     headers: &[
         ("ID", "VOLUME ID"),
@@ -26,7 +26,7 @@ pub const LIST: Kind = Kind {
     raw: Some(("name: {{.Name}}", "name: {{.Name}}\ndriver: {{.Driver}}\n")),
 };
 
-/// A volume as a row.
+/// Converts a volume to a list row.
 pub fn list_row(volume: &Value) -> Value {
     let usage = at(volume, "UsageData");
     let measured = |key: &str| usage.map(|usage| int(usage, key));

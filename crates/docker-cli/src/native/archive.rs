@@ -1,4 +1,4 @@
-//! Files of this machine into tar archives and out of them, on threads that may wait for disks.
+//! Creates and extracts tar archives of local files on blocking threads.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -27,7 +27,7 @@ pub fn look(path: &str, follow: bool) -> Result<FileKind, String> {
     })
 }
 
-/// Begins to pack; a file that cannot be read is told in the stream.
+/// Starts archiving in the background. Read errors are reported through the returned stream.
 pub fn pack(packing: Packing) -> Result<ByteStream, String> {
     let path = PathBuf::from(&packing.path);
     let path = if packing.follow { fs::canonicalize(&path) } else { fs::symlink_metadata(&path).map(|_| path) };
@@ -41,7 +41,7 @@ pub fn pack(packing: Packing) -> Result<ByteStream, String> {
         let packed = packer.add(&path, Path::new(&packing.name), "");
         let packed = packed.and_then(|()| packer.tar.finish().map_err(|error| reason(&error)));
         if let Err(error) = packed {
-            // before the builder ends the archive by itself
+            // Send the error first, because dropping the builder writes the end-of-archive marker.
             let _ = sender.blocking_send(Err(error));
         }
     });
@@ -71,7 +71,7 @@ struct Packer<W: Write> {
 }
 
 impl<W: Write> Packer<W> {
-    /// `below`: the path from the folder that is packed, for the chooser.
+    /// Adds `path` recursively. `below` is its path relative to the archive root, which is passed to the chooser.
     fn add(&mut self, path: &Path, name: &Path, below: &str) -> Result<(), String> {
         let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
         let found = fs::symlink_metadata(path).map_err(failed)?;
@@ -88,7 +88,7 @@ impl<W: Write> Packer<W> {
             return Ok(());
         }
         if self.depth == 256 {
-            return Err(format!("{}: folders are nested deeper than 256", path.display()));
+            return Err(format!("{}: directories are nested more than 256 levels deep", path.display()));
         }
         self.depth += 1;
         let names = fs::read_dir(path).and_then(|all| all.map(|one| one.map(|one| one.file_name())).collect());
@@ -114,7 +114,8 @@ impl<W: Write> Packer<W> {
             return self.tar.append_link(&mut header, name, fs::read_link(path)?);
         }
         if found.is_file() {
-            // it may grow meanwhile; one that shrinks makes the archive fail
+            // Limit the read to the size in the header, because the file may grow. If it shrinks, the archive is
+            // invalid.
             return self.tar.append_data(&mut header, name, fs::File::open(path)?.take(found.len()));
         }
         header.set_size(0);
@@ -122,7 +123,7 @@ impl<W: Write> Packer<W> {
     }
 }
 
-/// Unpacks an archive. Links in it lead wherever they say, but nothing is written through them.
+/// Extracts an archive. Symlinks may point anywhere, but nothing is written through them.
 pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), String> {
     let (sender, pieces) = mpsc::channel(4);
     let unpacking =
@@ -174,7 +175,7 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
                     return Err(format!("cannot overwrite non-directory {at:?} with directory {folder:?}"));
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
-                // last, as it may forbid writing
+                // Apply the mode last, because it may make the directory read-only.
                 folders.push((at, entry.header().mode().unwrap_or(0o755)));
                 continue;
             }
@@ -191,7 +192,7 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
             }
             tar::EntryType::Symlink => drop(links.insert(at.clone())),
             tar::EntryType::Regular | tar::EntryType::Continuous | tar::EntryType::GNUSparse => {}
-            // devices and pipes are the container's
+            // Skip the container's devices and FIFOs.
             _ => continue,
         }
         let _ = fs::remove_file(&at);
@@ -204,14 +205,14 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
     Ok(())
 }
 
-/// The path to unpack an entry at. Fails for paths with `..` and for those through a link that the archive brought.
+/// Returns the destination of an entry. Rejects paths that contain `..` or pass through a symlink from the archive.
 fn target(path: &Path, folder: &Path, renamed: &Renamed, links: &BTreeSet<PathBuf>) -> Result<Option<PathBuf>, String> {
     let mut parts = Vec::new();
     for part in path.components() {
         match part {
             Component::Normal(part) => parts.push(part),
             Component::CurDir | Component::RootDir => {}
-            _ => return Err(format!("the archive holds an unsafe path: {}", path.display())),
+            _ => return Err(format!("the archive contains an unsafe path: {}", path.display())),
         }
     }
     let mut at = folder.to_owned();
@@ -220,7 +221,7 @@ fn target(path: &Path, folder: &Path, renamed: &Renamed, links: &BTreeSet<PathBu
     }
     for part in parts.iter().skip(renamed.without) {
         if links.contains(&at) {
-            return Err(format!("the archive leads out by a link: {}", path.display()));
+            return Err(format!("the archive contains a path through a symlink: {}", path.display()));
         }
         at.push(part);
     }
@@ -269,7 +270,7 @@ mod tests {
             assert!(unpack_all(archive(case).as_slice(), &inside, &Renamed::default()).is_err(), "{case:?}");
         }
         assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
-        // a file replaces a link; it is not written through it
+        // A file replaces an existing symlink instead of being written through it.
         unpack_all(archive(&[("l", Regular, "x")]).as_slice(), &inside, &Renamed::default()).unwrap();
         assert_eq!(fs::read_to_string(inside.join("l")).unwrap(), "x");
     }

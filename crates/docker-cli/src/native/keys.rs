@@ -1,6 +1,6 @@
-//! Keys that detach from a container: found in what is typed, and not sent on.
+//! Detects the detach key sequence in terminal input and keeps it from reaching the container.
 
-/// Looks for a sequence of keys in typed bytes.
+/// A matcher for the detach key sequence.
 #[derive(Debug)]
 pub struct DetachKeys {
     sequence: Vec<u8>,
@@ -8,7 +8,7 @@ pub struct DetachKeys {
 }
 
 impl DetachKeys {
-    /// From `ctrl-p,ctrl-q` and the like; empty means these two.
+    /// Parses a sequence such as `ctrl-p,ctrl-q`, which is also the default for an empty string.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = if text.is_empty() { "ctrl-p,ctrl-q" } else { text };
         let mut sequence = Vec::new();
@@ -33,7 +33,7 @@ impl DetachKeys {
         Ok(Self { sequence, matched: 0 })
     }
 
-    /// What of the typed bytes is to be sent; true when the sequence is complete.
+    /// Returns the bytes to forward and whether the sequence is complete.
     pub fn filter(&mut self, typed: &[u8]) -> (Vec<u8>, bool) {
         let mut out = Vec::with_capacity(typed.len());
         for byte in typed {
@@ -44,7 +44,7 @@ impl DetachKeys {
                 }
                 continue;
             }
-            // What looked like the beginning of the sequence was meant for the container.
+            // The partial match wasn't the detach sequence after all, so forward it.
             out.extend_from_slice(&self.sequence[..self.matched]);
             self.matched = 0;
             if self.sequence.first() == Some(byte) {

@@ -8,7 +8,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use tokio::io::AsyncReadExt;
 
-/// Writes to standard output. A reader that went away ends the program as a signal would: nothing more can be said.
+/// Writes to standard output. On a broken pipe, exits as if killed by SIGPIPE.
 pub fn out(bytes: &[u8]) {
     finish(std::io::stdout().lock(), bytes);
 }
@@ -22,12 +22,12 @@ fn finish(mut stream: impl Write, bytes: &[u8]) {
     if let Err(error) = stream.write_all(bytes).and_then(|()| stream.flush())
         && error.kind() == std::io::ErrorKind::BrokenPipe
     {
-        // 128 + SIGPIPE
+        // The exit code is 128 + SIGPIPE.
         std::process::exit(141);
     }
 }
 
-/// A file, or standard input, read bit by bit.
+/// Opens a file, or standard input if `path` is `None`, as a byte stream.
 pub fn open(path: Option<&str>) -> Result<ByteStream, String> {
     match path {
         Some(path) => {
@@ -41,7 +41,7 @@ pub fn open(path: Option<&str>) -> Result<ByteStream, String> {
     }
 }
 
-/// Writes a temporary file in the same folder and renames it at the end.
+/// Writes a file atomically by renaming a temporary file in the same directory.
 pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
     let path = Path::new(path);
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
@@ -49,7 +49,7 @@ pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
         return Err(format!("invalid output path: stat {}: no such file or directory", folder.display()));
     }
     if std::fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
-        // a device or a pipe is written to, not replaced
+        // Write directly to a device or pipe instead of replacing it.
         return into(&mut std::fs::File::options().write(true).open(path).map_err(|e| reason(&e))?, &mut content).await;
     }
     let beside = folder.join(format!(".docker_temp_{}", std::process::id()));
@@ -84,7 +84,7 @@ fn stream(reader: impl tokio::io::AsyncRead + Unpin + Send + 'static) -> ByteStr
     }))
 }
 
-/// An error of the system as Go words it: no number, small letters.
+/// Formats an OS error as Go does: in lowercase and without the error number.
 pub fn reason(error: &std::io::Error) -> String {
     let text = error.to_string();
     let text = text.split(" (os error").next().unwrap_or(&text);

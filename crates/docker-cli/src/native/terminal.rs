@@ -1,4 +1,4 @@
-//! The local terminal joined to a container: raw mode, its size, keys to detach, signals.
+//! Attaches the local terminal to a container, handling raw mode, resizes, detach keys and signals.
 
 use super::keys::DetachKeys;
 use super::stdio;
@@ -15,14 +15,14 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 type Socket = TokioIo<hyper::upgrade::Upgraded>;
 
-/// A connection that became a two-way stream.
+/// A connection that was upgraded to a bidirectional stream.
 pub struct Upgraded {
     read: ReadHalf<Socket>,
     write: WriteHalf<Socket>,
     caught: Caught,
 }
 
-/// Signals on their way to a container, by name.
+/// The names and listeners of the signals that are forwarded to the container.
 type Caught = Vec<(&'static str, Signal)>;
 
 impl Upgraded {
@@ -70,7 +70,7 @@ async fn run(stream: Upgraded, client: &Client, joined: Joined) -> Result<bool> 
     };
     let output = async { Ended::Output(copy_output(stream.read, joined.tty).await) };
     let input = async {
-        // The end of the input is not the end of the conversation: the container may go on writing.
+        // Keep going after EOF on standard input, because the container may still produce output.
         if !joined.stdin || !copy_input(stream.write, keys).await {
             std::future::pending::<()>().await;
         }
@@ -96,7 +96,7 @@ async fn copy_output(mut read: ReadHalf<Socket>, raw: bool) -> Result {
         let n = match read.read(&mut buffer).await {
             Ok(0) => return Ok(()),
             Ok(n) => n,
-            // An engine may close without ceremony once the container has ended.
+            // An engine may reset the connection once the container has exited.
             Err(error) if error.kind() == std::io::ErrorKind::ConnectionReset => return Ok(()),
             Err(error) => return Err(CliError::new(format!("error during connect: {error}"))),
         };
@@ -112,7 +112,7 @@ async fn copy_output(mut read: ReadHalf<Socket>, raw: bool) -> Result {
     }
 }
 
-/// Sends what is typed; true when the person detached.
+/// Forwards standard input. Returns `true` if the user detached.
 async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) -> bool {
     let mut stdin = tokio::io::stdin();
     let mut buffer = vec![0; 8 * 1024];
@@ -132,20 +132,21 @@ async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) 
             return true;
         }
     }
-    // Says that no more input comes; the other direction stays open.
+    // Half-close the connection to signal EOF. The read side stays open.
     let _ = write.shutdown().await;
     std::future::pending::<()>().await;
     false
 }
 
-/// Tells the engine the terminal's size, now and whenever it changes. Never ends.
+/// Sends the terminal size to the engine, initially and after each resize. Never returns.
 async fn follow_size(client: &Client, path: Option<&str>) {
     let changes = signal(SignalKind::window_change());
     if let (Some(path), Ok(mut changes)) = (path, changes) {
         loop {
             if let Some((rows, columns)) = size() {
                 let query = Resize { height: Some(rows), width: Some(columns) }.to_query();
-                // A container that has not started yet refuses; it starts with the size of its creation.
+                // Retry, because a container that hasn't started rejects resizes. It starts with the size it was
+                // created with.
                 for _ in 0..10 {
                     if client.post(path, &query, None).await.is_ok() {
                         break;
@@ -161,10 +162,10 @@ async fn follow_size(client: &Client, path: Option<&str>) {
     std::future::pending().await
 }
 
-/// After so many SIGINT or SIGTERM this program ends, even if the container does not.
+/// The number of SIGINT or SIGTERM signals after which the CLI exits, even if the container doesn't.
 const INSISTENCE: usize = 3;
 
-/// Passes signals on to the container; ends after [`INSISTENCE`].
+/// Forwards signals to the container. Returns after [`INSISTENCE`] SIGINT or SIGTERM signals.
 async fn pass_signals(client: &Client, mut caught: Caught, path: Option<&str>) -> CliError {
     let Some(path) = path else {
         return std::future::pending().await;
@@ -185,17 +186,17 @@ async fn pass_signals(client: &Client, mut caught: Caught, path: Option<&str>) -
             return CliError::new(format!("\ngot {INSISTENCE} SIGTERM/SIGINTs, forcefully exiting"));
         }
         let query = KillContainer { signal: name.into() }.to_query();
-        // The container may have ended in this moment; then there is nobody to tell.
+        // Ignore errors, because the container may have just exited.
         let _ = client.post(path, &query, None).await;
     }
 }
 
-/// Rows and columns of the terminal, if there is one.
+/// Returns the terminal's rows and columns, if there is a terminal.
 pub fn size() -> Option<(u16, u16)> {
     nix::ioctl_read_bad!(get_size, nix::libc::TIOCGWINSZ, nix::libc::winsize);
     for descriptor in [nix::libc::STDOUT_FILENO, nix::libc::STDIN_FILENO] {
         let mut size = nix::libc::winsize { ws_row: 0, ws_col: 0, ws_xpixel: 0, ws_ypixel: 0 };
-        // SAFETY: TIOCGWINSZ writes one winsize, which `size` is; the descriptor is only read.
+        // SAFETY: `TIOCGWINSZ` writes one `winsize`, and `size` is valid for that write. The descriptor isn't modified.
         let done = unsafe { get_size(descriptor, &mut size) };
         if done.is_ok() && size.ws_row > 0 && size.ws_col > 0 {
             return Some((size.ws_row, size.ws_col));
@@ -204,7 +205,7 @@ pub fn size() -> Option<(u16, u16)> {
     None
 }
 
-/// The local terminal in another mode; as it was before when dropped.
+/// A guard that restores the previous terminal mode when dropped.
 pub struct Mode(Termios);
 
 impl Mode {
@@ -217,13 +218,13 @@ impl Mode {
         Ok(Self(before))
     }
 
-    /// Every key goes to the container.
+    /// Enters raw mode, so that every key goes to the container.
     fn raw() -> Result<Self> {
         Self::enter(termios::cfmakeraw)
             .map_err(|error| CliError::new(format!("cannot set the terminal to raw mode: {error}")))
     }
 
-    /// What is typed is not shown.
+    /// Disables echo.
     pub fn hidden() -> nix::Result<Self> {
         Self::enter(|wanted| wanted.local_flags.remove(termios::LocalFlags::ECHO))
     }
@@ -231,7 +232,7 @@ impl Mode {
 
 impl Drop for Mode {
     fn drop(&mut self) {
-        // When the terminal is gone there is nothing to restore.
+        // Ignore errors, because there is nothing to restore if the terminal is gone.
         let _ = termios::tcsetattr(std::io::stdin(), SetArg::TCSADRAIN, &self.0);
     }
 }

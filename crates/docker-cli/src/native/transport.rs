@@ -1,4 +1,4 @@
-//! HTTP over the engine's socket: one connection for each request, as an engine keeps none of a command's state.
+//! The HTTP transport. Each request uses a new connection, since the engine keeps no per-command state.
 
 use super::terminal::Upgraded;
 use crate::client::{Body, ByteStream, ClientError, Request, Response, refused};
@@ -17,7 +17,7 @@ use tokio::io::AsyncWriteExt;
 
 type HttpBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Sends a request; resolves when the head of the answer is there.
+/// Sends a request and resolves when the response headers arrive.
 pub async fn send(endpoint: &Endpoint, request: Request) -> Result<Response, ClientError> {
     let response = exchange(endpoint, request, false).await?;
     let status = response.status().as_u16();
@@ -29,7 +29,7 @@ pub async fn send(endpoint: &Endpoint, request: Request) -> Result<Response, Cli
     Ok(Response { status, headers, body: stream(response.into_body()) })
 }
 
-/// Sends a request that turns its connection into a two-way stream.
+/// Sends a request that upgrades its connection to a bidirectional stream.
 pub async fn converse(endpoint: &Endpoint, request: Request) -> Result<Box<dyn Conversation>, ClientError> {
     let response = exchange(endpoint, request, true).await?;
     let status = response.status().as_u16();
@@ -47,7 +47,7 @@ async fn exchange(
     upgrade: bool,
 ) -> Result<http::Response<Incoming>, ClientError> {
     let mut builder = http::Request::builder().method(request.method).uri(&request.target);
-    // Engines want a host; behind a socket of the file system, and by ssh, there is none.
+    // Engines require a `Host` header. Unix sockets and SSH have no host name, so they use a placeholder.
     builder = builder.header(
         "Host",
         match &endpoint.address {
@@ -77,7 +77,7 @@ async fn exchange(
     let request = builder.body(body).map_err(|e| ClientError::Broken(e.to_string()))?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(connect(endpoint).await?)).await.map_err(broken)?;
     tokio::spawn(async move {
-        // Its error reaches the request as well, which reports it.
+        // A connection error also fails the request, which reports it.
         let _ = connection.with_upgrades().await;
     });
     sender.send_request(request).await.map_err(broken)
@@ -93,11 +93,11 @@ async fn connect(endpoint: &Endpoint) -> Result<Box<dyn docker_endpoint::Stream>
     })
 }
 
-/// Joins standard input and output to a connection, until the engine ends it.
+/// Proxies standard input and output to an engine connection until the engine closes it.
 pub async fn relay(endpoint: &Endpoint) -> Result<(), ClientError> {
     let (mut from, mut to) = tokio::io::split(connect(endpoint).await?);
     let input = async {
-        // where no more is asked, the last answer may still come
+        // Keep running after EOF on standard input, because the last response may still be on its way.
         let _ = tokio::io::copy(&mut tokio::io::stdin(), &mut to).await;
         let _ = to.shutdown().await;
         std::future::pending().await

@@ -1,31 +1,32 @@
-//! Progress on a terminal, where lines are redrawn in place, or not on one, where each is printed once more.
+//! Renders progress messages. On a terminal, lines are redrawn in place. Otherwise, each update is printed as a new
+//! line.
 
 use super::Message;
 
-/// Least width of a terminal that has room for bars.
+/// Progress bars are drawn only on terminals wider than this.
 const MIN_BAR_WIDTH: u16 = 110;
-/// Characters of a bar.
+/// The width of a progress bar in characters.
 const BAR: u64 = 50;
 
 /// Turns messages into bytes for standard output.
 #[derive(Debug, Clone)]
 pub struct Display {
-    /// Columns of the terminal, if it is one.
+    /// The terminal's width, or `None` if the output isn't a terminal.
     columns: Option<u16>,
-    /// Lines drawn so far, by id.
+    /// The IDs of the lines drawn so far.
     lines: Vec<String>,
 }
 
 impl Display {
-    /// For a terminal of so many columns, or for none.
+    /// Creates a display for a terminal of the given width. Pass `None` if the output isn't a terminal.
     pub fn new(columns: Option<u16>) -> Self {
         Self { columns, lines: Vec::new() }
     }
 
-    /// Draws a message.
+    /// Returns the output that draws a message.
     pub fn draw(&mut self, message: &Message) -> String {
         let Some(columns) = self.columns else {
-            // Bars are of no use in a file; Docker leaves these messages out.
+            // Like Docker, omit messages with progress bars when the output isn't a terminal.
             return match message.bar {
                 Some(_) => String::new(),
                 None => format!("{}: {}\n", message.id, message.text),
@@ -46,7 +47,7 @@ impl Display {
         out
     }
 
-    /// Text that belongs to no line.
+    /// Returns the output for text that isn't part of a progress line.
     pub fn plain(&mut self, text: &str) -> String {
         self.lines.clear();
         format!("{text}\n")

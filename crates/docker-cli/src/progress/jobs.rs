@@ -1,18 +1,18 @@
-//! Progress of jobs: services whose tasks are to end.
+//! Progress of jobs, which are services whose tasks run to completion.
 
 use super::{MAX_BARS, Message, desired, observed, rank, task_message};
 use crate::spec::json::{at, int, text};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// States on the way to complete.
+/// The number of task states up to and including `complete`.
 const STEPS: u64 = 10;
 
-/// A job of either kind.
+/// The progress of a replicated or global job.
 #[derive(Debug, Clone)]
 pub struct Job {
     iteration: i64,
-    /// For global jobs the nodes that had a task at the first look.
+    /// For a global job, the nodes that had a task at the first poll.
     nodes: Option<BTreeSet<String>>,
     global: bool,
     total: u64,

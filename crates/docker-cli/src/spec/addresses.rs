@@ -1,10 +1,10 @@
-//! Addresses as flags name them: IP and hardware addresses, subnets, lines of `/etc/hosts`, search domains.
+//! Parses address flags: IP and MAC addresses, subnets, `/etc/hosts` entries and search domains.
 
 use super::values::Parse;
 use ipnet::IpNet;
 use std::net::IpAddr;
 
-/// An IP address, in the form in which Go writes it.
+/// Parses an IP address and returns it in Go's canonical form.
 pub fn ip_address(text: &str) -> Parse<String> {
     match text.trim().parse::<IpAddr>() {
         Ok(ip) => Ok(ip.to_canonical().to_string()),
@@ -12,7 +12,7 @@ pub fn ip_address(text: &str) -> Parse<String> {
     }
 }
 
-/// `--add-host` and `--host`: name and address.
+/// Parses an `--add-host` or `--host` value into a name and an address.
 pub fn extra_host(text: &str) -> Parse<(String, String)> {
     let split = text.split_once('=').or_else(|| text.split_once(':'));
     let Some((name, address)) = split.filter(|(name, _)| !name.is_empty() && !name.contains(':')) else {
@@ -20,14 +20,14 @@ pub fn extra_host(text: &str) -> Parse<(String, String)> {
     };
     let bare = address.strip_prefix('[').and_then(|a| a.strip_suffix(']')).filter(|a| !a.is_empty());
     let bare = bare.unwrap_or(address);
-    // The host's own address, which the engine fills in.
+    // The engine replaces `host-gateway` with the host's address.
     if bare != "host-gateway" && bare.trim().parse::<IpAddr>().is_err() {
         return Err(format!("invalid IP address in add-host: {bare:?}"));
     }
     Ok((name.to_owned(), bare.to_owned()))
 }
 
-/// `--dns-search`: a domain, or a dot for none.
+/// Parses a `--dns-search` value: a domain, or `.` for none.
 pub fn dns_search(text: &str) -> Parse<String> {
     let domain = text.trim_matches(' ');
     if domain == "." {
@@ -40,7 +40,7 @@ pub fn dns_search(text: &str) -> Parse<String> {
     let bare = domain.trim_end();
     let bare = bare.strip_suffix('.').unwrap_or(bare);
     let is_label = |label: &str| {
-        // Docker's own expression lets colons stand in front of a label.
+        // Docker's regular expression allows colons before a label.
         let label = label.trim_start_matches(':');
         let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
         !label.is_empty() && label.chars().all(inner) && !label.starts_with('-') && !label.ends_with('-')
@@ -51,7 +51,7 @@ pub fn dns_search(text: &str) -> Parse<String> {
     }
 }
 
-/// `--link CONTAINER[:ALIAS]`: both names.
+/// Parses `--link CONTAINER[:ALIAS]` into the container name and the alias.
 pub fn link(text: &str) -> Parse<(String, String)> {
     match text.split(':').collect::<Vec<_>>()[..] {
         [""] => Err("empty string specified for links".into()),
@@ -61,7 +61,8 @@ pub fn link(text: &str) -> Parse<(String, String)> {
     }
 }
 
-/// Is this a hardware address, in one of the three notations that Go reads (`:`, `-`, or groups of four and `.`)?
+/// Returns `true` for a MAC address in one of Go's three notations: separated by `:`, by `-`, or by `.` in groups of
+/// four.
 pub fn is_mac(text: &str) -> bool {
     let text = text.trim();
     let is_hex = |part: &str, digits: usize| part.len() == digits && part.bytes().all(|b| b.is_ascii_hexdigit());
@@ -78,7 +79,7 @@ pub fn is_mac(text: &str) -> bool {
     bytes.is_some_and(|bytes| matches!(bytes, 6 | 8 | 20))
 }
 
-/// `ADDRESS/BITS`, as strict as Go; the address keeps its host part. IPv4 in the form of IPv6 becomes IPv4.
+/// Parses `ADDRESS/BITS` as strictly as Go does. Host bits are kept, and an IPv4-mapped IPv6 address becomes IPv4.
 pub fn subnet(text: &str) -> Parse<IpNet> {
     let read = || {
         let (address, bits) = text.split_once('/')?;
@@ -93,7 +94,7 @@ pub fn subnet(text: &str) -> Parse<IpNet> {
     read().ok_or_else(|| format!("invalid CIDR address: {text}"))
 }
 
-/// `--listen-addr HOST[:PORT]`, completed by 0.0.0.0 and 2377.
+/// Parses `--listen-addr HOST[:PORT]`. The host defaults to 0.0.0.0 and the port to 2377.
 pub fn listen_address(text: &str) -> Parse<String> {
     const DEFAULT: &str = "0.0.0.0:2377";
     let address = text.strip_prefix("tcp://").unwrap_or(text);
@@ -112,10 +113,10 @@ pub fn listen_address(text: &str) -> Parse<String> {
     }
     let (host, port) = match authority.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(None) => return failure("missing ']' in host".into()),
-        // Docker adds brackets of its own to what has no port.
+        // Docker adds another pair of brackets if there is no port, which makes the address invalid.
         Some(Some((_, ""))) => return Err(format!("invalid bind address format: {text}")),
         Some(Some((host, port))) => (host, port),
-        // More than one colon: an IPv6 address without a port.
+        // More than one colon means an IPv6 address without a port.
         None => match authority.rfind(':') {
             Some(at) if !authority[..at].contains(':') => authority.split_at(at),
             Some(at) if authority[at + 1..].bytes().all(|b| b.is_ascii_digit()) => (authority, ""),
@@ -133,15 +134,15 @@ pub fn listen_address(text: &str) -> Parse<String> {
     Ok(host_and_port(host, port) + path)
 }
 
-/// An address and a port as one text; an IPv6 address goes into brackets.
+/// Joins a host and a port, putting an IPv6 address in brackets.
 pub fn host_and_port(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// `--default-addr-pool`: subnets, with commas between, without their host parts.
+/// Parses the comma-separated subnets of `--default-addr-pool` and clears their host bits.
 pub fn pools(text: &str) -> Parse<Vec<String>> {
     let invalid = |one: &str| format!("invalid string being converted to CIDR: {one}");
-    // pflag takes quotes away, wherever they are.
+    // pflag strips all quote characters from the value.
     let bare = text.replace(['"', '\'', '`'], "");
     crate::flags::csv(&bare)?
         .iter()

@@ -1,21 +1,21 @@
-//! Certificate authorities as `--external-ca` names them: `protocol=cfssl,url=https://...[,cacert=FILE]`.
+//! Parses `--external-ca` values: `protocol=cfssl,url=https://...[,cacert=FILE]`.
 
 use crate::flags::csv;
 use serde_json::{Map, Value, json};
 
-/// A certificate authority as the flag names it.
+/// An external certificate authority from the command line.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authority {
-    /// The flag's value.
+    /// The original flag value.
     pub text: String,
-    /// The authority as the API has it, without its certificate.
+    /// The CA in Engine API format, without its certificate.
     spec: Value,
-    /// Files with its certificate; the last one counts.
+    /// The paths of the `cacert` files. The last one wins.
     certificates: Vec<String>,
 }
 
 impl Authority {
-    /// The authority as the API has it; `read` gives the text of a file.
+    /// Returns the CA in Engine API format, using `read` to load its certificate.
     pub fn with_certificate(&self, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Value, String> {
         let mut spec = self.spec.clone();
         for path in &self.certificates {
@@ -25,7 +25,7 @@ impl Authority {
     }
 }
 
-/// Reads a value of the flag.
+/// Parses an `--external-ca` value.
 pub fn external_ca(text: &str) -> Result<Authority, String> {
     let (mut protocol, mut url, mut certificates) = (false, None, Vec::new());
     let mut options = Map::new();

@@ -1,4 +1,4 @@
-//! The flags that say what container to make, and how to limit one that is there.
+//! The flags for creating a container and for updating its resource limits.
 
 use super::kinds::{DnsSearch, ExtraHost, Ip, Link, Mount, Network, Streams, Sysctl, Ulimit};
 use crate::flags::{Bytes, Cpus, Label, List, Map, PairList, PositiveDuration, SwapBytes, Variable};

@@ -1,4 +1,4 @@
-//! `docker service create`: flags to a service specification.
+//! Builds a service spec from the flags of `docker service create`.
 
 use super::health::health_flags;
 use super::json::{object_mut, set, set_given};
@@ -6,20 +6,20 @@ use super::service_flags::{NewServiceFlags, ServiceFlags};
 use super::values;
 use serde_json::{Value, json};
 
-/// What the flags name and only the engine or the disk knows.
+/// Flag values that the caller resolved by querying the engine or reading files.
 #[derive(Debug, Clone, Default)]
 pub struct Resolved {
-    /// Attachments with network ids as targets.
+    /// Network attachments with network IDs as targets.
     pub networks: Vec<Value>,
-    /// Secret references with ids.
+    /// Secret references with IDs.
     pub secrets: Vec<Value>,
-    /// Config references with ids.
+    /// Config references with IDs.
     pub configs: Vec<Value>,
-    /// Environment, files first.
+    /// Environment variables, starting with those from files.
     pub env: Vec<String>,
 }
 
-/// The checks that Docker makes before it asks the engine anything.
+/// Runs the checks that Docker performs before it contacts the engine.
 pub fn check(flags: &NewServiceFlags) -> Result<(), String> {
     health_flags!(flags.shared).check()?;
     let mode = mode(flags)?;
@@ -32,7 +32,7 @@ pub fn check(flags: &NewServiceFlags) -> Result<(), String> {
     }
 }
 
-/// The specification, for an image and perhaps arguments.
+/// Builds the service spec. `args` is the image followed by optional arguments.
 pub fn service_spec(flags: &NewServiceFlags, args: &[String], resolved: Resolved) -> Result<Value, String> {
     check(flags)?;
     let shared = &flags.shared;
@@ -101,14 +101,14 @@ pub fn service_spec(flags: &NewServiceFlags, args: &[String], resolved: Resolved
     Ok(spec)
 }
 
-/// `LogDriver`; without options they are left out.
+/// Builds `LogDriver`, omitting `Options` if there are none.
 pub(super) fn log_driver(flags: &ServiceFlags, name: &str) -> Value {
     let mut driver = json!({ "Name": name });
     set(&mut driver, "Options", json!(flags.log_opt));
     driver
 }
 
-/// Without the settings of a variable that a later one replaces.
+/// Removes variable assignments that a later one overrides.
 fn last_of_each(env: &[String]) -> Vec<String> {
     let mut out: Vec<String> = Vec::new();
     for text in env {
@@ -119,7 +119,7 @@ fn last_of_each(env: &[String]) -> Vec<String> {
     out
 }
 
-/// Dropping wins nothing against adding: what is in both lists is added only.
+/// Normalizes the capabilities to add and drop. A capability in both lists is added.
 pub(crate) fn effective_capabilities(add: &[String], drop: &[String]) -> (Vec<String>, Vec<String>) {
     let (mut add, mut drop) = (values::capabilities(add), values::capabilities(drop));
     if drop.iter().any(|cap| cap == "ALL") {
@@ -183,12 +183,12 @@ fn resources(flags: &NewServiceFlags) -> Value {
     json!({ "Limits": limits, "Reservations": reservations })
 }
 
-/// swarmkit's defaults, which Docker's client spells out as soon as one of the flags is given.
+/// Returns SwarmKit's default restart policy, which the Docker CLI sends in full if any `--restart-*` flag is given.
 pub(super) fn default_restart_policy() -> Value {
     json!({ "Condition": "any", "Delay": 5_000_000_000i64, "MaxAttempts": 0 })
 }
 
-/// Applies the flags `--restart-*`; tells whether there was any.
+/// Applies the `--restart-*` flags. Returns `true` if any was given.
 pub(super) fn change_restart_policy(flags: &ServiceFlags, policy: &mut Value) -> bool {
     if let Some(condition) = &flags.restart_condition {
         set(policy, "Condition", json!(condition));
@@ -201,11 +201,11 @@ pub(super) fn change_restart_policy(flags: &ServiceFlags, policy: &mut Value) ->
     set_given(policy, others) || flags.restart_condition.is_some()
 }
 
-/// Fields of `UpdateConfig` and `RollbackConfig`; null where no flag is given.
+/// The fields of `UpdateConfig` or `RollbackConfig`. A field is null if its flag wasn't given.
 pub(super) type Rollout = [(&'static str, Value); 6];
 
 impl ServiceFlags {
-    /// What the flags `--update-*` say.
+    /// Returns the values of the `--update-*` flags.
     pub(super) fn update(&self) -> Rollout {
         [
             ("Parallelism", json!(self.update_parallelism)),
@@ -217,7 +217,7 @@ impl ServiceFlags {
         ]
     }
 
-    /// What the flags `--rollback-*` say.
+    /// Returns the values of the `--rollback-*` flags.
     pub(super) fn rollback(&self) -> Rollout {
         [
             ("Parallelism", json!(self.rollback_parallelism)),
@@ -230,7 +230,7 @@ impl ServiceFlags {
     }
 }
 
-/// `UpdateConfig` or `RollbackConfig`, when one of its flags is given.
+/// Builds `UpdateConfig` or `RollbackConfig` if any of its flags was given.
 fn rollout(fields: Rollout) -> Option<Value> {
     let mut config = default_rollout();
     set_given(&mut config, fields).then_some(config)

@@ -1,18 +1,19 @@
-//! Health checks as `--health-*` and `--no-healthcheck` give them to containers and to services.
+//! Builds container and service health checks from `--health-*` and `--no-healthcheck`.
 
 use super::json::set;
 use serde_json::{Value, json};
 
-/// What the flags say of a health check.
+/// The values of the health check flags.
 pub(super) struct HealthFlags<'a> {
     pub command: Option<&'a str>,
     pub retries: Option<i64>,
     pub off: Option<bool>,
-    /// Fields of the API with their nanoseconds.
+    /// The API field names and values of the durations, in nanoseconds.
     pub times: [(&'static str, Option<i64>); 4],
 }
 
-/// The [`HealthFlags`] of a struct of flags. There are two that have them, with help texts of their own.
+/// Extracts [`HealthFlags`] from container or service flags, which are separate structs because their help texts
+/// differ.
 macro_rules! health_flags {
     ($flags:expr) => {
         $crate::spec::health::HealthFlags {
@@ -31,7 +32,7 @@ macro_rules! health_flags {
 pub(super) use health_flags;
 
 impl HealthFlags<'_> {
-    /// The check as the API has it, if the flags say anything of one.
+    /// Returns the health check in Engine API format, or `None` if no flag configures one.
     pub fn check(&self) -> Result<Option<Value>, String> {
         let (command, retries) = (self.command.unwrap_or_default(), self.retries.unwrap_or_default());
         let given = !command.is_empty() || retries != 0 || self.times.iter().any(|(_, time)| time.is_some());

@@ -1,4 +1,5 @@
-//! Kinds of flags that only containers and the swarm know, see [`crate::flags`]. What is read here goes into requests as it is.
+//! Flag value types specific to containers and the swarm. The parsed values go into requests unchanged. See
+//! [`crate::flags`].
 
 use super::authority::{self, Authority};
 use super::networks::{self, NetworkRequest};
@@ -8,49 +9,49 @@ use image_reference::ImageReference;
 use serde_json::Value;
 
 crate::kinds! {
-    /// A command line, split into its words.
+    /// A command line, split into words.
     one Words: Vec<String>, "command", values::split_words;
     /// A managed service account.
     one CredentialSpec: Value, "credential-spec", values::credential_spec;
-    /// Where a manager listens, HOST:PORT.
+    /// A manager's listen address, as `HOST:PORT`.
     one ListenAddress: String, "node-addr", addresses::listen_address;
-    /// A file in PEM; the command reads it.
+    /// The path of a PEM file, which the command reads later.
     one PemFile: String, "pem-file", |text| Ok(text.to_owned());
-    /// Outside certificate authorities; the command reads their files.
+    /// External certificate authorities. The command reads their certificates later.
     many ExternalCa: Vec<Authority>, "external-ca", |text| Ok([authority::external_ca(text)?]);
-    /// Name and address for `/etc/hosts`.
+    /// Names and addresses for `/etc/hosts`.
     many ExtraHost: Vec<(String, String)>, "list", |text| Ok([addresses::extra_host(text)?]);
-    /// IP addresses, in their short form.
+    /// IP addresses in canonical form.
     many Ip: Vec<String>, "list", |text| Ok([addresses::ip_address(text)?]);
     /// Search domains.
     many DnsSearch: Vec<String>, "list", |text| Ok([addresses::dns_search(text)?]);
-    /// `CONTAINER[:ALIAS]`
+    /// Container links, as `CONTAINER[:ALIAS]`.
     many Link: Vec<String>, "list", |text| addresses::link(text).map(|_| [text.to_owned()]);
     /// Subnets for new networks.
     many Pools: Vec<String>, "ipNetSlice", |text| if text.is_empty() { Ok(Vec::new()) } else { addresses::pools(text) };
-    /// Kernel settings that belong to a namespace.
+    /// Namespaced kernel parameters.
     many Sysctl: Pairs, "map", |text| values::sysctl(text).map(|()| [pair(text)]);
-    /// Mounts as the API has them.
+    /// Mounts in Engine API format.
     many Mount: Vec<Value>, "mount", |text| Ok([values::mount(text)?]);
-    /// Ports of a service as the API has them.
+    /// Service ports in Engine API format.
     many Port: Vec<Value>, "port", ports::service_ports;
     /// Networks to join.
     many Network: Vec<NetworkRequest>, "network", |text| Ok([networks::network(text)?]);
-    /// Limits of processes as the API has them.
+    /// Ulimits in Engine API format.
     many Ulimit: Vec<Value>, "ulimit", |text| Ok([values::ulimit(text)?]);
-    /// Names of secrets, and references to them that lack the id.
+    /// Secret names and their references, without IDs.
     many Secret: Vec<(String, Value)>, "secret", |text| Ok([values::file_reference(text, "secret")?]);
-    /// The same for configs.
+    /// Config names and their references, without IDs.
     many Config: Vec<(String, Value)>, "config", |text| Ok([values::file_reference(text, "config")?]);
-    /// Placement preferences as the API has them.
+    /// Placement preferences in Engine API format.
     many Preference: Vec<Value>, "pref", |text| Ok([values::preference(text)?]);
-    /// Reservations of generic resources as the API has them.
+    /// Generic resource reservations in Engine API format.
     many GenericResource: Vec<Value>, "list", |text| Ok([values::generic_resource(text)?]);
-    /// Names of images.
+    /// Image references.
     many ImageName: Vec<ImageReference>, "list", |text| Ok([text.parse().map_err(|error| format!("{error}"))?]);
 }
 
-/// Standard input, output and error: which of them are named.
+/// A selection of standard input, standard output and standard error.
 #[derive(Debug)]
 pub struct Streams;
 

@@ -1,4 +1,4 @@
-//! Networks as containers and services name them, with `--network` and the flags for a container's first network.
+//! Parses `--network` for containers and services, and the flags that configure a container's first network.
 
 use super::addresses::is_mac;
 use super::container_flags::ContainerFlags;
@@ -8,30 +8,30 @@ use crate::flags::csv;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// A network as named on the command line.
+/// A parsed `--network` value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NetworkRequest {
-    /// Name or id.
+    /// The network's name or ID.
     pub target: String,
-    /// Further names in its DNS.
+    /// Additional DNS names on the network.
     pub aliases: Vec<String>,
-    /// Options for its driver.
+    /// Options for the network driver.
     pub driver_opts: BTreeMap<String, String>,
-    /// Containers to have names for.
+    /// Links to other containers.
     pub links: Vec<String>,
-    /// Fixed address.
+    /// A static IPv4 address.
     pub ipv4: String,
-    /// Fixed address.
+    /// A static IPv6 address.
     pub ipv6: String,
-    /// Addresses that are valid on the link only.
+    /// Link-local addresses.
     pub link_local: Vec<String>,
-    /// Fixed hardware address.
+    /// A static MAC address.
     pub mac: String,
-    /// The network of the highest priority gives the default route.
+    /// The gateway priority. The network with the highest priority provides the default route.
     pub gateway_priority: i64,
 }
 
-/// `--network`: a name, or `name=...,alias=...`. In the long form Docker makes all letters small.
+/// Parses `--network`: a name or `name=...,alias=...`. Like Docker, this lowercases the long form.
 pub fn network(text: &str) -> Parse<NetworkRequest> {
     let mut request = NetworkRequest::default();
     if !is_long_form(text) {
@@ -71,12 +71,12 @@ pub fn network(text: &str) -> Parse<NetworkRequest> {
     }
 }
 
-/// Not one of the words that mean a network of every engine, or another container's.
+/// Returns `true` unless `name` is a predefined network or `container:NAME`.
 pub(crate) fn is_user_defined(name: &str) -> bool {
     !matches!(name, "default" | "bridge" | "host" | "none") && name.split(':').next() != Some("container")
 }
 
-/// `NetworkMode` of a container and its `EndpointsConfig`, from `--network` and the flags for its first network.
+/// Returns a container's `NetworkMode` and `EndpointsConfig`.
 pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
     let mut requests = flags.network.clone();
     let named = !requests.is_empty();
@@ -100,7 +100,7 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
         if map.contains_key(&request.target) {
             return Err(format!("network {:?} is specified multiple times", request.target));
         }
-        // The engine makes a plain endpoint of the only network by itself.
+        // The engine creates the endpoint itself if there is only one network and it has no options.
         let is_plain = endpoint.as_object().is_some_and(|map| map.is_empty());
         if !(is_plain && named && single) {
             map.insert(request.target, endpoint);
@@ -112,7 +112,8 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
     }
 }
 
-/// `--network-alias`, `--link`, `--ip` and so on belong to the first network, which must not say the same itself.
+/// Applies `--network-alias`, `--link`, `--ip` and similar flags to the first network. Fails if it sets the same option
+/// itself.
 fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> {
     let conflict = |flag: &str, what: &str| {
         Err(format!("conflicting options: cannot specify both --{flag} and per-network {what}"))
@@ -182,7 +183,7 @@ fn endpoint(request: &NetworkRequest) -> Parse<Value> {
     Ok(out)
 }
 
-/// Refuses what is no hardware address.
+/// Rejects an invalid MAC address.
 pub fn check_mac(text: &str) -> Parse<()> {
     match is_mac(text) {
         true => Ok(()),

@@ -1,4 +1,4 @@
-//! What `docker network create` and `docker network connect` send.
+//! Builds the requests for `docker network create` and `docker network connect`.
 
 use super::addresses;
 use super::json::{child, object_mut, set, set_given};
@@ -42,7 +42,7 @@ crate::flags! {
     link_local_ip: Commas, "Link-local address";
 }
 
-/// Body of `POST /networks/create`.
+/// Builds the body of `POST /networks/create`.
 pub fn network_spec(name: &str, flags: &NewNetwork) -> Parse<Value> {
     let mut spec = json!({
         "Name": name,
@@ -63,7 +63,7 @@ pub fn network_spec(name: &str, flags: &NewNetwork) -> Parse<Value> {
     Ok(spec)
 }
 
-/// Ranges, gateways and reserved addresses, each given to the subnet that holds it.
+/// Builds the IPAM configuration, assigning each range, gateway and auxiliary address to the subnet that contains it.
 fn ipam(flags: &NewNetwork) -> Parse<Value> {
     let (subnets, ranges, gateways) = (&flags.subnet, &flags.ip_range, &flags.gateway);
     if subnets.len() < ranges.len() || subnets.len() < gateways.len() {
@@ -124,17 +124,17 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
     }))
 }
 
-/// Is `text`, an address or a subnet, in the subnet?
+/// Returns `true` if `subnet` contains `text`, which is an address or a subnet.
 fn holds(subnet: &str, text: &str) -> Parse<bool> {
     let subnet = addresses::subnet(subnet).map_err(|reason| format!("invalid subnet: {reason}"))?;
     if text.contains('/') {
         return Ok(subnet.contains(&addresses::subnet(text)?.addr()));
     }
-    // What is no address at all is in no subnet.
+    // An invalid address isn't in any subnet.
     Ok(text.parse::<IpAddr>().is_ok_and(|ip| subnet.contains(&ip.to_canonical())))
 }
 
-/// Body of `POST /networks/NAME/connect`.
+/// Builds the body of `POST /networks/NAME/connect`.
 pub fn connect_request(container: &str, flags: &Connection) -> Parse<Value> {
     let mut options = json!({});
     for text in &flags.driver_opt {

@@ -1,8 +1,7 @@
-//! Ports as flags name them: `-p` of containers and of services, `--publish-rm`, `--expose`.
+//! Parses port flags: `-p` for containers and services, `--publish-rm` and `--expose`.
 //!
-//! The rules are those of Docker's `go-connections/nat`, with their corners: what follows a second `-` or `/` is
-//! ignored, and a range of host ports for one container port means "one of these" for a container and "all of these"
-//! for a service.
+//! The rules follow Docker's `go-connections/nat`, including its quirks. Anything after a second `-` or `/` is ignored.
+//! A range of host ports for one container port means "one of these" for a container but "all of these" for a service.
 
 use super::json::set;
 use super::values::{Parse, is_long_form};
@@ -13,9 +12,9 @@ use std::net::IpAddr;
 /// One container port of a port specification.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortBinding {
-    /// Address to listen on, empty for all.
+    /// The host address to listen on, or empty for all addresses.
     pub host_ip: String,
-    /// Port to listen on, chosen by the engine when absent.
+    /// The host port. If `None`, the engine chooses one.
     pub host: Option<u16>,
     /// End of a range to choose the host port from.
     pub host_end: Option<u16>,
@@ -26,7 +25,7 @@ pub struct PortBinding {
 }
 
 impl PortBinding {
-    /// The host port as the API writes it: a number, a range, or nothing.
+    /// Returns the host port in API format: a number, a range or an empty string.
     pub fn host_port(&self) -> String {
         match (self.host, self.host_end) {
             (Some(start), Some(end)) => format!("{start}-{end}"),
@@ -35,13 +34,13 @@ impl PortBinding {
         }
     }
 
-    /// The container's side as the API writes it, `80/tcp`.
+    /// Returns the container port in API format, such as `80/tcp`.
     pub fn key(&self) -> String {
         format!("{}/{}", self.container, self.protocol)
     }
 }
 
-/// `[[IP:]HOST:]CONTAINER[/PROTOCOL]`, each port possibly a range.
+/// Parses `[[IP:]HOST:]CONTAINER[/PROTOCOL]`. Each port may be a range.
 pub fn bindings(text: &str) -> Parse<Vec<PortBinding>> {
     let (ip, host, container) = split(text);
     let (protocol, container) = protocol_and_port(container);
@@ -80,7 +79,8 @@ pub fn bindings(text: &str) -> Parse<Vec<PortBinding>> {
     Ok((0..=end - start).map(one).collect())
 }
 
-/// `-p` of a container in its short form: also `published=8080,target=80,protocol=udp` is understood.
+/// Converts a container's `-p` value to the short form if it is in the long form,
+/// `published=8080,target=80,protocol=udp`.
 pub fn short_form(text: &str) -> Parse<String> {
     if !text.contains('=') {
         return Ok(text.to_owned());
@@ -91,7 +91,7 @@ pub fn short_form(text: &str) -> Parse<String> {
             Some(("published", value)) => published = value,
             Some(("target", value)) => target = value,
             Some(("protocol", value)) => protocol = value,
-            // Docker takes any other word and forgets it.
+            // Docker ignores unknown keys.
             Some(_) => {}
             None => {
                 return Err(format!("invalid publish opts format (should be name=value but got '{field}')"));
@@ -101,7 +101,7 @@ pub fn short_form(text: &str) -> Parse<String> {
     Ok(format!("{published}:{target}/{protocol}"))
 }
 
-/// `--expose`: ports or ranges without a host's side, as `80/tcp` each. Docker does not look at the protocol here.
+/// Expands an `--expose` port or range to entries such as `80/tcp`. Like Docker, this doesn't validate the protocol.
 pub fn exposed(text: &str) -> Parse<Vec<String>> {
     if text.contains(':') {
         return Err(format!("invalid port format for --expose: {text}"));
@@ -112,7 +112,7 @@ pub fn exposed(text: &str) -> Parse<Vec<String>> {
     Ok((start..=end).map(|port| format!("{port}/{protocol}")).collect())
 }
 
-/// `--publish` of a service to port configurations, one for each published port.
+/// Parses a service's `--publish` value into one port configuration per published port.
 pub fn service_ports(text: &str) -> Parse<Vec<Value>> {
     if is_long_form(text) {
         return long_form(text).map(|port| vec![port]);
@@ -124,7 +124,8 @@ pub fn service_ports(text: &str) -> Parse<Vec<Value>> {
     Ok(configurations(bindings))
 }
 
-/// What the swarm takes, one for each published port. It listens on all addresses.
+/// Converts bindings to one port configuration per published port. Host IPs are dropped, because services listen on all
+/// addresses.
 pub fn configurations(bindings: Vec<PortBinding>) -> Vec<Value> {
     let mut out = Vec::new();
     for binding in bindings {
@@ -164,7 +165,7 @@ fn long_form(text: &str) -> Parse<Value> {
     }
 }
 
-/// A port of a service as the API has it; what is 0 is left out.
+/// Builds a service port in Engine API format. Ports that are 0 are omitted.
 fn config(protocol: &str, target: u16, published: u16, mode: &str) -> Value {
     let mut out = json!({ "Protocol": protocol });
     set(&mut out, "TargetPort", json!(target));
@@ -173,7 +174,7 @@ fn config(protocol: &str, target: u16, published: u16, mode: &str) -> Value {
     out
 }
 
-/// IP, host port and container port; what is left of the last two colons is the IP.
+/// Splits a binding into IP, host port and container port. The IP is everything before the second-to-last colon.
 fn split(text: &str) -> (&str, &str, &str) {
     let Some((rest, container)) = text.rsplit_once(':') else { return ("", "", text) };
     match rest.rsplit_once(':') {
@@ -182,7 +183,7 @@ fn split(text: &str) -> (&str, &str, &str) {
     }
 }
 
-/// `80/udp` to its parts, protocol first; `tcp` when none is named.
+/// Splits `80/udp` into protocol and port. The protocol defaults to `tcp`.
 pub fn protocol_and_port(text: &str) -> (&str, &str) {
     let mut parts = text.split('/');
     match (parts.next().unwrap_or(""), parts.next()) {
@@ -192,7 +193,7 @@ pub fn protocol_and_port(text: &str) -> (&str, &str) {
     }
 }
 
-/// `[::1]` without its brackets, with the complaints of Go's `SplitHostPort`.
+/// Strips the brackets from an address such as `[::1]`. Errors match Go's `SplitHostPort`.
 fn unbracketed(ip: &str) -> Parse<&str> {
     let complaint = |what: &str| Err(format!("address {ip}:: {what}"));
     let Some(end) = ip.find(']') else { return complaint("missing ']' in address") };
@@ -205,7 +206,7 @@ fn unbracketed(ip: &str) -> Parse<&str> {
     }
 }
 
-/// A port or a range of ports.
+/// Parses a port or a port range.
 fn range(text: &str) -> Parse<(u16, u16)> {
     if text.is_empty() {
         return Err("empty string specified for ports".into());
@@ -220,7 +221,7 @@ fn range(text: &str) -> Parse<(u16, u16)> {
     }
 }
 
-/// Digits only, as Go reads an unsigned number of 16 bits.
+/// Parses a 16-bit unsigned integer. As in Go, only digits are allowed.
 fn number(text: &str) -> Result<u16, &'static str> {
     if text.is_empty() || !text.bytes().all(|b| b.is_ascii_digit()) {
         return Err("invalid syntax");

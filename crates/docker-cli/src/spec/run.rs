@@ -1,4 +1,4 @@
-//! `docker run` and `docker create`: flags to the body of `POST /containers/create`.
+//! Builds the body of `POST /containers/create` from the flags of `docker run` and `docker create`.
 
 use super::container_flags::{ContainerFlags, LimitFlags};
 use super::health::health_flags;
@@ -8,17 +8,17 @@ use super::{ports, values};
 use crate::flags::Pairs;
 use serde_json::{Value, json};
 
-/// A container to be.
+/// A request to create a container.
 #[derive(Debug, Clone)]
 pub struct ContainerRequest {
     /// Body of the request.
     pub body: Value,
-    /// Standard streams to attach, in the order in, out, error.
+    /// Whether to attach standard input, standard output and standard error, in that order.
     pub attach: [bool; 3],
 }
 
-/// The body, for an image and perhaps a command. `env` is the environment, files first; `labels` those of `--label-file` and
-/// `--label`.
+/// Builds the request for an image and an optional command. `env` and `labels` must already include the values from
+/// `--env-file` and `--label-file`.
 pub fn container_request(
     flags: &ContainerFlags,
     image: &str,
@@ -41,14 +41,14 @@ pub fn container_request(
         "AttachStderr": stderr,
         "Tty": flags.tty,
         "OpenStdin": interactive,
-        // `docker run` takes it back for a container that it does not stay attached to.
+        // `docker run` clears this for a detached container.
         "StdinOnce": interactive,
         "Env": env,
         "Cmd": if command.is_empty() { Value::Null } else { json!(command) },
         "Image": image,
         "Volumes": {},
         "WorkingDir": flags.workdir,
-        // An empty entry point takes the image's away.
+        // An empty entrypoint clears the image's entrypoint.
         "Entrypoint": flags.entrypoint.as_ref().map(|entrypoint| [entrypoint]),
         "Labels": labels,
     });
@@ -68,7 +68,8 @@ pub fn container_request(
     Ok(ContainerRequest { body, attach })
 }
 
-/// Limits that can be given at the start and later, and so stand in two structs.
+/// Sets the limits that `docker create` and `docker update` share. This is a macro because their flags are separate
+/// structs.
 macro_rules! set_limits {
     ($limits:expr, $flags:expr) => {
         for (key, value) in [
@@ -89,7 +90,7 @@ macro_rules! set_limits {
     };
 }
 
-/// What `docker update` sends: the limits that are given, and the restart policy.
+/// Builds the body for `docker update`: the limits that were given and the restart policy.
 pub fn limits(flags: &LimitFlags) -> Result<Value, String> {
     let mut limits = json!({});
     set_limits!(&mut limits, flags);
@@ -180,7 +181,7 @@ fn restart_policy(text: &str) -> Result<Value, String> {
     Ok(json!({ "Name": name, "MaximumRetryCount": count }))
 }
 
-/// `-v` is a bind or a named volume when it has a source, else an anonymous volume.
+/// Applies `-v`. A value with a source is a bind mount or named volume, and one without is an anonymous volume.
 fn volumes(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), String> {
     let mut binds = Vec::new();
     for text in &flags.volume {

@@ -1,4 +1,4 @@
-//! The flags that say what a service is to be, and how to change one.
+//! The flags for creating and updating a service.
 
 use super::kinds::{
     Config, CredentialSpec, DnsSearch, ExtraHost, GenericResource, Ip, Mount, Network, Port, Preference, Secret,

@@ -1,4 +1,4 @@
-//! `docker service update`: applies flags to a specification that the engine sent.
+//! Applies the flags of `docker service update` to an existing service spec.
 
 use super::create::{self, Resolved};
 use super::health::health_flags;
@@ -8,8 +8,8 @@ use crate::flags::Pairs;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Changes `spec` as the flags say. `resolved` holds what `--network-add`, `--secret-add` and `--config-add` name;
-/// `removed_networks` the ids behind `--network-rm`.
+/// Applies the flags to `spec`. `resolved` holds the objects for `--network-add`, `--secret-add` and `--config-add`,
+/// and `removed_networks` holds the IDs for `--network-rm`.
 pub fn apply(
     flags: &ServiceChanges,
     spec: &mut Value,
@@ -84,7 +84,7 @@ fn container(flags: &ServiceChanges, c: &mut Value, resolved: Resolved) -> Resul
     Ok(())
 }
 
-/// `FLAG-add` and `FLAG-rm` on an object of texts.
+/// Applies a pair of `-add` and `-rm` flags to a map of strings.
 fn change_map(object: &mut Value, key: &str, add: &Pairs, remove: &[String]) {
     if add.is_empty() && remove.is_empty() {
         return;
@@ -96,7 +96,7 @@ fn change_map(object: &mut Value, key: &str, add: &Pairs, remove: &[String]) {
     map.extend(add.clone());
 }
 
-/// `FLAG-add` and `FLAG-rm` on a list of texts, which is sorted then.
+/// Applies a pair of `-add` and `-rm` flags to a list of strings, then sorts it.
 fn change_list(object: &mut Value, key: &str, add: &[String], remove: &[String]) {
     if add.is_empty() && remove.is_empty() {
         return;
@@ -159,7 +159,7 @@ fn ulimits(flags: &ServiceChanges, c: &mut Value) {
     set(c, "Ulimits", ulimits.into_values().collect());
 }
 
-/// Secrets and configs: removed by name, added with their ids.
+/// Updates secret or config references: removes entries by name, then appends the resolved ones in `add`.
 fn references(c: &mut Value, (key, name): (&str, &str), remove: &[String], add: Vec<Value>) {
     if remove.is_empty() && add.is_empty() {
         return;
@@ -186,7 +186,7 @@ fn dns(flags: &ServiceChanges, c: &mut Value) {
     }
 }
 
-/// The API holds hosts as lines of `/etc/hosts`: the address first.
+/// Applies `--host-add` and `--host-rm`. The API stores hosts as `/etc/hosts` lines, with the address first.
 fn hosts(flags: &ServiceChanges, c: &mut Value) {
     if flags.host_add.is_empty() && flags.host_rm.is_empty() {
         return;
@@ -213,7 +213,7 @@ fn hosts(flags: &ServiceChanges, c: &mut Value) {
     set(c, "Hosts", json!(without_repetition(hosts)));
 }
 
-/// The first of each.
+/// Removes duplicates, keeping the first occurrence.
 fn without_repetition(all: Vec<String>) -> Vec<String> {
     let mut out: Vec<String> = Vec::new();
     for text in all {
@@ -233,7 +233,7 @@ fn health(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
         return Ok(());
     }
     let health = child(c, "Healthcheck");
-    // A check that was switched off comes back with the settings of the image.
+    // Re-enabling a disabled health check restores the image's test.
     if array(health, "Test").first().and_then(Value::as_str) == Some("NONE") {
         object_mut(health).shift_remove("Test");
     }
@@ -248,7 +248,7 @@ fn capabilities(flags: &ServiceChanges, c: &mut Value) {
     }
     let (add, drop) = create::effective_capabilities(add, drop);
     let (mut has_add, mut has_drop) = (strings(c, "CapabilityAdd"), strings(c, "CapabilityDrop"));
-    // Adding what is dropped only ends the dropping, and the other way round.
+    // Adding a dropped capability only cancels the drop, and vice versa.
     for cap in add {
         match has_drop.iter().position(|other| *other == cap) {
             Some(at) => drop_at(&mut has_drop, at),
@@ -317,7 +317,7 @@ fn placement(flags: &ServiceChanges, task: &mut Value) {
     }
 }
 
-/// `add` are the attachments of `--network-add`, in the order of the flags.
+/// Applies `--network-add` and `--network-rm`. `add` holds the resolved attachments in flag order.
 fn networks(flags: &ServiceChanges, task: &mut Value, add: Vec<Value>, remove: &[String]) -> Result<(), String> {
     if flags.network_add.is_empty() && flags.network_rm.is_empty() {
         return Ok(());
@@ -340,7 +340,7 @@ fn replicas(flags: &ServiceChanges, spec: &mut Value) -> Result<(), String> {
         if at(spec, "Mode.ReplicatedJob").is_none() {
             return Err("max-concurrent can only be used with replicated-job mode".into());
         }
-        // Docker's client takes the flag and forgets it; here it does what it says.
+        // The Docker CLI accepts this flag but ignores it. Here it takes effect.
         let job = child(child(spec, "Mode"), "ReplicatedJob");
         object_mut(job).insert("MaxConcurrent".into(), json!(n));
     }
@@ -368,14 +368,14 @@ fn endpoint(flags: &ServiceChanges, spec: &mut Value) {
     }
     all.retain(|_, port| !remove.iter().any(|other| inside(other) == inside(port)));
     let mut all: Vec<Value> = all.into_values().collect();
-    // What was there before is not added, although it is removed by the same command.
+    // A port that already existed isn't added again, even if the same command removes it.
     let is_new = |port: &&Value| !before.iter().any(|other| port_text(other) == port_text(port));
     all.extend(add.iter().filter(is_new).cloned());
     all.sort_by_key(port_text);
     set(endpoint, "Ports", json!(all));
 }
 
-/// `8080:80/tcp/ingress`: by this text ports are told apart and ordered.
+/// Returns the key used to compare and sort ports, such as `8080:80/tcp/ingress`.
 fn port_text(port: &Value) -> String {
     let number = |key: &str| super::json::int(port, key);
     format!(
@@ -387,7 +387,7 @@ fn port_text(port: &Value) -> String {
     )
 }
 
-/// What a port is for the containers, whatever is published; by this it is removed.
+/// Returns the target port, protocol and mode. `--publish-rm` matches on these and ignores the published port.
 fn inside(port: &Value) -> (i64, &str, &str) {
     let or = |key: &str, default: &'static str| Some(text(port, key)).filter(|t| !t.is_empty()).unwrap_or(default);
     (super::json::int(port, "TargetPort"), or("Protocol", "tcp"), or("PublishMode", "ingress"))

@@ -1,11 +1,11 @@
-//! The little languages inside flag values: mounts, limits, secrets, words. Ports, networks and addresses have files of
-//! their own.
+//! Parsers for structured flag values such as mounts, ulimits, secrets and command lines. Ports, networks and addresses
+//! have their own modules.
 
 use super::json::{object_mut, set};
 use crate::flags::csv;
 use serde_json::{Value, json};
 
-/// What a flag value says, or why it cannot be read, in Docker's words.
+/// The result of parsing a flag value. The error is Docker's message.
 pub(super) type Parse<T> = Result<T, String>;
 
 /// Splits a command line into words as a shell does, without expansions.
@@ -50,7 +50,7 @@ pub fn split_words(text: &str) -> Parse<Vec<String>> {
     Ok(words)
 }
 
-/// `--mount` to an API mount.
+/// Parses a `--mount` value into an Engine API mount.
 pub fn mount(text: &str) -> Parse<Value> {
     let mut kind = "volume".to_owned();
     let mut out = json!({});
@@ -139,7 +139,7 @@ pub fn mount(text: &str) -> Parse<Value> {
     ] {
         if let Some(mut options) = options {
             if name == "volume" {
-                // Docker's client always sends one.
+                // The Docker CLI always sends a `DriverConfig`.
                 super::json::child(&mut options, "DriverConfig");
             }
             if kind != name {
@@ -161,7 +161,7 @@ fn add_pair(object: &mut Value, path: &[&str], pair: &str) {
     }
 }
 
-/// Relative sources that begin with a dot are meant from the working directory.
+/// Resolves a source that starts with a dot against the working directory.
 fn absolute(path: &str) -> String {
     if !path.starts_with('.') {
         return path.to_owned();
@@ -172,13 +172,13 @@ fn absolute(path: &str) -> String {
     }
 }
 
-/// Does the text use the `key=value,...` form?
+/// Returns `true` if `text` uses the `key=value,...` form.
 pub(super) fn is_long_form(text: &str) -> bool {
     let is_word = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric() || c == '_');
     text.match_indices('=').any(|(at, _)| is_word(text[..at].chars().last()) && is_word(text[at + 1..].chars().next()))
 }
 
-/// `--secret` and `--config`: the name, and the reference without the id.
+/// Parses a `--secret` or `--config` value into the name and a reference without an ID.
 pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
     let fields = csv(text)?;
     let (mut name, mut target, mut uid, mut gid, mut mode) =
@@ -220,7 +220,7 @@ pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
     Ok((name, json!({ "File": file })))
 }
 
-/// `--ulimit NAME=SOFT[:HARD]`
+/// Parses `--ulimit NAME=SOFT[:HARD]`.
 pub fn ulimit(text: &str) -> Parse<Value> {
     const NAMES: &[&str] = &[
         "core",
@@ -253,7 +253,7 @@ pub fn ulimit(text: &str) -> Parse<Value> {
     Ok(json!({ "Name": name, "Hard": hard, "Soft": soft }))
 }
 
-/// `--placement-pref spread=...`
+/// Parses `--placement-pref spread=...`.
 pub fn preference(text: &str) -> Parse<Value> {
     match text.split_once('=') {
         None | Some(("", _)) => Err("placement preference must be of the format \"<strategy>=<arg>\"".into()),
@@ -262,7 +262,7 @@ pub fn preference(text: &str) -> Parse<Value> {
     }
 }
 
-/// `--credential-spec`
+/// Parses a `--credential-spec` value.
 pub fn credential_spec(text: &str) -> Parse<Value> {
     for (prefix, key) in [("config://", "Config"), ("file://", "File"), ("registry://", "Registry")] {
         if let Some(value) = text.strip_prefix(prefix) {
@@ -276,7 +276,7 @@ pub fn credential_spec(text: &str) -> Parse<Value> {
     }
 }
 
-/// `--generic-resource KIND=COUNT`
+/// Parses `--generic-resource KIND=COUNT`.
 pub fn generic_resource(text: &str) -> Parse<Value> {
     let Some((kind, value)) = text.split_once('=') else {
         return Err(format!("invalid generic-resource format `{text}` expected `name=value`"));
@@ -289,7 +289,7 @@ pub fn generic_resource(text: &str) -> Parse<Value> {
     }
 }
 
-/// `--sysctl` of a container: only settings that belong to a namespace.
+/// Checks a container's `--sysctl` value. Only namespaced parameters are allowed.
 pub fn sysctl(text: &str) -> Parse<()> {
     const NAMES: &[&str] = &["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni", "shm_rmid_forced"];
     let allowed = text.split_once('=').is_some_and(|(key, _)| {
@@ -303,7 +303,7 @@ pub fn sysctl(text: &str) -> Parse<()> {
     }
 }
 
-/// Capabilities as the engine wants them: upper case, `CAP_` in front, sorted, without repetition.
+/// Normalizes capabilities for the engine: uppercase, prefixed with `CAP_`, sorted and deduplicated.
 pub fn capabilities(texts: &[String]) -> Vec<String> {
     let mut out: Vec<String> = texts
         .iter()
@@ -321,7 +321,7 @@ pub fn capabilities(texts: &[String]) -> Vec<String> {
     out
 }
 
-/// Lines of an `--env-file`: comments and blank lines skipped, names without value filled from `lookup`.
+/// Parses an `--env-file`. Comments and blank lines are skipped, and a bare name takes its value from `lookup`.
 pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Vec<String>> {
     let mut out = Vec::new();
     for line in text.trim_start_matches('\u{feff}').lines() {
@@ -344,7 +344,7 @@ pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Ve
     Ok(out)
 }
 
-/// `-e` values: a name without `=` takes its value from `lookup`, or is left as it is when there is none.
+/// Resolves `-e` values. A bare name takes its value from `lookup`, or stays bare if the variable is unset.
 pub fn env_values(texts: &[String], lookup: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
     let fill = |text: &String| match text.contains('=') {
         true => text.clone(),

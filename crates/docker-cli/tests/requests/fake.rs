@@ -1,30 +1,30 @@
-//! An engine that is a table: each request is written down and answered by what the table has for it.
+//! A fake engine that records each request and answers it from a table of canned responses.
 
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::{Arc, Mutex};
 
-/// The newest API version of Docker 28.2's client, so that both clients use it.
+/// The newest API version of the Docker 28.2 CLI, so that both clients negotiate it.
 pub const API: &str = "1.50";
 
-/// The table.
+/// The table of canned responses.
 #[derive(Clone)]
 pub struct Engine(Arc<serde_json::Map<String, Value>>);
 
-/// What a client sent.
+/// The requests that a client has sent.
 #[derive(Clone, Default)]
 pub struct Requests(Arc<Mutex<Sent>>);
 
 #[derive(Default)]
 struct Sent {
     requests: Vec<Value>,
-    /// Whose answers come first: those of `@NAME GET /x` before those of `GET /x`.
+    /// The active variant. An `@NAME GET /x` entry takes precedence over `GET /x`.
     variant: String,
 }
 
 impl Requests {
-    /// Takes what was sent out, and sets which answers the next line gets.
+    /// Returns and clears the recorded requests, and selects the variant for the next command.
     pub fn take(&self, variant: &str) -> Vec<Value> {
         let Ok(mut sent) = self.0.lock() else { return Vec::new() };
         sent.variant = variant.to_owned();
@@ -33,7 +33,8 @@ impl Requests {
 }
 
 impl Engine {
-    /// `{"GET /networks/x": {"body": ...}, "POST /y": {"status": 500, "body": {"message": ...}}}`
+    /// Parses a table such as `{"GET /networks/x": {"body": ...}, "POST /y": {"status": 500, "body": {"message":
+    /// ...}}}`.
     pub fn new(table: &str) -> Result<Self, String> {
         match serde_json::from_str(table) {
             Ok(Value::Object(table)) => Ok(Self(Arc::new(table))),
@@ -41,14 +42,14 @@ impl Engine {
         }
     }
 
-    /// The same with another answer.
+    /// Returns a copy with a different response for `request`.
     pub fn with(&self, request: &str, body: Value) -> Self {
         let mut table = (*self.0).clone();
         table.insert(request.to_owned(), json!({ "body": body }));
         Self(Arc::new(table))
     }
 
-    /// The status and body for a request, which is written down. `target` has version and query.
+    /// Records a request and returns the response status and body. `target` includes the version prefix and the query.
     pub fn answer(&self, requests: &Requests, method: &str, target: &str, body: Option<Value>) -> (u16, Value) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let path = path.strip_prefix(&format!("/v{API}")).unwrap_or(path);
@@ -57,11 +58,11 @@ impl Engine {
         if path == "/_ping" {
             return (200, json!("OK"));
         }
-        // How and when a container's end is waited for is not our subject.
+        // This test doesn't compare how or when clients wait for a container.
         if path.ends_with("/wait") {
             return (200, json!({ "StatusCode": 0 }));
         }
-        // Docker asks registries for digests; that is not our subject.
+        // This test doesn't compare digest lookups.
         if path.starts_with("/distribution/") {
             return (404, json!({ "message": "no registry" }));
         }
@@ -70,7 +71,7 @@ impl Engine {
             let query = docker_api::query::Query::parse(query).unwrap_or_default();
             let mut pairs: Vec<&str> = Vec::new();
             let text = query.encode();
-            // nothing, too, is what an engine takes a missing parameter for
+            // The engine treats false and empty parameters as absent, so drop them.
             pairs.extend(text.split('&').filter(|pair| !pair.ends_with("=false") && !pair.ends_with('=')));
             pairs.sort_unstable();
             if !pairs.is_empty() {
@@ -98,7 +99,7 @@ impl Engine {
         }
     }
 
-    /// Answers on a socket, from threads of their own, until the process ends.
+    /// Serves requests on a Unix socket from background threads until the process exits.
     pub fn listen(&self, socket: &std::path::Path, requests: &Requests) -> Result<(), String> {
         let listener = UnixListener::bind(socket).map_err(|e| e.to_string())?;
         let (engine, requests) = (self.clone(), requests.clone());
@@ -129,7 +130,7 @@ impl Engine {
                 match name.to_lowercase().as_str() {
                     "" => break,
                     "content-length" => length = value.trim().parse().ok()?,
-                    "transfer-encoding" => panic!("the client sends a body in chunks, which this engine cannot read"),
+                    "transfer-encoding" => panic!("the fake engine does not support chunked request bodies"),
                     _ => {}
                 }
             }

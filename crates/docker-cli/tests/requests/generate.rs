@@ -1,4 +1,5 @@
-//! Command lines made up from the grammar of ports, networks and addresses: mostly right, often not quite.
+//! Generates command lines from the grammar of ports, networks and addresses. Most are valid, and many are slightly
+//! malformed.
 
 use proptest::prelude::*;
 use proptest::sample::select;
@@ -6,7 +7,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
-/// So many lines of each kind; the same ones every time.
+/// Deterministically generates `each` command lines of each kind.
 pub fn lines(each: usize) -> Vec<String> {
     let kinds = [
         publish("run -d -p", "img").boxed(),
@@ -25,7 +26,7 @@ pub fn lines(each: usize) -> Vec<String> {
     out
 }
 
-/// So many containers with ports as engines report them.
+/// Generates `count` containers with ports, in the engine's list format.
 pub fn containers(count: usize) -> Value {
     let address = select(vec!["", "", "0.0.0.0", "::", "127.0.0.1", "10.0.0.5", "fd00::5"]);
     let port = (address, 78u16..84, 78u16..84, select(vec!["tcp", "tcp", "udp", "sctp"]));
@@ -44,12 +45,12 @@ pub fn containers(count: usize) -> Value {
     samples(ports, count).into_iter().enumerate().map(container).collect()
 }
 
-/// So many services with published ports.
+/// Generates `count` services with published ports.
 pub fn services(count: usize) -> Value {
     let port = (0u16..8, 78u16..84, select(vec!["tcp", "tcp", "udp"]), select(vec!["ingress", "ingress", "host"]));
     let ports = proptest::collection::vec(port, 0..9);
     let service = |(at, ports): (usize, Vec<(u16, u16, &str, &str)>)| {
-        // Two ports that differ in the target only have no order that is worth agreeing on.
+        // Ports that differ only in their target have no defined order, so avoid them.
         let mut taken = std::collections::BTreeSet::new();
         let ports = ports.into_iter().filter(|(published, _, protocol, _)| taken.insert((*published, *protocol)));
         let ports = ports.map(|(published, target, protocol, mode)| {
@@ -73,7 +74,7 @@ fn words(all: &'static [&'static str]) -> impl Strategy<Value = String> + Clone 
     select(all).prop_map(str::to_owned)
 }
 
-/// A text as one word of a line.
+/// Quotes `text` as a single shell word.
 fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
@@ -189,7 +190,7 @@ fn attach_service(command: &'static str, name: &'static str) -> impl Strategy<Va
     })
 }
 
-/// `--dns`, `--dns-search`, `--add-host` and their kin.
+/// Generates commands with `--dns`, `--dns-search`, `--add-host` and related flags.
 fn addresses() -> impl Strategy<Value = String> {
     let domain = words(&["example.com", "a.b.", ".", " a ", "-a", "a-", "1.2", "a..b", "A_b", "a:b", "", "x.1"]);
     let host = (
@@ -211,7 +212,7 @@ fn addresses() -> impl Strategy<Value = String> {
     ]
 }
 
-/// `network create` and `swarm init` with subnets.
+/// Generates `network create` and `swarm init` commands with subnets.
 fn subnets() -> impl Strategy<Value = String> {
     let subnet = || {
         words(&[

@@ -1,4 +1,4 @@
-//! Docker's own client in front of the table.
+//! Runs the Docker CLI against the fake engine.
 
 use crate::Line;
 use crate::fake::{Engine, Requests};
@@ -7,14 +7,14 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// Clients at one time.
+/// The number of clients to run concurrently.
 const AT_ONCE: usize = 2;
 
-/// Docker's client.
+/// The path of the Docker CLI.
 pub struct Docker(PathBuf);
 
 impl Docker {
-    /// The client of this machine, if it is of the version whose texts are ours.
+    /// Finds the installed Docker CLI. It must be version 28.2, whose messages this crate reproduces.
     pub fn find() -> Result<Self, String> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let found = std::env::split_paths(&path).map(|folder| folder.join("docker")).find(|path| path.is_file());
@@ -23,11 +23,11 @@ impl Docker {
         let version = String::from_utf8_lossy(&output.stdout).trim().to_owned();
         match version.contains("version 28.2") {
             true => Ok(Self(program)),
-            false => Err(format!("the texts are those of Docker 28.2, this is {version}")),
+            false => Err(format!("the comparison needs Docker 28.2, but found {version}")),
         }
     }
 
-    /// What the client does with each of the lines.
+    /// Runs each command line and returns the outcomes.
     pub fn run_all(&self, engine: &Engine, lines: &[&str]) -> Result<Vec<Outcome>, String> {
         let folder = tempfile::Builder::new().prefix("swarmlab-requests-").tempdir().map_err(|e| e.to_string())?;
         let part = lines.len().div_ceil(AT_ONCE).max(1);
@@ -49,7 +49,7 @@ impl Docker {
         Ok(out)
     }
 
-    /// The help page of a command.
+    /// Returns the help page of a command.
     pub fn help(&self, command: &str) -> Result<String, String> {
         let output = Command::new(&self.0)
             .args(command.split(' '))
@@ -74,7 +74,7 @@ impl Docker {
             .spawn()
             .map_err(failed)?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A client that does not ask may have ended.
+            // A client that doesn't read its input may have exited already.
             let _ = stdin.write_all(line.input.as_bytes());
         }
         let output = child.wait_with_output().map_err(failed)?;

@@ -1,10 +1,10 @@
-//! Help pages: not their sentences, but what scripts and readers rely on: usage, aliases, flags with their types, and
-//! the commands of a group.
+//! Compares the structure of help pages: usage, aliases, flags with their types, and subcommands. Descriptions are not
+//! compared.
 
 use crate::genuine::Docker;
 use docker_cli::command::{Asked, read};
 
-/// Pages that have all of Docker's flags.
+/// The commands that support all of Docker's flags.
 const COMPLETE: &[&str] = &[
     "commit",
     "config",
@@ -63,7 +63,7 @@ const COMPLETE: &[&str] = &[
     "volume rm",
 ];
 
-/// The number of pages, and what differs in them.
+/// Compares the help pages. Returns their count and a report of the differences.
 pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
     let mut differences = String::new();
     for command in COMPLETE {
@@ -87,7 +87,7 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
     Ok((COMPLETE.len(), differences))
 }
 
-/// Usage, aliases, heads of flags, and defaults.
+/// Extracts the usage line, aliases, subcommands and flag signatures from a help page.
 fn facts(page: &str) -> Vec<String> {
     let mut facts = Vec::new();
     let mut section = "";

@@ -1,10 +1,9 @@
-//! Our command line beside Docker's own, each in front of an engine that is only a table of answers: same requests,
-//! same output, same exit codes, for every line of `lines.txt` and for lines made up from the grammar of ports,
-//! networks and addresses.
+//! Runs this CLI and the Docker CLI against a fake engine and compares requests, output and exit codes. The command
+//! lines come from `lines.txt` and from a generator for ports, networks and addresses.
 //!
-//! What Docker's client did with the written lines is kept in `genuine.jsonl`, so that machines without it still
-//! compare. Where Docker 28.2 is installed, that record is checked and the made-up lines are compared too.
-//! `RECORD=1 cargo test -p docker-cli --test requests` writes the record anew.
+//! Docker's results for `lines.txt` are recorded in `genuine.jsonl`, so the test also runs on machines without Docker.
+//! If Docker 28.2 is installed, the test also verifies the recording and compares the generated lines. To update the
+//! recording, run `RECORD=1 cargo test -p docker-cli --test requests`.
 
 mod fake;
 mod generate;
@@ -20,13 +19,13 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Made-up lines of each kind.
+/// The number of generated command lines of each kind.
 const MADE_UP: usize = 150;
 
 fn main() -> ExitCode {
     let asked = |flag: &str| std::env::args().any(|arg| arg == flag);
     if asked("--list") {
-        // for `cargo nextest`, which asks for the ignored ones in particular
+        // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
         if !asked("--ignored") {
             println!("requests: test");
         }
@@ -87,7 +86,7 @@ fn compare() -> Result<String, String> {
             let (pages, texts) = help::compare(&docker)?;
             differences.push_str(&texts);
             format!(
-                "{} written lines, {} made-up lines, {} made-up lists of ports and {pages} help pages agree",
+                "{} written lines, {} generated lines, {} generated port lists and {pages} help pages agree",
                 lines.len(),
                 made_up.len(),
                 2 * MADE_UP
@@ -121,12 +120,12 @@ fn read_record() -> Result<BTreeMap<String, Outcome>, String> {
     text.lines().map(entry).collect()
 }
 
-/// A line of the list.
+/// A parsed test command line.
 struct Line {
     words: Vec<String>,
-    /// What it finds on its standard input: `network prune <<< y`.
+    /// The standard input, written as `network prune <<< y`.
     input: String,
-    /// Which answers it gets: `@worker info`.
+    /// The response variant, written as `@worker info`.
     variant: String,
 }
 
@@ -144,7 +143,7 @@ impl Line {
         Ok(Self { words, input, variant })
     }
 
-    /// What a line did. Of `docker info`, only what it says of the engine.
+    /// Builds the outcome of this command line. For `docker info`, only the server section is kept.
     fn outcome(&self, code: i64, out: String, err: String, requests: &[Value]) -> Outcome {
         let out = match (self.words.as_slice(), out.split_once("\nServer:\n")) {
             ([info], Some((_, server))) if info == "info" => server.to_owned(),

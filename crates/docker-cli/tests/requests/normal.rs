@@ -1,10 +1,10 @@
-//! Requests in a form in which two that mean the same are equal: Go sends most empty fields and we send none, and lists
-//! that Docker makes of maps come in any order.
+//! Normalizes requests so that equivalent ones compare equal. Docker sends most empty fields while this CLI omits them,
+//! and lists that Docker builds from maps are in random order.
 
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// Fields that mean something although they are zero: Go has pointers there.
+/// Fields whose zero value is significant, because they are pointers in Go.
 const POINTERS: &[&str] = &[
     "Init",
     "Replicas",
@@ -25,7 +25,7 @@ const POINTERS: &[&str] = &[
     "ReplicatedJob",
 ];
 
-/// Objects of which every key counts, whatever its value.
+/// Maps in which every key is significant, even if its value is empty.
 const MAPS: &[&str] = &[
     "Labels",
     "Options",
@@ -40,10 +40,10 @@ const MAPS: &[&str] = &[
     "Volumes",
 ];
 
-/// Lists in no order.
+/// Lists whose order doesn't matter.
 const SETS: &[&str] = &["Ports", "Config", "Binds"];
 
-/// The request without what says nothing.
+/// Returns the request with its insignificant fields removed.
 pub fn normalise(request: &Value) -> Value {
     let mut out = request.clone();
     if let Some(body) = out.get_mut("body") {
@@ -71,9 +71,9 @@ fn prune(value: &Value) -> Value {
                 {
                     items.sort_by_key(Value::to_string);
                 }
-                // Docker's client says that it says nothing.
+                // The Docker CLI sends -1 to mean unset.
                 let is_default = key == "MemorySwappiness" && value == -1;
-                // The size of the terminal that the tests happen to run in.
+                // `ConsoleSize` is dropped because it depends on the terminal that runs the tests.
                 let counts = !says_nothing(&value) || POINTERS.contains(&key.as_str()) && !value.is_null();
                 if counts && key != "ConsoleSize" && !is_default {
                     out.insert(key.clone(), value);

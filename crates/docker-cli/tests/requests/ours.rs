@@ -1,4 +1,4 @@
-//! Our command line, in this process, in front of the table.
+//! Runs this crate's CLI in-process against the fake engine.
 
 use crate::Line;
 use crate::fake::{API, Engine, Requests};
@@ -11,7 +11,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-/// Runs a line.
+/// Runs a command line and returns its outcome.
 pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
     let line = Line::parse(line)?;
     let requests = Requests::default();
@@ -69,7 +69,7 @@ impl Host for Table {
     }
 
     fn converse(&self, _: Request) -> Local<'_, Result<Box<dyn Conversation>, ClientError>> {
-        Box::pin(async { Err(ClientError::Broken("the table holds no conversations".into())) })
+        Box::pin(async { Err(ClientError::Broken("the fake engine does not support connection upgrades".into())) })
     }
 
     fn now(&self) -> UnixTime {

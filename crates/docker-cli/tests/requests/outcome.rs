@@ -1,9 +1,9 @@
-//! What a command line did: its requests, output, errors and exit code.
+//! The observable result of a command line: its requests, output, errors and exit code.
 
 use crate::normal::normalise;
 use serde_json::{Value, json};
 
-/// What a command line did.
+/// The observable result of a command line.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Outcome {
     /// Exit code.
@@ -12,23 +12,23 @@ pub struct Outcome {
     pub out: String,
     /// Standard error.
     pub err: String,
-    /// Requests in their order, in a form in which equal ones are equal.
+    /// The normalized requests, in the order they were sent.
     pub requests: Vec<Value>,
 }
 
 impl Outcome {
-    /// With the requests as they were sent.
+    /// Creates an outcome, normalizing the raw requests.
     pub fn new(code: i64, out: String, err: String, requests: &[Value]) -> Self {
         let requests = requests.iter().map(normalise).collect();
         Self { code, out, err, requests }
     }
 
-    /// As a line of the record.
+    /// Converts the outcome to an entry of `genuine.jsonl`.
     pub fn to_json(&self) -> Value {
         json!({ "code": self.code, "out": self.out, "err": self.err, "requests": self.requests })
     }
 
-    /// From a line of the record.
+    /// Reads the outcome from an entry of `genuine.jsonl`.
     pub fn from_json(value: &Value) -> Self {
         let text = |key: &str| value[key].as_str().unwrap_or("").to_owned();
         Self {
@@ -39,7 +39,7 @@ impl Outcome {
         }
     }
 
-    /// Nothing when both did the same, else what differs.
+    /// Returns a report of the differences, or an empty string if the outcomes are equal.
     pub fn difference(line: &str, genuine: &Self, own: &Self) -> String {
         if genuine == own {
             return String::new();

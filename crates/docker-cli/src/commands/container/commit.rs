@@ -22,7 +22,7 @@ pub fn command() -> Command {
         .also(&["docker container commit", "docker commit"])
 }
 
-/// Repository and tag of a name, checked here as Docker's client does.
+/// Splits an image name into repository and tag. Like the Docker CLI, this validates the name client-side.
 pub fn repository_and_tag(name: &str) -> Result<(String, String)> {
     if name.is_empty() {
         return Ok(Default::default());

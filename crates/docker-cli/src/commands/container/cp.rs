@@ -1,4 +1,4 @@
-//! `docker cp`: what is copied, and under which name, depends on what is there already, as with `cp -r`.
+//! `docker cp`. As with `cp -r`, the name of the copy depends on what already exists at the destination.
 
 use crate::client::{Body, ClientError, path};
 use crate::command::{Arity, Command};
@@ -27,7 +27,8 @@ pub fn command() -> Command {
         .also(&["docker container cp", "docker cp"])
 }
 
-/// Splits `CONTAINER:PATH`; a path on this machine has no container. One that begins with `/` or `.` may hold colons.
+/// Splits `CONTAINER:PATH`. The container is empty for a local path, which may contain colons if it starts with `/` or
+/// `.`.
 fn split(argument: &str) -> (&str, &str) {
     match argument.split_once(':') {
         Some((container, path)) if !argument.starts_with(['/', '.']) => (container, path),
@@ -55,7 +56,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// A path, here or in a container, and what is there.
+/// A local or container path, and the type of file at it, if any.
 struct Location {
     path: String,
     kind: Option<FileKind>,
@@ -66,12 +67,12 @@ impl Location {
         self.kind == Some(FileKind::Folder)
     }
 
-    /// Does it end with `/` or `/.`?
+    /// Returns `true` if the path ends with `/` or `/.`.
     fn must_be_folder(&self) -> bool {
         self.path.ends_with('/') || self.path.ends_with("/.")
     }
 
-    /// The folder that it is in.
+    /// Returns the parent directory.
     fn above(&self) -> String {
         let path = self.path.trim_end_matches("/.").trim_end_matches('/');
         match path.rsplit_once('/') {
@@ -81,7 +82,7 @@ impl Location {
         }
     }
 
-    /// Its last name; `.` where only a folder's content is meant.
+    /// Returns the last path component, or `.` if the path refers to a directory's contents.
     fn name(&self) -> &str {
         match self.path.as_str() {
             path if path.ends_with("/.") || path == "." => ".",
@@ -90,7 +91,7 @@ impl Location {
     }
 }
 
-/// The folder to copy into, and the new name if the copy gets one.
+/// Returns the directory to copy into and, if the copy is renamed, its new name.
 fn aim(from_folder: bool, to: &Location) -> Result<(String, Option<String>)> {
     if to.is_folder() {
         return Ok((to.path.clone(), None));
@@ -104,7 +105,7 @@ fn aim(from_folder: bool, to: &Location) -> Result<(String, Option<String>)> {
     Ok((to.above(), Some(to.name().to_owned())))
 }
 
-/// The absolute path on this machine; a `/` or `/.` at the end is kept.
+/// Makes a local path absolute, keeping a trailing `/` or `/.`.
 fn absolute(context: &Context, path: &str) -> String {
     let full = context.absolute(path);
     match path {
@@ -114,13 +115,13 @@ fn absolute(context: &Context, path: &str) -> String {
     }
 }
 
-/// What the engine says of a path in a container.
+/// Decodes the `X-Docker-Container-Path-Stat` header.
 fn read_stat(header: Option<&str>) -> Option<Value> {
     serde_json::from_slice(&base64::prelude::BASE64_STANDARD.decode(header?).ok()?).ok()
 }
 
 fn kind_of(stat: &Value) -> FileKind {
-    // Go's `fs.FileMode`
+    // These are the type bits of Go's `fs.FileMode`.
     match int(stat, "mode") {
         mode if mode & 1 << 31 != 0 => FileKind::Folder,
         mode if mode & 1 << 27 != 0 => FileKind::Link,
@@ -136,7 +137,7 @@ async fn look(context: &Context, container: &str, path_in_it: &str) -> std::resu
     stat.ok_or_else(|| ClientError::Broken("unable to decode container path stat header".into()))
 }
 
-/// Counts what passes.
+/// Wraps a stream to count the bytes that pass through it.
 fn counted(stream: crate::client::ByteStream) -> (crate::client::ByteStream, Arc<AtomicU64>) {
     let count = Arc::new(AtomicU64::new(0));
     let add = count.clone();
@@ -184,7 +185,7 @@ async fn into(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) ->
     Ok((count.load(Ordering::Relaxed), format!("{container}:{}", to.path)))
 }
 
-/// Refuses a path whose folder is missing, and devices.
+/// Rejects an output path that is a device or whose parent directory doesn't exist.
 fn check_output(context: &Context, path: &str) -> Result {
     let above = Location { path: path.to_owned(), kind: None }.above();
     if context.host().look(&above, true).is_err() {
@@ -224,7 +225,7 @@ async fn out_of(context: &Context, flags: &Flags, from: (&str, &str), to: &str) 
     let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
     let (folder, renamed) = aim(kind_of(&stat) == FileKind::Folder, &target)?;
     let renamed = match renamed.or(own_name) {
-        // the content of a folder alone (`/.`) has no first part to replace
+        // When copying a directory's contents (`/.`), there is no leading component to replace.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
         None => Renamed::default(),
     };

@@ -1,4 +1,4 @@
-//! `docker create`, and what `run` shares with it.
+//! `docker create`, and the code it shares with `docker run`.
 
 use std::net::IpAddr;
 
@@ -37,7 +37,7 @@ async fn run(context: &Context, flags: ContainerFlags, args: Vec<String>) -> Res
     Ok(())
 }
 
-/// Reads the flags; malformed ones end with Docker's hint and exit code 125.
+/// Builds the create request from the flags. Invalid flags fail with Docker's help hint and exit code 125.
 pub fn request(context: &Context, flags: &ContainerFlags, args: &[String], command: &str) -> Result<ContainerRequest> {
     let build = || -> Result<ContainerRequest> {
         let env = resolve::environment(context.host(), &flags.env_file, &flags.env)?;
@@ -55,7 +55,7 @@ pub fn request(context: &Context, flags: &ContainerFlags, args: &[String], comma
     build().map_err(|error| with_help(error, command, EXIT_USAGE))
 }
 
-/// Creates the container, of the image that `named` means; returns its id.
+/// Creates a container from the image `named` and returns its ID.
 pub async fn create(
     context: &Context,
     flags: &ContainerFlags,
@@ -86,10 +86,11 @@ pub async fn create(
     let make = async || context.client.post("/containers/create", &query.to_query(), Some(body.clone())).await;
     let answer = match (make().await, &image) {
         (Err(error), Some(image)) if missing(&error) && flags.pull != "never" => {
-            // A name without a registry means Docker Hub, which is not asked: the image is here or nowhere.
+            // A name without a registry refers to Docker Hub, which is not contacted here, so the image must exist
+            // locally.
             if image.domain == "docker.io" {
                 return Err(CliError::new(format!(
-                    "Unable to find image '{named}' locally\ndocker: {error}\nThere is no registry here; `docker images` lists what there is."
+                    "Unable to find image '{named}' locally\ndocker: {error}\nDocker Hub is not available here. Run `docker images` to list the local images."
                 )));
             }
             if !flags.quiet {
@@ -114,13 +115,13 @@ pub async fn create(
     Ok(id)
 }
 
-/// The first DNS server that is the container itself.
+/// Returns the first configured DNS server that is a loopback address.
 fn loopback_server(body: &Value) -> Option<IpAddr> {
     let host = body.get("HostConfig")?;
     strings(host, "Dns").iter().filter_map(|text| text.parse().ok()).find(IpAddr::is_loopback)
 }
 
-/// `docker: WHY`, and how to get help.
+/// Prefixes an error with `docker: ` and appends the hint to run `--help`.
 pub fn with_help(error: CliError, command: &str, code: u8) -> CliError {
     let message = match error.message.split_once("\ndocker: ") {
         Some(_) => error.message,

@@ -23,7 +23,7 @@ crate::flags! { struct Flags;
     workdir ('w'): String, "Working directory";
 }
 
-/// Its flags.
+/// Returns the `docker exec` command.
 pub fn command() -> Command {
     Command::new(
         "exec",
@@ -38,7 +38,7 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let env = resolve::environment(context.host(), &flags.env_file, &flags.env)?;
-    // Asked for first, so that a mistyped name is an answer about containers.
+    // Look up the container first, so that a mistyped name produces a "No such container" error.
     get(context, &args[0]).await?;
     let (tty, stdin, detach) = (flags.tty, flags.interactive, flags.detach);
     if !detach && stdin && tty && !context.host().stdin_is_terminal() {

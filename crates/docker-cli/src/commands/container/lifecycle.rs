@@ -1,4 +1,4 @@
-//! `docker stop`, `restart`, `kill`, `pause`, `unpause`, `rename` and `port`: small commands that change or name one thing.
+//! Small container commands: `docker stop`, `restart`, `kill`, `pause`, `unpause`, `rename` and `port`.
 
 use super::get;
 use crate::client::path;

@@ -16,7 +16,7 @@ crate::flags! { struct Flags;
     size ('s'): bool, "Show sizes of files";
 }
 
-/// Its flags.
+/// Returns the `docker container ls` command.
 pub fn command() -> Command {
     Command::new("ls", "[OPTIONS]", "List containers", Arity::None, run).aliases(&["ps", "list"]).also(&[
         "docker container ls",

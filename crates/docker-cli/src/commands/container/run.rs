@@ -18,7 +18,7 @@ crate::flags! { struct Flags;
     sig_proxy: bool = "true", "Pass signals on to the container";
 }
 
-/// The command.
+/// Returns the `docker run` command.
 pub fn command() -> Command {
     Command::new("run", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Make a container and start it", Arity::AtLeast(1), run)
         .flags_first()
@@ -48,7 +48,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let id = create(context, &container, &args[0], wanted).await.map_err(refused)?;
     let attached = stdin || stdout || stderr;
     if !attached {
-        // Docker does not wait for the start before it says which container it made.
+        // Docker prints the container ID before it waits for the container to start.
         context.line(&id);
         return start(context, &id).await;
     }
@@ -79,7 +79,7 @@ async fn start(context: &Context, id: &str) -> Result {
     started.map(drop).map_err(|error| refused(error.into()))
 }
 
-/// 127 when the command is not there, 126 when it cannot be run, else 125.
+/// Sets the exit code for a failed run: 127 if the command wasn't found, 126 if it isn't executable, otherwise 125.
 fn refused(error: CliError) -> CliError {
     let has = |texts: &[&str]| texts.iter().any(|text| error.message.contains(text));
     let code = if has(&["executable file not found", "no such file or directory"]) && !has(&["No such image"]) {

@@ -1,4 +1,4 @@
-//! Attaching to a container, and waiting for its exit code.
+//! Attaches to a container and waits for its exit code.
 
 use crate::client::{Answer, Body, path};
 use crate::context::{Context, Conversation, Local};
@@ -9,7 +9,7 @@ use futures_util::future::{Either, select};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Attaches to a container. With `passed`, signals to this program go to the container from now on.
+/// Attaches to a container. If `passed` is set, starts catching signals so that they can be forwarded to it.
 pub async fn attach(
     context: &Context,
     id: &str,
@@ -24,7 +24,8 @@ pub async fn attach(
     Ok(conversation)
 }
 
-/// The exit code of a container, asked for before it starts, so that a short run is not missed.
+/// A pending request for a container's exit code. It is sent before the container starts so that a quick exit isn't
+/// missed.
 pub struct Exit<'a> {
     head: Option<Local<'a, Answer<crate::client::Response>>>,
     response: Option<Answer<crate::client::Response>>,
@@ -38,7 +39,7 @@ impl<'a> Exit<'a> {
         Self { head: Some(head), response: None }
     }
 
-    /// The exit code.
+    /// Waits for the container to exit and returns its exit code.
     pub async fn code(mut self) -> Result<i64> {
         let response = match (self.response.take(), self.head.take()) {
             (Some(response), _) => response?,
@@ -55,7 +56,10 @@ impl<'a> Exit<'a> {
     }
 }
 
-/// Waits until the engine has the request: until it answers the head or, as some answer only at the end, half a second.
+/// Sends the wait request and gives the engine time to register it.
+///
+/// Returns when the response headers arrive, or after 500 ms, because some engines send nothing until the container
+/// exits.
 pub async fn wait_early(context: &Context, exit: &mut Exit<'_>) {
     let Some(head) = exit.head.take() else { return };
     match select(head, context.host().sleep(Duration::from_millis(500))).await {
@@ -64,7 +68,7 @@ pub async fn wait_early(context: &Context, exit: &mut Exit<'_>) {
     }
 }
 
-/// Ends with a container's exit code.
+/// Converts a container's exit code into the command's result.
 pub fn exit_code(code: i64) -> Result {
     match code {
         0 => Ok(()),

@@ -28,7 +28,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     loop {
         let page = measure(context, &flags, &args).await?;
         if !once {
-            // The whole screen anew, as Docker does.
+            // Clear the screen before each refresh, as Docker does.
             context.print("\x1b[2J\x1b[H");
         }
         context.print(&page);

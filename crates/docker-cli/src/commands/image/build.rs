@@ -1,4 +1,4 @@
-//! `docker build`: packs a folder, sends it, and prints what the engine says of its steps.
+//! `docker build`: sends the build context as a tar archive and prints the engine's build output.
 
 mod ignore;
 
@@ -16,7 +16,7 @@ use futures_util::StreamExt;
 use ignore::Patterns;
 use serde_json::{Map, Value};
 
-/// Longest `.dockerignore`, and longest Dockerfile that comes by itself.
+/// The maximum size of `.dockerignore`, and of a Dockerfile read from standard input.
 const LONGEST: usize = 1 << 20;
 const TAR: &str = "application/x-tar";
 
@@ -33,13 +33,13 @@ crate::flags! { struct Flags;
     target: String, "Last stage to build";
 }
 
-/// Its flags.
+/// Returns the `docker build` command.
 pub fn command() -> Command {
     Command::new("build", "[OPTIONS] PATH | URL | -", "Make an image by a Dockerfile", Arity::Exactly(1), run)
         .also(&["docker image build", "docker build"])
 }
 
-/// `NAME=VALUE` texts as a JSON object. A name alone takes its value from this program's environment.
+/// Converts `NAME=VALUE` strings to a JSON object. A bare name takes its value from the environment.
 fn pairs(context: &Context, texts: &[String]) -> String {
     if texts.is_empty() {
         return String::new();
@@ -78,7 +78,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// An archive, or a Dockerfile without a context.
+/// Reads the build context from standard input, which holds either an archive or a bare Dockerfile.
 async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream)> {
     let mut input = context.host().open_input(None).map_err(CliError::new)?.fuse();
     let mut head = Vec::new();
@@ -105,7 +105,7 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
     Ok((String::new(), Box::pin(futures_util::stream::iter([Ok(ustar("Dockerfile", &head).into())]))))
 }
 
-/// An archive of one short-named file.
+/// Builds a tar archive with a single file. `name` must fit in the header's name field.
 fn ustar(name: &str, content: &[u8]) -> Vec<u8> {
     let mut block = [0u8; 512];
     let mut put = |at: usize, text: &str| block[at..at + text.len()].copy_from_slice(text.as_bytes());
@@ -129,7 +129,9 @@ fn ustar(name: &str, content: &[u8]) -> Vec<u8> {
 fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, ByteStream)> {
     let host = context.host();
     if folder.contains("://") || folder.starts_with("git@") {
-        return Err(CliError::new("building from a URL is not supported by this version of swarmlab: fetch it first"));
+        return Err(CliError::new(
+            "building from a URL is not supported by this version of swarmlab: download the build context and build from a local directory",
+        ));
     }
     let unprepared = |reason: String| CliError::new(format!("unable to prepare context: {reason}"));
     match host.look(folder, true) {
@@ -138,7 +140,7 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
         Err(_) => return Err(unprepared(format!("path {folder:?} not found"))),
     }
     let (top, own) = (context.absolute(folder), if file.is_empty() { "Dockerfile" } else { file });
-    // a Dockerfile is named from here, and looked for in the context
+    // `--file` is relative to the working directory, but must be inside the build context.
     let path = if file.is_empty() { format!("{top}/Dockerfile") } else { context.absolute(file) };
     let Some(dockerfile) = path.strip_prefix(&format!("{}/", top.trim_end_matches('/'))).map(str::to_owned) else {
         return Err(unprepared(format!("the Dockerfile ({own}) must be within the build context")));
@@ -152,7 +154,7 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
     };
     let needed = dockerfile.clone();
     let chooser = move |path: &str| match patterns.choose(path) {
-        // the engine reads them, whatever is ignored
+        // The engine needs these files, so they are sent even if ignored.
         _ if path == needed || path == ".dockerignore" => Choice::Packed,
         Choice::LeftOut if needed.starts_with(&format!("{path}/")) => Choice::Searched,
         choice => choice,

@@ -15,7 +15,7 @@ crate::flags! { struct Flags;
     quiet ('q'): bool, "Show ids only";
 }
 
-/// Its flags.
+/// Returns the `docker history` command.
 pub fn command() -> Command {
     Command::new("history", "[OPTIONS] IMAGE", "Show how an image was made", Arity::Exactly(1), run)
         .also(&["docker image history", "docker history"])

@@ -16,7 +16,7 @@ crate::flags! { struct Flags;
     platform: Option<String>, "Platform of the image (not supported by this program)";
 }
 
-/// Its flags.
+/// Returns the `docker import` command.
 pub fn command() -> Command {
     let usage = "[OPTIONS] file|URL|- [REPOSITORY[:TAG]]";
     Command::new("import", usage, "Make an image of an archive of files", Arity::AtLeast(1), run)

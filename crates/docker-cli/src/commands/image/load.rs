@@ -14,7 +14,7 @@ crate::flags! { struct Flags;
     quiet ('q'): bool, "No progress";
 }
 
-/// Its flags.
+/// Returns the `docker load` command.
 pub fn command() -> Command {
     Command::new("load", "[OPTIONS]", "Read images from an archive", Arity::None, run)
         .also(&["docker image load", "docker load"])
@@ -32,7 +32,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         "" => context.host().open_input(None).map_err(CliError::new)?,
         file => context.host().open_input(Some(file)).map_err(|e| CliError::new(format!("open {file}: {e}")))?,
     };
-    // Progress is for people: without a terminal Docker asks for none either.
+    // Like Docker, request progress only when writing to a terminal.
     let query = LoadImages { quiet: flags.quiet || !context.host().stdout_is_terminal(), ..Default::default() };
     let body = Body::Stream("application/x-tar", archive);
     let response = context.client.send("POST", "/images/load", &query.to_query(), body).await?;

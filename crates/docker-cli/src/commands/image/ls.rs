@@ -14,7 +14,7 @@ crate::flags! { struct Flags;
     no_trunc: bool, "Show everything in full";
 }
 
-/// Its flags.
+/// Returns the `docker image ls` command.
 pub fn command() -> Command {
     Command::new("ls", "[OPTIONS] [REPOSITORY[:TAG]]", "List images", Arity::Between(0, 1), run)
         .aliases(&["list"])

@@ -17,7 +17,7 @@ crate::flags! { struct Flags;
     all ('a'): bool, "All that no container uses, not only those without a name";
 }
 
-/// Its flags.
+/// Returns the `docker image prune` command.
 pub fn command() -> Command {
     Command::new("prune", "[OPTIONS]", "Remove images that nothing uses", Arity::None, run)
 }
@@ -32,7 +32,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Removes them and tells which; the bytes that are free now.
+/// Prunes images, prints which were removed, and returns the number of bytes reclaimed.
 pub async fn remove(context: &Context, mut wanted: Filters, all: bool) -> Result<i64> {
     wanted.add("dangling", if all { "false" } else { "true" });
     let answer = context.client.post("/images/prune", &ListFiltered { filters: wanted }.to_query(), None).await?;

@@ -1,4 +1,4 @@
-//! `docker pull`, and the pulling that `run` and `create` do.
+//! `docker pull`, which `run` and `create` also use to pull images.
 
 use super::transfer::{self, Told};
 use crate::command::{Arity, Command};
@@ -15,7 +15,7 @@ crate::flags! { struct Flags;
     quiet ('q'): bool, "Print the image's name only";
 }
 
-/// Its flags.
+/// Returns the `docker pull` command.
 pub fn command() -> Command {
     Command::new("pull", "[OPTIONS] NAME[:TAG|@DIGEST]", "Download an image from a registry", Arity::Exactly(1), run)
         .also(&["docker image pull", "docker pull"])
@@ -28,7 +28,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Has the engine pull an image; without tag and digest, all its tags.
+/// Asks the engine to pull an image. A reference without a tag or digest pulls all tags.
 pub async fn pull(context: &Context, image: &ImageReference, platform: &str, told: Told) -> Result {
     let query = CreateImage {
         from_image: image.repository(),

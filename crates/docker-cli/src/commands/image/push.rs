@@ -15,7 +15,7 @@ crate::flags! { struct Flags;
     quiet ('q'): bool, "Print the image's name only";
 }
 
-/// Its flags.
+/// Returns the `docker push` command.
 pub fn command() -> Command {
     Command::new("push", "[OPTIONS] NAME[:TAG]", "Upload an image to a registry", Arity::Exactly(1), run)
         .also(&["docker image push", "docker push"])

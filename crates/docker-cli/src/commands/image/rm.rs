@@ -12,7 +12,7 @@ crate::flags! { struct Flags;
     no_prune: bool, "Keep parents without a name";
 }
 
-/// Its flags.
+/// Returns the `docker image rm` command.
 pub fn command() -> Command {
     Command::new("rm", "[OPTIONS] IMAGE [IMAGE...]", "Remove images", Arity::AtLeast(1), run)
         .aliases(&["remove"])

@@ -11,7 +11,7 @@ crate::flags! { struct Flags;
     platform: Option<String>, "Only this platform (not supported by this program)";
 }
 
-/// Its flags.
+/// Returns the `docker save` command.
 pub fn command() -> Command {
     Command::new("save", "[OPTIONS] IMAGE [IMAGE...]", "Write images as an archive", Arity::AtLeast(1), run)
         .also(&["docker image save", "docker save"])

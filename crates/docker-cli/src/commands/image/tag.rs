@@ -7,7 +7,7 @@ use crate::error::{CliError, Result};
 use docker_api::query::{QueryParams, TagImage};
 use image_reference::ImageReference;
 
-/// No flags.
+/// Returns the `docker tag` command.
 pub fn command() -> Command {
     Command::new("tag", "SOURCE_IMAGE[:TAG] TARGET_IMAGE[:TAG]", "Give an image another name", Arity::Exactly(2), run)
         .also(&["docker image tag", "docker tag"])

@@ -1,4 +1,4 @@
-//! Watching an engine pull or push: its messages as lines, or as bars on a terminal.
+//! Shows the progress of a pull or push, as plain lines or as progress bars on a terminal.
 
 use crate::client::{Body, JsonLines};
 use crate::context::Context;
@@ -9,18 +9,19 @@ use crate::spec::json::{at, int, text};
 use image_reference::ImageReference;
 use serde_json::Value;
 
-/// Who hears of the progress.
+/// Where progress is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Told {
     /// Standard output.
     Output,
-    /// Standard error, where standard output belongs to something else.
+    /// Standard error, for commands that use standard output for something else.
     Error,
-    /// Nobody.
+    /// Progress is discarded.
     Nothing,
 }
 
-/// The image that `pull` and `push` are given, without a tag where all are meant, and who hears of the progress.
+/// Parses the image argument of `pull` or `push` and chooses where progress goes. With `all_tags`, the reference has no
+/// tag.
 pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Result<(ImageReference, Told)> {
     let image: ImageReference = name.parse().map_err(|error| CliError::new(format!("{error}")))?;
     let named_only = image.tag.is_none() && image.digest.is_none();
@@ -38,7 +39,7 @@ pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Res
     }
 }
 
-/// The next of an engine's messages. Its complaint is an error, with the exit code that it names.
+/// Reads the engine's next message. An error message becomes an `Err` with the exit code it specifies.
 pub async fn next(lines: &mut JsonLines) -> Result<Option<Value>> {
     let Some(line) = lines.read().await? else { return Ok(None) };
     if let Some(detail) = at(&line, "errorDetail") {
@@ -60,7 +61,7 @@ pub async fn run(context: &Context, path: &str, query: &str, login: String, told
     let mut display = Display::new(terminal.then(|| columns.unwrap_or(0)));
     let mut lines = JsonLines::new(response);
     while let Some(line) = next(&mut lines).await? {
-        // meant for programs
+        // `aux` messages are for programs and are not displayed.
         if at(&line, "aux").is_some() {
             continue;
         }

@@ -31,7 +31,7 @@ pub(super) fn disconnect_command() -> Command {
     )
 }
 
-/// Docker's client does not ask the engine about a name that is none.
+/// Returns the container argument. Like the Docker CLI, this rejects an empty name without contacting the engine.
 fn container(args: &[String]) -> std::result::Result<&str, ClientError> {
     match args[1].trim() {
         "" => Err(ClientError::EmptyName("container".into())),

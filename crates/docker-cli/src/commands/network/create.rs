@@ -14,7 +14,7 @@ pub(super) fn command() -> Command {
 
 async fn run(context: &Context, flags: NewNetwork, args: Vec<String>) -> Result {
     let mut spec = network_spec(&args[0], &flags)?;
-    // Earlier engines allow two networks of one name unless told otherwise.
+    // Engines before API 1.44 allow duplicate network names unless `CheckDuplicate` is set.
     if context.client.version().await? < (ApiVersion { major: 1, minor: 44 }) {
         object_mut(&mut spec).insert("CheckDuplicate".into(), json!(true));
     }

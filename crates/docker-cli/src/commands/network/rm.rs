@@ -20,7 +20,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let mut failed = false;
     for name in &args {
         let target = path("/networks", name, "");
-        // The routing mesh of the whole swarm hangs on this one.
+        // Ask before removing the ingress network, because the swarm's routing mesh depends on it.
         let found = context.client.get(&target).await;
         if found.is_ok_and(|network| truth(&network, "Ingress")) && !context.confirm(INGRESS_WARNING)? {
             continue;

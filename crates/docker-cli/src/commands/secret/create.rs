@@ -9,9 +9,10 @@ use crate::spec::json::{base64, set, text};
 use futures_util::StreamExt;
 use serde_json::json;
 
-/// How much is read of a secret: twice what an engine takes, which then says that it is too large.
+/// The maximum number of bytes read for a secret. It is twice the engine's limit, so that the engine reports oversized
+/// input.
 const SECRET_READ: usize = 2 * 500 * 1024;
-/// The same for a config.
+/// The maximum number of bytes read for a config, also twice the engine's limit.
 const CONFIG_READ: usize = 2 * 1000 * 1024;
 
 crate::flags! { struct Secret;
@@ -84,7 +85,7 @@ async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>)
     Ok(())
 }
 
-/// The content of a file, or of standard input for `-`.
+/// Reads a file, or standard input if `file` is `-`.
 async fn content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, String> {
     let limit = match noun {
         Noun::Secret => SECRET_READ,

@@ -32,7 +32,7 @@ async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// With the values that the engine uses where the specification has none.
+/// Fetches a service with the engine's defaults filled in for unset fields.
 async fn find(context: &Context, name: &str) -> Result<Value> {
     let query = InspectService { insert_defaults: true };
     match context.client.get_with(&path("/services", name, ""), &query).await {

@@ -56,7 +56,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         timestamps: flags.timestamps,
         follow: flags.follow,
         tail: flags.tail.clone(),
-        // The names in front of each message are made of its details.
+        // The prefix of each message is built from its details.
         details: flags.details || !raw,
         ..Default::default()
     };
@@ -85,7 +85,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Puts `web.1.abcdef@node    | ` in front of messages.
+/// Prefixes each log message with its source, such as `web.1.abcdef@node    | `.
 struct Prefixer<'a> {
     context: &'a Context,
     flags: &'a Flags,
@@ -165,7 +165,7 @@ impl Prefixer<'_> {
     }
 }
 
-/// Details are encoded as in a query string.
+/// Decodes a key or value of the log details, which use query string encoding.
 fn unescape(text: &str) -> String {
     let query = format!("x={text}");
     docker_api::Query::parse(&query).ok().and_then(|q| q.get("x").map(str::to_owned)).unwrap_or_else(|| text.to_owned())

@@ -1,4 +1,5 @@
-//! What `service logs` and `logs` share: times, and copying a stream to standard output and standard error.
+//! Code shared by `service logs` and `logs`: parsing times and copying a log stream to standard output and standard
+//! error.
 
 use crate::client::{ClientError, Response};
 use crate::context::Context;
@@ -7,7 +8,7 @@ use docker_api::frame::{Decoder, Stream};
 use docker_api::time::parse_since;
 use futures_util::StreamExt;
 
-/// What a person gives for `--since`, as a parameter.
+/// Converts a `--since` or `--until` value to a query parameter.
 pub fn since(context: &Context, given: &str, what: &str) -> Result<String> {
     if given.is_empty() {
         return Ok(String::new());

@@ -19,7 +19,7 @@ async fn run(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {
     print(context, &services, &flags)
 }
 
-/// Services in the order of their names, with their tasks counted unless `quiet`.
+/// Lists services sorted by name. Task counts are included unless `quiet` is set.
 pub async fn find(context: &Context, filters: Filters, quiet: bool) -> Result<Vec<Value>> {
     let query = ListServices { filters, status: !quiet };
     let mut services = context.client.list("/services", &query).await?;
@@ -30,14 +30,14 @@ pub async fn find(context: &Context, filters: Filters, quiet: bool) -> Result<Ve
     Ok(services)
 }
 
-/// Prints them as the flags of a list say.
+/// Prints services in the format that `flags` selects.
 pub(in crate::commands) fn print(context: &Context, services: &[Value], flags: &ListFlags) -> Result {
     let rows: Vec<Value> = services.iter().map(service::list_row).collect();
     context.print(&list::render(service::LIST, &flags.format, flags.quiet, &rows)?);
     Ok(())
 }
 
-/// Engines before API 1.41 do not count tasks; then it is done here.
+/// Counts tasks client-side, because engines before API 1.41 don't return `ServiceStatus`.
 async fn count_tasks(context: &Context, services: &mut [Value]) -> Result {
     if services.iter().all(|service| at(service, "ServiceStatus").is_some()) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! `docker service ps`, and the list of tasks that `node ps` shows too.
+//! `docker service ps`, and the task list that it shares with `node ps`.
 
 use crate::command::{Arity, Command};
 use crate::commands::FORMAT_HELP;
@@ -13,7 +13,7 @@ use docker_api::query::{ListFiltered, ListServices};
 use serde_json::Value;
 
 crate::flags! {
-    /// Flags of lists of tasks.
+    /// Flags shared by the commands that list tasks.
     pub struct TaskFlags;
     filter ('f'): Filter, "Show only what matches, KEY=VALUE";
     format: String, FORMAT_HELP;
@@ -44,7 +44,7 @@ async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
     }
 }
 
-/// Adds the services to the filters; returns complaints about unknown ones, and fails when none is known.
+/// Adds a filter for each named service. Returns an error message for each unknown name, and fails if all are unknown.
 async fn add_services(context: &Context, names: &[String], wanted: &mut Filters) -> Result<Vec<String>> {
     let (mut by_id, mut by_name) = (Filters::default(), Filters::default());
     for name in names {

@@ -1,5 +1,5 @@
-//! What a service's image needs of its registry: the digest that a tag has now, so that all nodes run the same, and the login
-//! that nodes pull with.
+//! Registry access for services: pins the image tag to a digest, so that all nodes run the same image, and provides the
+//! credentials that nodes pull with.
 
 use crate::client::path;
 use crate::commands::login::login_for;
@@ -8,15 +8,16 @@ use crate::spec::json::{array, at, child, object_mut, text};
 use image_reference::ImageReference;
 use serde_json::{Value, json};
 
-/// A login for the image's registry, if it is to be handed on to the nodes.
+/// Returns the `X-Registry-Auth` header for the image's registry if `--with-registry-auth` is set.
 pub fn login(context: &Context, image: &str, wanted: Option<bool>) -> Vec<(&'static str, String)> {
     let image = image.parse::<ImageReference>().ok().filter(|_| wanted == Some(true));
     image.map(|image| ("X-Registry-Auth", login_for(context, &image))).into_iter().collect()
 }
 
-/// Writes the digest of the image's tag into a service's specification, and the platforms that it is made for. Without an answer
-/// from the registry the image stays as it is, and the warning says what that means. Names without a registry are Docker Hub's, which
-/// has our own images too, as far as nodes can tell: nobody is asked for those.
+/// Pins the image in a service spec to its current digest and records the platforms that the image supports.
+///
+/// If the registry lookup fails, the image is left unchanged and a warning is returned. The built-in `swarmlab/` images
+/// look like Docker Hub images to nodes, but are never looked up.
 pub async fn pin(context: &Context, spec: &mut Value, login: &[(&'static str, String)]) -> Option<String> {
     let named = text(spec, "TaskTemplate.ContainerSpec.Image").to_owned();
     let image = named.parse::<ImageReference>().ok()?.with_default_tag();
@@ -40,7 +41,7 @@ pub async fn pin(context: &Context, spec: &mut Value, login: &[(&'static str, St
     None
 }
 
-/// A platform as services have it: the registry's fields begin with small letters.
+/// Converts a registry platform, whose field names are lowercase, to the format of a service spec.
 fn platform(found: &Value) -> Value {
     let part = |name: &str| at(found, name).cloned().unwrap_or_default();
     json!({ "Architecture": part("architecture"), "OS": part("os") })

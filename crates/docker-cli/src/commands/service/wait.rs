@@ -1,4 +1,4 @@
-//! Waits until a service is as it should be, and shows how it gets there.
+//! Waits for a service to converge and shows its progress.
 
 use super::get;
 use crate::commands::screen::Screen;
@@ -10,16 +10,17 @@ use docker_api::query::ListFiltered;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// Nanoseconds that all tasks must run before the service counts as converged, unless its `UpdateConfig` says otherwise.
+/// How long all tasks must run before the service counts as converged, in nanoseconds. `UpdateConfig.Monitor` overrides
+/// it.
 const MONITOR: i128 = 5_000_000_000;
 
-/// The same from the environment, see [`crate::MONITOR`].
+/// Returns the monitoring period from the environment, if set. See [`crate::MONITOR`].
 fn own_monitor(context: &Context) -> Option<i128> {
     let millis: u32 = context.host().env(crate::MONITOR)?.parse().ok()?;
     Some(i128::from(millis) * 1_000_000)
 }
 
-/// Watches the service; `quiet` waits without a word.
+/// Waits for the service to converge. If `quiet` is set, no progress is printed.
 pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
     let mut screen = Screen::new(context, quiet).await;
     let mut watch: Option<Watch> = None;
@@ -80,7 +81,7 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
             let now = context.host().now().as_nanos();
             let wait = monitor - (now - *since.get_or_insert(now));
             if wait >= 0 {
-                // Rounded up, but never more than the whole period.
+                // Round up, but never show more than the full period.
                 let seconds = (wait - 1).max(0) / 1_000_000_000 + 1;
                 screen.say(&Message::new(
                     "verify",
@@ -103,12 +104,12 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
 async fn tasks(context: &Context, service: &str) -> Result<Vec<Value>> {
     let mut query = ListFiltered::default();
     query.filters.add("service", service);
-    // Only tasks of the current specification; the filter is known to engines, though not documented.
+    // This undocumented filter selects only the tasks that match the current spec.
     query.filters.add("_up-to-date", "true");
     Ok(context.client.list("/tasks", &query).await?)
 }
 
-/// Ids of the nodes that are not down.
+/// Returns the IDs of the nodes that are not down.
 pub async fn active_nodes(context: &Context) -> Result<BTreeSet<String>> {
     let nodes = context.client.list("/nodes", &ListFiltered::default()).await?;
     let active = nodes.iter().filter(|node| text(node, "Status.State") != "down");

@@ -64,7 +64,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             "this node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again",
         ));
     }
-    // Docker reads these later, and a file that is missing leaves it with services pruned and networks made
+    // Read the files before changing anything. Docker reads them later, so a missing file fails only after it has
+    // pruned services and created networks.
     let open =
         |path: &str| context.host().read_file(path, super::LIMIT).map_err(|error| format!("open {path}: {error}"));
     let secrets = objects::contents(stack, &file.secrets, &open)?;
@@ -128,7 +129,7 @@ async fn networks(context: &Context, stack: &str, file: &File) -> Result {
     Ok(())
 }
 
-/// Makes or changes secrets or configs.
+/// Creates or updates secrets or configs.
 async fn contents(context: &Context, what: &str, specs: Vec<(String, serde_json::Value)>) -> Result {
     for (name, spec) in specs {
         let failed = |doing: &str, error: &dyn std::fmt::Display| {
@@ -152,7 +153,7 @@ async fn contents(context: &Context, what: &str, specs: Vec<(String, serde_json:
     Ok(())
 }
 
-/// Makes or changes every service; their ids.
+/// Creates or updates every service and returns their IDs.
 async fn services(
     context: &Context,
     stack: &str,
@@ -186,7 +187,8 @@ async fn services(
                 let id = text(known, "ID");
                 context.line(format_args!("Updating service {name} (id: {id})"));
                 if resolve != "always" && known["Spec"]["Labels"][service::IMAGE] == image.as_str() {
-                    // it may have the image's digest by now: another text would start all tasks anew
+                    // Keep the deployed image, which may be pinned to a digest. A different string would restart every
+                    // task.
                     let known = &known["Spec"]["TaskTemplate"];
                     spec["TaskTemplate"]["ContainerSpec"]["Image"] = known["ContainerSpec"]["Image"].clone();
                     if let Some(platforms) = at(known, "Placement.Platforms") {
@@ -206,7 +208,7 @@ async fn services(
             None => {
                 context.line(format_args!("Creating service {name}"));
                 if resolve != "never" {
-                    // Docker warns of an image that cannot be looked up with updates only
+                    // Docker warns about a failed image lookup only when updating a service.
                     let _ = registry::pin(context, &mut spec, &login).await;
                 }
                 let made = context.client.post_with(login, "/services/create", "", spec).await;

@@ -9,7 +9,7 @@ use crate::spec::json::text;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Between two looks at tasks that are to end.
+/// The polling interval while waiting for tasks to stop.
 const LOOK: Duration = Duration::from_millis(200);
 
 crate::flags! { struct Flags;
@@ -47,7 +47,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if errors.is_empty() { Ok(()) } else { Err(CliError::new(errors.join("\n"))) }
 }
 
-/// Removes services; whether one could not be.
+/// Removes services. Returns `true` if any removal failed.
 pub async fn remove_services(context: &Context, mut services: Vec<Value>) -> bool {
     services.sort_by(|a, b| text(a, "Spec.Name").cmp(text(b, "Spec.Name")));
     remove(context, "service", services).await
@@ -69,7 +69,7 @@ async fn remove(context: &Context, what: &str, all: Vec<Value>) -> bool {
     failed
 }
 
-/// Waits until no task of the stack runs any more.
+/// Waits until every task of the stack is in a terminal state.
 async fn ended(context: &Context, stack: &str) -> Result {
     loop {
         let tasks = of_stack(context, stack, "/tasks").await?;

@@ -64,7 +64,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         config.insert("ForceRotate".into(), json!(rotations));
     }
     if let Some(mut authorities) = authorities {
-        // they sign for the new root, whatever their own `cacert` says
+        // External CAs sign for the new root, so it overrides their `cacert` option.
         for authority in &mut authorities {
             authority["CACert"] = json!(certificate);
         }
@@ -106,7 +106,7 @@ fn show(context: &Context, swarm: &Value) -> Result {
     }
 }
 
-/// Waits until every node has a certificate of the new root, and trusts it.
+/// Waits until every node has a certificate issued by the new root and trusts that root.
 async fn watch(context: &Context, quiet: bool) -> Result {
     let mut screen = Screen::new(context, quiet).await;
     screen.say(&Message::new("desired root digest", ""));
@@ -125,7 +125,7 @@ async fn watch(context: &Context, quiet: bool) -> Result {
             return Ok(());
         }
         if !screen.pause().await {
-            // Docker also names a program of swarmkit's; it is not part of Docker.
+            // Docker's message also mentions a SwarmKit tool. It is omitted because that tool doesn't ship with Docker.
             screen.plain("Operation continuing in background.");
             return Ok(());
         }
@@ -135,12 +135,12 @@ async fn watch(context: &Context, quiet: bool) -> Result {
 const CERTIFICATES: &str = "  rotated TLS certificates";
 const ROOTS: &str = "  rotated CA certificates";
 
-/// How many nodes are through.
+/// The progress of a root CA rotation, in nodes.
 struct Progress {
     nodes: u64,
-    /// Have a certificate of the new root.
+    /// The number of nodes with a certificate issued by the new root.
     certificates: u64,
-    /// Trust the new root; none does before all have their certificates.
+    /// The number of nodes that trust the new root. This is 0 until every node has its new certificate.
     roots: u64,
 }
 

@@ -13,7 +13,7 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, settings: Settings, _: Vec<String>) -> Result {
     if settings == Settings::default() {
-        // Without a flag there is nothing to do; Docker shows the help page.
+        // Like Docker, show the help page if no flag is given.
         let root = crate::commands::root();
         let args = ["swarm", "update", "--help"].map(str::to_owned);
         if let Ok(crate::command::Asked::Print(page)) = crate::command::resolve(&root, &args) {

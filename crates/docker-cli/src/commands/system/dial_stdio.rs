@@ -1,10 +1,10 @@
-//! `docker system dial-stdio`: what a client elsewhere runs here by ssh, to speak with this machine's engine. Not for people.
+//! `docker system dial-stdio`: an internal command that remote clients run over SSH to reach the local engine.
 
 use crate::command::Command;
 use crate::context::Context;
 use crate::error::Result;
 
-/// The command.
+/// Returns the hidden `dial-stdio` command.
 pub(super) fn command() -> Command {
     Command::hidden("dial-stdio", run)
 }

@@ -16,7 +16,7 @@ crate::flags! { struct Flags;
     until: String, "Until a time, or until as long ago as 42m";
 }
 
-/// Its flags.
+/// Returns the `docker events` command.
 pub fn command() -> Command {
     Command::new("events", "[OPTIONS]", "Show what happens, as it happens", Arity::None, run)
         .also(&["docker system events", "docker events"])

@@ -9,7 +9,7 @@ use crate::spec::json::{object_mut, strings};
 use docker_api::ApiVersion;
 use serde_json::{Value, json};
 
-/// Its flags.
+/// Returns the `docker info` command.
 pub fn command() -> Command {
     Command::new("info", "[OPTIONS]", "Show the state of the engine", Arity::None, run)
         .also(&["docker system info", "docker info"])

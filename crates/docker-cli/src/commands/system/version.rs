@@ -9,7 +9,7 @@ use crate::formatter::{inspect, version};
 use docker_api::ApiVersion;
 use serde_json::{Value, json};
 
-/// Its flags.
+/// Returns the `docker version` command.
 pub fn command() -> Command {
     Command::new("version", "[OPTIONS]", "Show versions of client and engine", Arity::None, run)
 }

@@ -1,4 +1,4 @@
-//! `docker volume create`. The flags of cluster volumes are left out, as there are none here.
+//! `docker volume create`. Cluster volumes aren't supported, so their flags are omitted.
 
 use crate::command::{Arity, Command};
 use crate::context::Context;

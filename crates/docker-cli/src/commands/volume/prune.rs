@@ -24,7 +24,7 @@ pub(super) fn command() -> Command {
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     let mut wanted = flags.prune.filter;
     let mut warning = ANONYMOUS;
-    // Engines before API 1.42 make no difference between named and anonymous volumes.
+    // Engines before API 1.42 prune named and anonymous volumes alike.
     if context.client.version().await? < (ApiVersion { major: 1, minor: 42 }) {
         warning = ALL;
     } else if flags.all {

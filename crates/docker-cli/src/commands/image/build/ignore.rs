@@ -1,12 +1,14 @@
-//! `.dockerignore`: which files of a folder are not sent. Patterns are Go's, and `**` for any number of folders; a later one wins,
-//! and one with `!` takes files in again.
+//! `.dockerignore`: excludes files from the build context.
+//!
+//! Patterns use Go's syntax, plus `**` for any number of directories. The last matching pattern wins, and a leading `!`
+//! re-includes files.
 
 use crate::context::Choice;
 
-/// Most patterns that are read.
+/// The maximum number of patterns. Further ones are ignored.
 const MOST: usize = 10_000;
 
-/// The patterns of a file.
+/// The patterns of a `.dockerignore` file.
 #[derive(Debug, Default)]
 pub struct Patterns(Vec<Pattern>);
 
@@ -17,7 +19,7 @@ struct Pattern {
 }
 
 impl Patterns {
-    /// Reads a file's lines.
+    /// Parses the contents of a `.dockerignore` file.
     pub fn parse(text: &str) -> Self {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
         let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).take(MOST);
@@ -35,10 +37,10 @@ impl Patterns {
         Self(patterns.filter(|pattern| !pattern.parts.is_empty()).collect())
     }
 
-    /// What becomes of a path below the folder.
+    /// Decides whether to include a path, given relative to the build context.
     pub fn choose(&self, path: &str) -> Choice {
         let parts: Vec<&str> = path.split('/').collect();
-        // a pattern means what is below, too
+        // A pattern that matches a directory also matches everything in it.
         let means = |pattern: &Pattern| (1..=parts.len()).any(|end| fits(&pattern.parts, &parts[..end]));
         match self.0.iter().rev().find(|pattern| means(pattern)) {
             None | Some(Pattern { takes_in: true, .. }) => Choice::Packed,
@@ -49,7 +51,7 @@ impl Patterns {
 }
 
 fn fits(pattern: &[String], path: &[&str]) -> bool {
-    // reachable[n]: the pattern up to here fits the first n parts
+    // `reachable[n]` is true if the pattern so far matches the first `n` path components.
     let mut reachable = vec![false; path.len() + 1];
     reachable[0] = true;
     for part in pattern {
@@ -75,7 +77,7 @@ fn name_fits(pattern: &[u8], name: &[u8]) -> bool {
             }
             Some(own) if *own == b'?' || *own == name[from] => (at, from) = (at + 1, from + 1),
             _ => match star {
-                // the star takes one more
+                // Backtrack and let the last `*` consume one more byte.
                 Some((after, taken)) => {
                     (at, from) = (after, taken + 1);
                     star = Some((after, taken + 1));
