@@ -1,17 +1,17 @@
-//! Attributes: what a message consists of behind its fixed head. Each has a length, a number and a value, and fills whole
-//! words (`struct nlattr`, linux/netlink.h).
+//! Netlink attributes, which follow a message's fixed header. Each has a length, a type number and a value, and is
+//! padded to a multiple of 4 bytes (`struct nlattr` in `linux/netlink.h`).
 
 use std::net::IpAddr;
 
-/// Bytes of an attribute's length and number.
+/// The size of an attribute's header (length and type), in bytes.
 const HEAD: usize = 4;
 const WORD: usize = 4;
-/// Set in the number of an attribute whose value is a list of attributes (`NLA_F_NESTED`).
+/// The type flag that marks a nested attribute (`NLA_F_NESTED`).
 const NESTED: u16 = 1 << 15;
-/// Such marks left out (`NLA_TYPE_MASK`).
+/// The mask that strips the flags from an attribute's type (`NLA_TYPE_MASK`).
 const NUMBER: u16 = 0x3fff;
 
-/// A list of attributes, to be sent.
+/// A builder for the attributes of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Attributes {
     bytes: Vec<u8>,
@@ -19,13 +19,13 @@ pub struct Attributes {
 }
 
 impl Attributes {
-    /// An empty list.
+    /// Creates an empty list.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Adds bytes as they are. A value has 65,531 bytes at most; a longer one is noted, and the request that it belongs
-    /// to is refused when it is sent.
+    /// Adds an attribute with a raw value. If the value exceeds 65,531 bytes, sending the request fails with
+    /// `EMSGSIZE`.
     #[must_use]
     pub fn with(mut self, number: u16, value: &[u8]) -> Self {
         match u16::try_from(HEAD + value.len()) {
@@ -40,25 +40,25 @@ impl Attributes {
         self
     }
 
-    /// Adds a number in the machine's byte order, as links, addresses and routes have them.
+    /// Adds a `u32` in native byte order, as rtnetlink expects.
     #[must_use]
     pub fn number(self, number: u16, value: u32) -> Self {
         self.with(number, &value.to_ne_bytes())
     }
 
-    /// Adds a number in network byte order, as the packet filter has them.
+    /// Adds a `u32` in network byte order, as netfilter expects.
     #[must_use]
     pub fn network_number(self, number: u16, value: u32) -> Self {
         self.with(number, &value.to_be_bytes())
     }
 
-    /// Adds a text, which a zero ends.
+    /// Adds a NUL-terminated string.
     #[must_use]
     pub fn text(self, number: u16, value: &str) -> Self {
         self.with(number, &[value.as_bytes(), &[0]].concat())
     }
 
-    /// Adds an address.
+    /// Adds an IP address.
     #[must_use]
     pub fn ip(self, number: u16, value: IpAddr) -> Self {
         match value {
@@ -67,21 +67,21 @@ impl Attributes {
         }
     }
 
-    /// Adds a list of attributes as one.
+    /// Adds a nested attribute.
     #[must_use]
     pub fn list(mut self, number: u16, list: Self) -> Self {
         self.too_long |= list.too_long;
         self.with(number | NESTED, &list.bytes)
     }
 
-    /// Adds a list of attributes that stands behind a fixed head, as one.
+    /// Adds an attribute whose value is a fixed header followed by a list of attributes.
     #[must_use]
     pub fn behind(mut self, number: u16, head: &[u8], list: Self) -> Self {
         self.too_long |= list.too_long;
         self.with(number, &[head, &list.bytes].concat())
     }
 
-    /// Adds all of another list.
+    /// Appends all attributes of another list.
     #[must_use]
     pub fn and(mut self, more: Self) -> Self {
         self.too_long |= more.too_long;
@@ -89,13 +89,13 @@ impl Attributes {
         self
     }
 
-    /// The list as it is sent; `None` when a value was too long.
+    /// Returns the encoded attributes, or `None` if a value was too long.
     pub fn bytes(&self) -> Option<&[u8]> {
         (!self.too_long).then_some(&self.bytes)
     }
 }
 
-/// The attributes in what the kernel sent: number and value. Stops at the first one that is cut off.
+/// Iterates over encoded attributes as (type, value). Stops at the first truncated attribute.
 pub fn read(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let &[l0, l1, n0, n1, ..] = bytes else { return None };
@@ -106,28 +106,28 @@ pub fn read(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     })
 }
 
-/// The value of the first attribute of this number.
+/// Returns the value of the first attribute with the given type.
 pub fn find(bytes: &[u8], number: u16) -> Option<&[u8]> {
     read(bytes).find_map(|(found, value)| (found == number).then_some(value))
 }
 
-/// A number in the machine's byte order.
+/// Parses a `u32` in native byte order.
 pub fn number(value: &[u8]) -> Option<u32> {
     value.try_into().ok().map(u32::from_ne_bytes)
 }
 
-/// A number in network byte order.
+/// Parses a `u32` in network byte order.
 pub fn network_number(value: &[u8]) -> Option<u32> {
     value.try_into().ok().map(u32::from_be_bytes)
 }
 
-/// A text up to its zero. What is no UTF-8 becomes U+FFFD.
+/// Parses a NUL-terminated string. Invalid UTF-8 is replaced with U+FFFD.
 pub fn text(value: &[u8]) -> String {
     let end = value.iter().position(|byte| *byte == 0).unwrap_or(value.len());
     String::from_utf8_lossy(&value[..end]).into_owned()
 }
 
-/// An address of either family, by its length.
+/// Parses an IPv4 or IPv6 address, depending on the length.
 pub fn ip(value: &[u8]) -> Option<IpAddr> {
     let v4 = <[u8; 4]>::try_from(value).map(IpAddr::from);
     v4.or_else(|_| <[u8; 16]>::try_from(value).map(IpAddr::from)).ok()

@@ -1,4 +1,4 @@
-//! The connections that the packet filter remembers (`linux/netfilter/nfnetlink_conntrack.h`).
+//! Netfilter's connection tracking table (`linux/netfilter/nfnetlink_conntrack.h`).
 
 use std::net::IpAddr;
 
@@ -24,7 +24,7 @@ const PORTS: u16 = 2;
 /// `TCP_CONNTRACK_TIME_WAIT`, `TCP_CONNTRACK_CLOSE`
 const ENDED: [u8; 2] = [7, 8];
 
-/// Lists the connections of one address family (`AF_INET`, `AF_INET6`).
+/// Returns a request that lists the connections of one address family (`AF_INET` or `AF_INET6`).
 pub fn list(family: i32) -> Request {
     Request::list(GET, head(family as u8), Attributes::new())
 }
@@ -32,47 +32,48 @@ pub fn list(family: i32) -> Request {
 /// One direction of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Direction {
-    /// Where its packets come from.
+    /// The source address and port.
     pub source: (IpAddr, u16),
-    /// Where they go to.
+    /// The destination address and port.
     pub destination: (IpAddr, u16),
 }
 
-/// A connection, as the kernel remembers it.
+/// A conntrack entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Connection {
     family: u8,
-    /// IANA's number of its transport protocol.
+    /// The IANA number of the transport protocol.
     pub protocol: u8,
-    /// As the client sends.
+    /// The original direction, as sent by the client.
     pub asked: Direction,
-    /// As the answers come; elsewhere from than `asked` goes to where an address was translated.
+    /// The reply direction. Its source differs from the destination of `asked` if the connection was DNATed.
     pub answer: Direction,
-    /// Of TCP: both sides have taken leave. The entry stays for a while and holds nobody up: who begins anew from the same port
-    /// gets a new one in its place.
+    /// Whether this is a closed TCP connection. The entry lingers but blocks nothing, because a new connection from the
+    /// same port replaces it.
     pub ended: bool,
-    /// What names it to the kernel. A new connection in the place of an ended one may have the same names.
+    /// The attributes that identify the entry to the kernel. A new connection that replaces a closed one may have the
+    /// same values.
     names: Attributes,
 }
 
 impl Connection {
-    /// Reads one; `None` for what is something else, or has no ports.
+    /// Parses a conntrack entry. Returns `None` for other messages and for protocols without ports.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(4)?;
         let find = |number| attributes::find(list, number);
         let (protocol, asked) = direction(find(ASKED)?)?;
         let (_, answer) = direction(find(ANSWER)?)?;
         let names = [ASKED, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
-        // a list says that it is one
+        // The tuple is a nested attribute, so restore the flag that parsing stripped.
         let marked = |number| if number == ASKED { number | libc::NLA_F_NESTED as u16 } else { number };
         let names = names.fold(Attributes::new(), |names, (number, value)| names.with(marked(number), value));
-        // its first attribute is TCP's, the state that one's
+        // `CTA_PROTOINFO_TCP` and `CTA_PROTOINFO_TCP_STATE` are both 1.
         let state = find(PROTOCOL_INFO).and_then(|info| attributes::find(attributes::find(info, 1)?, 1));
         let ended = state.and_then(|state| state.first()).is_some_and(|state| ENDED.contains(state));
         Some(Self { family: head[0], protocol, asked, answer, ended, names })
     }
 
-    /// Makes the kernel forget it: its next packet is a new connection's first.
+    /// Returns a request that deletes the entry, so that the next packet starts a new connection.
     pub fn forget(&self) -> Request {
         Request::new(DELETE, 0, head(self.family), self.names.clone())
     }
@@ -80,7 +81,7 @@ impl Connection {
 
 fn direction(list: &[u8]) -> Option<(u8, Direction)> {
     let (addresses, ports) = (attributes::find(list, ADDRESSES)?, attributes::find(list, PORTS)?);
-    // source and destination are 1 and 2 for IPv4, 3 and 4 for IPv6
+    // The source and destination attributes are 1 and 2 for IPv4, and 3 and 4 for IPv6.
     let ip =
         |v4, v6| attributes::find(addresses, v4).or_else(|| attributes::find(addresses, v6)).and_then(attributes::ip);
     let port = |number| attributes::find(ports, number)?.try_into().ok().map(u16::from_be_bytes);

@@ -1,11 +1,13 @@
-//! The kernel's networking, by messages: links, addresses, routes, neighbours and queues ([`route`]), the packet filter
-//! ([`filter`]), and the connections that it remembers ([`conntrack`]).
+//! A small netlink client. It covers links, addresses, routes, neighbours and qdiscs ([`route`]), nftables ([`filter`])
+//! and connection tracking ([`conntrack`]).
 //!
-//! A message is made ([`Request`]) and read without any input or output; a [`Socket`] carries it. Only what the project
-//! needs is here, which is why it exists: the crates that cover all of netlink take longer to compile than everything
-//! else together, and those for links alone (`rtnetlink`) have no packet filter, or leave it to `nft` or a C library.
+//! Building a [`Request`] and parsing a reply involve no I/O; a [`Socket`] exchanges them with the kernel.
 //!
-//! The numbers are those of the kernel's `linux/netlink.h` and the headers that each module names.
+//! The crate implements only what this project needs. Crates that cover all of netlink take longer to compile than the
+//! rest of the project combined, and link-only crates such as `rtnetlink` omit nftables or leave it to `nft` or a C
+//! library.
+//!
+//! Constants come from the kernel's `linux/netlink.h` and the headers that each module names.
 
 pub mod attributes;
 pub mod conntrack;

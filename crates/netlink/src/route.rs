@@ -1,5 +1,5 @@
-//! Links, addresses, routes, neighbours and queues: the requests that the project makes, and what the kernel lists
-//! (`linux/rtnetlink.h`, `if_link.h`, `if_addr.h`, `neighbour.h`, `pkt_sched.h`).
+//! rtnetlink requests and replies for links, addresses, routes, neighbours and qdiscs (`linux/rtnetlink.h`,
+//! `if_link.h`, `if_addr.h`, `neighbour.h`, `pkt_sched.h`).
 
 use std::net::IpAddr;
 use std::os::fd::{AsRawFd, BorrowedFd};
@@ -11,7 +11,7 @@ use nix::libc;
 use crate::attributes::{self, Attributes};
 use crate::{Error, Message, Request, Socket};
 
-/// A link-layer address.
+/// A MAC address.
 pub type Mac = [u8; 6];
 
 const CREATE: i32 = libc::NLM_F_CREATE;
@@ -45,16 +45,16 @@ const ROOT: u32 = u32::MAX;
 /// `IF_OPER_UNKNOWN`, `IF_OPER_UP`
 const OPERATES_UNKNOWN: u8 = 0;
 const OPERATES: u8 = 6;
-/// A link's flag: switched on.
+/// The link flag for "administratively up".
 const UP: u32 = libc::IFF_UP as u32;
 
-/// `struct ifinfomsg`: family, type, index, flags, and which of the flags are to change.
+/// Encodes `struct ifinfomsg`: family, type, index, flags, and the mask of flags to change.
 fn link_head(family: i32, index: u32, flags: u32, change: u32) -> Vec<u8> {
     let words = [index, flags, change].into_iter().flat_map(u32::to_ne_bytes);
     [family as u8, 0, 0, 0].into_iter().chain(words).collect()
 }
 
-/// A link by its name.
+/// Returns the attribute that selects a link by name.
 fn named(name: &str) -> Attributes {
     Attributes::new().text(libc::IFLA_IFNAME, name)
 }
@@ -64,7 +64,7 @@ pub fn list_links() -> Request {
     Request::list(libc::RTM_GETLINK, link_head(libc::AF_UNSPEC, 0, 0, 0), Attributes::new())
 }
 
-/// Removes a link, and the other end of a pair.
+/// Deletes a link. Deleting a veth also deletes its peer.
 pub fn delete_link(name: &str) -> Request {
     Request::new(libc::RTM_DELLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name))
 }
@@ -74,34 +74,34 @@ pub fn change_link(name: &str, attributes: Attributes) -> Request {
     Request::new(libc::RTM_SETLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name).and(attributes))
 }
 
-/// Switches a link on or off.
+/// Brings a link up or down.
 pub fn set_up(name: &str, up: bool) -> Request {
     let flags = if up { UP } else { 0 };
     Request::new(libc::RTM_SETLINK, 0, link_head(libc::AF_UNSPEC, 0, flags, UP), named(name))
 }
 
-/// Moves a link into the network namespace of this open file.
+/// Moves a link into the network namespace that the file descriptor refers to.
 pub fn move_link(name: &str, namespace: BorrowedFd<'_>) -> Request {
     change_link(name, in_namespace(namespace))
 }
 
-/// Of a link that is made: that it is made there.
+/// Returns the attribute that places a link in the namespace that the file descriptor refers to.
 pub fn in_namespace(namespace: BorrowedFd<'_>) -> Attributes {
     Attributes::new().number(libc::IFLA_NET_NS_FD, namespace.as_raw_fd().cast_unsigned())
 }
 
-/// The same, by a process that lives there.
+/// Returns the attribute that places a link in the namespace of a process.
 pub fn in_namespace_of(pid: u32) -> Attributes {
     Attributes::new().number(libc::IFLA_NET_NS_PID, pid)
 }
 
-/// What a link has whatever its kind: its longest packet and its address, where they are not the kernel's choice.
+/// Returns the attributes that set a link's MTU and MAC address. `None` leaves the value to the kernel.
 pub fn of_link(mtu: Option<u32>, mac: Option<Mac>) -> Attributes {
     let list = mtu.into_iter().fold(Attributes::new(), |list, mtu| list.number(libc::IFLA_MTU, mtu));
     mac.iter().fold(list, |list, mac| list.with(libc::IFLA_ADDRESS, mac))
 }
 
-/// That it is a port of the bridge of this index.
+/// Returns the attribute that attaches a link to the bridge with this index.
 pub fn port_of(bridge: u32) -> Attributes {
     Attributes::new().number(libc::IFLA_MASTER, bridge)
 }
@@ -112,34 +112,35 @@ fn create(name: &str, common: Attributes, kind: &str, of_kind: Attributes) -> Re
     Request::new(libc::RTM_NEWLINK, CREATE | EXCLUSIVE, link_head(libc::AF_UNSPEC, 0, 0, 0), list)
 }
 
-/// Makes a bridge that hands packets on at once, without looking for loops.
+/// Creates a bridge with STP off and no forwarding delay.
 pub fn create_bridge(name: &str) -> Request {
     let of_kind = Attributes::new().number(BRIDGE_FORWARD_DELAY, 0).number(BRIDGE_STP, 0);
     create(name, Attributes::new(), "bridge", of_kind)
 }
 
-/// Makes a pair of links. `common` is of this end, `of_peer` of the other (see [`of_link`], [`in_namespace`]).
+/// Creates a veth pair. `common` holds this end's attributes and `of_peer` the peer's (see [`of_link`],
+/// [`in_namespace`]).
 pub fn create_pair(name: &str, common: Attributes, peer: &str, of_peer: Attributes) -> Request {
     let head = link_head(libc::AF_UNSPEC, 0, 0, 0);
     create(name, common, "veth", Attributes::new().behind(VETH_PEER, &head, named(peer).and(of_peer)))
 }
 
-/// A VXLAN link: it wraps frames into UDP packets.
+/// The parameters of a VXLAN link, which encapsulates Ethernet frames in UDP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Vxlan {
-    /// The number of its network.
+    /// The VXLAN network identifier (VNI).
     pub id: u32,
     /// The UDP port.
     pub port: u16,
-    /// The address that it sends from.
+    /// The source address of the encapsulated packets.
     pub local: Option<IpAddr>,
-    /// Whether it learns which address is where from what it receives.
+    /// Whether the link learns FDB entries from received packets.
     pub learning: bool,
-    /// Whether it answers questions for neighbours itself.
+    /// Whether the link answers ARP requests and neighbour solicitations itself.
     pub proxy: bool,
 }
 
-/// Makes a VXLAN link.
+/// Creates a VXLAN link.
 pub fn create_vxlan(name: &str, common: Attributes, vxlan: &Vxlan) -> Request {
     let of_kind = Attributes::new()
         .number(VXLAN_ID, vxlan.id)
@@ -155,20 +156,20 @@ pub fn create_vxlan(name: &str, common: Attributes, vxlan: &Vxlan) -> Request {
     create(name, common, "vxlan", of_kind)
 }
 
-/// How a bridge treats one of its ports.
+/// The flags of a bridge port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct BridgePort {
-    /// It may send back to where a packet came from.
+    /// Whether a frame may leave through the port that received it.
     pub hairpin: bool,
-    /// Addresses are learned from what comes in.
+    /// Whether the bridge learns source MAC addresses on this port.
     pub learning: bool,
-    /// It gets what is for an address that nobody knows.
+    /// Whether frames for unknown MAC addresses are flooded to this port.
     pub flooding: bool,
-    /// It talks only to ports that are not isolated.
+    /// Whether the port can communicate only with non-isolated ports.
     pub isolated: bool,
 }
 
-/// Changes how a bridge treats a port, by the port's index.
+/// Sets the flags of the bridge port with this index.
 pub fn change_port(index: u32, port: BridgePort) -> Request {
     let list = Attributes::new()
         .with(PORT_HAIRPIN, &[port.hairpin.into()])
@@ -181,7 +182,7 @@ pub fn change_port(index: u32, port: BridgePort) -> Request {
 
 /// `struct ifaddrmsg`
 fn address_head(ip: IpAddr, prefix: u8, index: u32) -> Vec<u8> {
-    // an IPv6 address is used at once, without asking around whether somebody has it
+    // Skip duplicate address detection, so that an IPv6 address is usable immediately.
     let flags = if ip.is_ipv6() { libc::IFA_F_NODAD as u8 } else { 0 };
     [family_of(ip), prefix, flags, 0].into_iter().chain(index.to_ne_bytes()).collect()
 }
@@ -190,16 +191,17 @@ fn family_of(ip: IpAddr) -> u8 {
     if ip.is_ipv4() { libc::AF_INET as u8 } else { libc::AF_INET6 as u8 }
 }
 
-/// Gives a link an address, or changes the one it has; `broadcast` reaches everybody in its network.
+/// Adds an address to a link, or updates an existing one. `broadcast` is the subnet's broadcast address.
 pub fn set_address(index: u32, ip: IpAddr, prefix: u8, broadcast: Option<IpAddr>) -> Request {
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
     let list = broadcast.into_iter().fold(list, |list, ip| list.ip(libc::IFA_BROADCAST, ip));
     Request::new(libc::RTM_NEWADDR, CREATE | REPLACE, address_head(ip, prefix, index), list)
 }
 
-/// Takes an address away from a link.
+/// Removes an address from a link.
 pub fn delete_address(index: u32, ip: IpAddr, prefix: u8) -> Request {
-    // the same address may be there with another prefix, which the kernel looks at only when it is told both
+    // The same address may exist with another prefix length. The kernel compares prefix lengths only if both attributes
+    // are present.
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
     Request::new(libc::RTM_DELADDR, 0, address_head(ip, prefix, index), list)
 }
@@ -209,7 +211,7 @@ pub fn list_addresses() -> Request {
     Request::list(libc::RTM_GETADDR, vec![0; 8], Attributes::new())
 }
 
-/// Adds a route to the main table, or changes the one that is there.
+/// Adds or replaces a route in the main table.
 pub fn set_route(to: IpAddr, prefix: u8, via: Option<IpAddr>, index: u32) -> Request {
     let scope = if to.is_ipv4() && via.is_none() { libc::RT_SCOPE_LINK } else { libc::RT_SCOPE_UNIVERSE };
     let (table, protocol, kind) = (libc::RT_TABLE_MAIN, libc::RTPROT_BOOT, libc::RTN_UNICAST);
@@ -225,22 +227,23 @@ pub fn list_routes() -> Request {
     Request::list(libc::RTM_GETROUTE, vec![0; 12], Attributes::new())
 }
 
-/// Which address is where: a neighbour of a link, or an entry of a forwarding table.
+/// A neighbour table entry or a forwarding database (FDB) entry.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Neighbor {
-    /// `AF_INET`, `AF_INET6`; `AF_BRIDGE` for a forwarding table.
+    /// `AF_INET` or `AF_INET6` for a neighbour, or `AF_BRIDGE` for an FDB entry.
     pub family: u8,
     /// The link's index.
     pub index: u32,
-    /// `NUD_*`
+    /// The entry's state (`NUD_*`).
     pub state: u16,
-    /// `NTF_*`: of a forwarding table whose it is, the link's own (`NTF_SELF`) or its bridge's (`NTF_MASTER`).
+    /// The entry's flags (`NTF_*`). For an FDB entry, they select the link's own FDB (`NTF_SELF`) or its bridge's
+    /// (`NTF_MASTER`).
     pub flags: u8,
-    /// The neighbour's address; of a forwarding table the machine behind which it is.
+    /// The neighbour's IP address, or the remote VTEP of an FDB entry.
     pub ip: Option<IpAddr>,
-    /// Its link-layer address.
+    /// The MAC address.
     pub mac: Option<Mac>,
-    /// The bridge whose table it stands in. Read only.
+    /// The index of the bridge whose FDB holds the entry. Ignored in requests.
     pub bridge: Option<u32>,
 }
 
@@ -255,17 +258,17 @@ impl Neighbor {
         Request::new(kind, flags, head, list)
     }
 
-    /// Adds it; refused where there is one.
+    /// Adds the entry, or fails if it exists.
     pub fn create(&self) -> Request {
         self.request(libc::RTM_NEWNEIGH, CREATE | EXCLUSIVE)
     }
 
-    /// Adds it in the place of another.
+    /// Adds the entry, replacing any existing one.
     pub fn replace(&self) -> Request {
         self.request(libc::RTM_NEWNEIGH, CREATE | REPLACE)
     }
 
-    /// Removes it.
+    /// Deletes the entry.
     pub fn delete(&self) -> Request {
         Self { state: 0, ..self.clone() }.request(libc::RTM_DELNEIGH, 0)
     }
@@ -276,7 +279,7 @@ pub fn list_neighbors() -> Request {
     Request::list(libc::RTM_GETNEIGH, vec![0; 12], Attributes::new())
 }
 
-/// Lists the forwarding tables of all bridges and links.
+/// Lists the FDB entries of all bridges and links.
 pub fn list_forwarding() -> Request {
     let mut head = vec![0; 12];
     head[0] = libc::AF_BRIDGE as u8;
@@ -288,54 +291,55 @@ fn queue_head(index: u32) -> Vec<u8> {
     [0, index, 0, ROOT, 0].into_iter().flat_map(u32::to_ne_bytes).collect()
 }
 
-/// Holds back all packets that leave by a link, by the queueing discipline `netem`. `limit`: packets that may wait.
+/// Delays all of a link's outgoing packets with the `netem` qdisc. `limit` is the queue length in packets.
 pub fn set_delay(index: u32, mean: Duration, jitter: Duration, limit: u32) -> Request {
     let nanoseconds = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX).to_ne_bytes();
-    // `struct tc_netem_qopt`; its own times are too coarse, and the attributes behind it take their place
+    // `struct tc_netem_qopt`. Its time fields are too coarse, so the 64-bit attributes that follow override them.
     let fixed: Vec<u8> = [0, limit, 0, 0, 0, 0].into_iter().flat_map(u32::to_ne_bytes).collect();
     let times = Attributes::new().with(NETEM_LATENCY, &nanoseconds(mean)).with(NETEM_JITTER, &nanoseconds(jitter));
     let list = Attributes::new().text(libc::TCA_KIND, "netem").behind(libc::TCA_OPTIONS, &fixed, times);
     Request::new(libc::RTM_NEWQDISC, CREATE | REPLACE, queue_head(index), list)
 }
 
-/// Gives a link its usual queue again.
+/// Restores a link's default qdisc.
 pub fn delete_delay(index: u32) -> Request {
     Request::new(libc::RTM_DELQDISC, 0, queue_head(index), Attributes::new())
 }
 
-/// A link, as the kernel tells it.
+/// A link as the kernel reports it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Link {
-    /// Its number in the namespace.
+    /// The interface index.
     pub index: u32,
-    /// Its name.
+    /// The interface name.
     pub name: String,
-    /// Leads back to this machine.
+    /// Whether this is a loopback interface.
     pub loopback: bool,
-    /// Switched on.
+    /// Whether the link is administratively up.
     pub up: bool,
-    /// Something is plugged in at the other end.
+    /// Whether the link has a carrier.
     pub carrier: bool,
-    /// The kernel has taken note of that, and carries packets (`IF_OPER_UP`; `IF_OPER_UNKNOWN` of links without a cable).
+    /// Whether the link is operationally up (`IF_OPER_UP`, or `IF_OPER_UNKNOWN` for links without carrier detection).
+    /// This can lag behind `carrier`.
     pub operates: bool,
-    /// Link-layer address.
+    /// The MAC address.
     pub mac: Option<Mac>,
-    /// Longest packet.
+    /// The MTU.
     pub mtu: u32,
-    /// The index of the bridge that it is a port of.
+    /// The index of the bridge that the link is attached to.
     pub master: Option<u32>,
-    /// Of a pair: the other end's index, in whatever namespace that is.
+    /// For a veth, the peer's index in the peer's namespace.
     pub peer: Option<u32>,
-    /// `bridge`, `veth`, `vxlan` ...; none of hardware and the loopback interface.
+    /// The link type, such as `bridge`, `veth` or `vxlan`. `None` for physical and loopback interfaces.
     pub kind: Option<String>,
-    /// Of a VXLAN link.
+    /// The VXLAN parameters, if this is a VXLAN link.
     pub vxlan: Option<Vxlan>,
-    /// Of a bridge's port.
+    /// The port flags, if the link is attached to a bridge.
     pub port: Option<BridgePort>,
 }
 
 impl Link {
-    /// Reads one; `None` for what is something else.
+    /// Parses a link. Returns `None` if the message isn't one.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(16)?;
         let word = |at: usize| attributes::number(head.get(at..at + 4)?);
@@ -398,37 +402,37 @@ fn read_port(list: &[u8]) -> BridgePort {
     port
 }
 
-/// An address of a link, as the kernel tells it.
+/// An interface address as the kernel reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Address {
     /// The link's index.
     pub index: u32,
     /// The address.
     pub ip: IpAddr,
-    /// How many of its bits are the network's.
+    /// The prefix length.
     pub prefix: u8,
 }
 
 impl Address {
-    /// Reads one; `None` for what is something else.
+    /// Parses an address. Returns `None` if the message isn't one.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(8)?;
-        // of a connection between two, the second is the other side's
+        // Prefer `IFA_LOCAL`, because on a point-to-point link `IFA_ADDRESS` is the peer's address.
         let ip = attributes::find(list, libc::IFA_LOCAL).or_else(|| attributes::find(list, libc::IFA_ADDRESS))?;
         Some(Self { index: attributes::number(&head[4..])?, ip: attributes::ip(ip)?, prefix: head[1] })
     }
 }
 
-/// A route, as the kernel tells it.
+/// A route as the kernel reports it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Route {
-    /// Whether it is of the main table.
+    /// Whether the route is in the main table.
     pub main: bool,
-    /// Of IPv6, not of IPv4.
+    /// Whether this is an IPv6 route.
     pub ipv6: bool,
-    /// The network's first address; none of the default route.
+    /// The destination network's address. `None` for the default route.
     pub to: Option<IpAddr>,
-    /// How many of its bits are the network's.
+    /// The destination's prefix length.
     pub prefix: u8,
     /// The next hop.
     pub via: Option<IpAddr>,
@@ -437,7 +441,8 @@ pub struct Route {
 }
 
 impl Route {
-    /// Reads one; `None` for what is something else, and for a route that leads to no link, or to several.
+    /// Parses a route. Returns `None` if the message isn't one, or if the route doesn't have exactly one output
+    /// interface.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(12)?;
         let family = i32::from(head[0]);
@@ -457,7 +462,7 @@ impl Route {
 }
 
 impl Neighbor {
-    /// Reads one; `None` for what is something else.
+    /// Parses an entry. Returns `None` if the message isn't one.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(12)?;
         let find = |number| attributes::find(list, number);
@@ -474,29 +479,31 @@ impl Neighbor {
 }
 
 impl Socket {
-    /// The link of this name. Since Linux 6.8 the kernel takes note of a new carrier before it answers, which a list of
-    /// all links does not make it do (`linkwatch_sync_dev` in `rtnl_getlink`).
+    /// Returns the link with this name.
+    ///
+    /// Since Linux 6.8, the kernel processes pending carrier changes before it answers (`linkwatch_sync_dev` in
+    /// `rtnl_getlink`). It doesn't do so when listing all links.
     ///
     /// # Errors
-    /// `ENODEV` where there is none.
+    /// Returns `ENODEV` if the link doesn't exist.
     pub fn link(&self, name: &str) -> Result<Link, Error> {
         let request = Request::new(libc::RTM_GETLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name));
         self.ask(&request)?.iter().find_map(Link::read).ok_or_else(|| Errno::ENODEV.into())
     }
 
-    /// Whether the kernel takes packets to this address for its own, and does not hand them on or refuse them.
+    /// Returns whether the kernel delivers packets for `ip` locally, rather than forwarding or rejecting them.
     pub fn receives(&self, ip: IpAddr) -> Result<bool, Error> {
         let mut head = vec![0; 12];
         (head[0], head[1]) = (family_of(ip), if ip.is_ipv4() { 32 } else { 128 });
         match self.ask(&Request::new(libc::RTM_GETROUTE, 0, head, Attributes::new().ip(libc::RTA_DST, ip))) {
-            // the last byte of `struct rtmsg` before its flags
+            // Byte 7 of `struct rtmsg` is `rtm_type`.
             Ok(answer) => Ok(answer.iter().any(|route| route.body.get(7) == Some(&libc::RTN_LOCAL))),
             Err(error) if error.errno == Errno::ENETUNREACH => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// The index of the link of this name; errors as those of [`link`](Self::link).
+    /// Returns the index of the link with this name. Fails in the same cases as [`link`](Self::link).
     pub fn index_of(&self, name: &str) -> Result<u32, Error> {
         Ok(self.link(name)?.index)
     }

@@ -1,5 +1,5 @@
-//! Sends requests to the kernel and reads its answers. The kernel does what it is asked while a message is being sent, and
-//! has the answer ready by then: so this blocks, and no longer than the kernel works.
+//! A blocking netlink socket. The kernel processes a request during the `send` call and queues the reply before
+//! returning, so calls block only while the kernel is working.
 
 use std::ops::ControlFlow;
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -12,35 +12,35 @@ use nix::sys::time::TimeVal;
 
 use crate::attributes::{self, Attributes};
 
-/// Bytes of `struct nlmsghdr`.
+/// The size of `struct nlmsghdr` in bytes.
 const HEAD: usize = 16;
-/// The kernel fills at most half of it at a time.
+/// The size of the receive buffer. The kernel fills at most half of it per datagram.
 const ANSWER: usize = 1 << 16;
-/// It answers at once; this is for a request that it throws away without a word.
+/// The receive timeout. The kernel replies immediately, so this only matters if it silently drops a request.
 const PATIENCE: TimeVal = TimeVal::new(10, 0);
-/// Times that a list is asked for again, because it changed while it was being read.
+/// The maximum number of attempts at a dump that is interrupted by concurrent changes.
 const TRIES: usize = 10;
-/// Bytes that the kernel takes in one message by default.
+/// The message size, in bytes, that fits in the default send buffer.
 const USUAL_MESSAGE: usize = 100 << 10;
-/// `NLMSGERR_ATTR_MSG`: the kernel's own words to an error.
+/// `NLMSGERR_ATTR_MSG`, the kernel's extended error message.
 const ERROR_WORDS: u16 = 1;
 
-/// Which part of the kernel a socket talks to.
+/// The kernel subsystem that a socket talks to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Family {
-    /// Links, addresses, routes, neighbours, queues.
+    /// Links, addresses, routes, neighbours and qdiscs.
     Route,
-    /// The packet filter and the connections that it remembers.
+    /// nftables and connection tracking.
     Netfilter,
 }
 
-/// What the kernel said to a request, or why it could not be asked.
+/// An error returned by the kernel, or a failure to communicate with it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}{}", .errno.desc(), .words.as_ref().map(|words| format!(": {words}")).unwrap_or_default())]
 pub struct Error {
-    /// The error's number.
+    /// The error code.
     pub errno: Errno,
-    /// The kernel's words, where it has any.
+    /// The kernel's extended error message, if any.
     pub words: Option<String>,
 }
 
@@ -51,12 +51,12 @@ impl From<Errno> for Error {
 }
 
 impl Error {
-    /// What was to be changed, or something that the request names, is not there.
+    /// Returns whether the target of the request, or an object that it refers to, doesn't exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self.errno, Errno::ENOENT | Errno::ENODEV)
     }
 
-    /// There is such a thing already.
+    /// Returns whether the object already exists.
     pub fn is_already_exists(&self) -> bool {
         self.errno == Errno::EEXIST
     }
@@ -72,13 +72,13 @@ pub struct Request {
 }
 
 impl Request {
-    /// To do something: the kind of message, `NLM_F_*` besides those that every request has, the fixed head of this
-    /// kind, and the attributes.
+    /// Creates a request from its message type, flags, fixed header and attributes. `flags` holds the `NLM_F_*` flags
+    /// other than those that every request has.
     pub fn new(kind: u16, flags: i32, head: impl Into<Vec<u8>>, attributes: Attributes) -> Self {
         Self { kind, flags: flags as u16, head: head.into(), attributes }
     }
 
-    /// To list something.
+    /// Creates a dump request.
     pub fn list(kind: u16, head: impl Into<Vec<u8>>, attributes: Attributes) -> Self {
         Self::new(kind, libc::NLM_F_DUMP, head, attributes)
     }
@@ -106,13 +106,13 @@ impl Request {
 /// A message from the kernel.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
-    /// Its kind.
+    /// The message type.
     pub kind: u16,
-    /// The fixed head of this kind, and the attributes.
+    /// The fixed header for this message type, followed by the attributes.
     pub body: Vec<u8>,
 }
 
-/// One of the messages that came in one piece.
+/// One message within a received datagram.
 struct Part<'a> {
     kind: u16,
     flags: u16,
@@ -121,7 +121,7 @@ struct Part<'a> {
 }
 
 impl Part<'_> {
-    /// What an acknowledgement says.
+    /// Interprets the message as an acknowledgement.
     fn result(&self) -> Result<(), Error> {
         let code = self.body.get(..4).and_then(attributes::number).unwrap_or(0).cast_signed();
         if code == 0 {
@@ -131,7 +131,7 @@ impl Part<'_> {
         if self.flags & libc::NLM_F_ACK_TLVS as u16 == 0 {
             return Err(errno.into());
         }
-        // behind the code comes the head of what was asked, and the rest of it unless it was cut off
+        // The error code is followed by the request's header and, unless `NLM_F_CAPPED` is set, its body.
         let asked = match self.flags & libc::NLM_F_CAPPED as u16 {
             0 => self.body.get(4..8).and_then(attributes::number).unwrap_or(0) as usize,
             _ => HEAD,
@@ -141,16 +141,16 @@ impl Part<'_> {
     }
 }
 
-/// An open connection to the kernel, in the network namespace in which it was opened. One request at a time; others wait.
+/// A netlink socket, bound to the network namespace in which it was opened. Concurrent requests are serialized.
 #[derive(Debug)]
 pub struct Socket {
     file: OwnedFd,
-    /// The number of the next request.
+    /// The sequence number of the next request.
     next: Mutex<u32>,
 }
 
 impl Socket {
-    /// Opens one in the calling thread's network namespace.
+    /// Opens a socket in the calling thread's network namespace.
     pub fn open(family: Family) -> Result<Self, Error> {
         let protocol = match family {
             Family::Route => SockProtocol::NetlinkRoute,
@@ -160,7 +160,8 @@ impl Socket {
         setsockopt(&file, sockopt::ReceiveTimeout, &PATIENCE)?;
         for option in [libc::NETLINK_EXT_ACK, libc::NETLINK_CAP_ACK] {
             let on: libc::c_int = 1;
-            // SAFETY: the value is an int of the length given. A kernel that lacks the option only tells less.
+            // SAFETY: The value is an int of the given length. A kernel without the option only gives less detailed
+            // errors.
             unsafe {
                 let length = size_of_val(&on) as libc::socklen_t;
                 libc::setsockopt(file.as_raw_fd(), libc::SOL_NETLINK, option, (&raw const on).cast(), length);
@@ -169,18 +170,19 @@ impl Socket {
         Ok(Self { file, next: Mutex::new(1) })
     }
 
-    /// Sends one request; what the kernel answers.
+    /// Sends a request and returns the kernel's replies.
     pub fn ask(&self, request: &Request) -> Result<Vec<Message>, Error> {
         for _ in 1..TRIES {
             if let (answers, false) = self.try_ask(request)? {
                 return Ok(answers);
             }
         }
-        // every entry is true, if not all at the same moment
+        // Accept the last attempt even if it is interrupted. Each entry is valid, though they aren't a consistent
+        // snapshot.
         self.try_ask(request).map(|(answers, _)| answers)
     }
 
-    /// The same; and whether what is listed changed meanwhile.
+    /// Sends a request once. Returns the replies, and whether the dump was interrupted by a change.
     fn try_ask(&self, request: &Request) -> Result<(Vec<Message>, bool), Error> {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let sequence = take(&mut next, 1);
@@ -203,13 +205,13 @@ impl Socket {
         result.map(|()| (answers, changed))
     }
 
-    /// Sends one request whose only answer is whether it was done.
+    /// Sends a request and waits for its acknowledgement.
     pub fn tell(&self, request: &Request) -> Result<(), Error> {
         self.ask(request).map(drop)
     }
 
-    /// Sends many requests at once, each done or refused by itself; what became of each. At most some 200, since the
-    /// answers have to fit what the socket keeps.
+    /// Sends independent requests in one datagram and returns the result of each. Send at most about 200, because the
+    /// acknowledgements must fit in the socket's receive buffer.
     pub fn tell_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let first = take(&mut next, requests.len());
@@ -223,7 +225,7 @@ impl Socket {
         }
         self.send(&bytes)?;
         self.receive(|part| {
-            // they are done, and answered, in their order
+            // The kernel processes and acknowledges the requests in order.
             let awaited = first.wrapping_add(u32::try_from(results.len()).unwrap_or(u32::MAX));
             if part.sequence == awaited && i32::from(part.kind) == libc::NLMSG_ERROR {
                 results.push(part.result());
@@ -233,10 +235,10 @@ impl Socket {
         Ok(results)
     }
 
-    /// Sends requests of which all are done or none (the packet filter's). `begin` and `end` frame them.
+    /// Sends requests as an atomic nftables batch, delimited by `begin` and `end`.
     ///
     /// # Errors
-    /// Why the first one was refused; nothing was changed.
+    /// Returns the error of the first request that failed. Nothing is changed in that case.
     pub fn tell_all(&self, begin: &Request, requests: &[Request], end: &Request) -> Result<(), Error> {
         if requests.is_empty() {
             return Ok(());
@@ -256,7 +258,7 @@ impl Socket {
             let ours = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
             if ours && i32::from(part.kind) == libc::NLMSG_ERROR {
                 let refused = part.result();
-                // what concerns all of them is told of the first message, and may be the only answer
+                // An error for the whole batch is reported against its first message, and may be the only reply.
                 let all = part.sequence == first && refused.is_err();
                 if result.is_ok() {
                     result = refused;
@@ -272,7 +274,7 @@ impl Socket {
 
     fn send(&self, bytes: &[u8]) -> Result<(), Error> {
         if bytes.len() > USUAL_MESSAGE {
-            // only the machine's root may have more than `net.core.wmem_max`; for others the kernel cuts it off
+            // Only the host's root user may exceed `net.core.wmem_max`. For other users, the kernel caps the size.
             if setsockopt(&self.file, sockopt::SndBufForce, &bytes.len()).is_err() {
                 let _ = setsockopt(&self.file, sockopt::SndBuf, &bytes.len());
             }
@@ -286,7 +288,7 @@ impl Socket {
         }
     }
 
-    /// Hands on what comes, until it is told to stop.
+    /// Passes each received message to the callback until it returns `Break`.
     fn receive(&self, mut take: impl FnMut(Part<'_>) -> ControlFlow<()>) -> Result<(), Error> {
         let mut buffer = vec![0; ANSWER];
         loop {
@@ -304,19 +306,19 @@ impl Socket {
     }
 }
 
-/// The number of the first of so many requests.
+/// Reserves `count` sequence numbers and returns the first.
 fn take(next: &mut u32, count: usize) -> u32 {
     let first = *next;
     *next = next.wrapping_add(u32::try_from(count).unwrap_or(1));
     first
 }
 
-/// Numbers from this one on.
+/// Returns the sequence numbers from `first` on, wrapping around.
 fn after(first: u32) -> impl Iterator<Item = u32> {
     (0..u32::MAX).map(move |more| first.wrapping_add(more))
 }
 
-/// The messages in what came in one piece. Stops at the first that is cut off.
+/// Iterates over the messages in a datagram. Stops at the first truncated message.
 fn parts(mut bytes: &[u8]) -> impl Iterator<Item = Part<'_>> {
     std::iter::from_fn(move || {
         let head = bytes.get(..HEAD)?;
@@ -337,12 +339,12 @@ mod tests {
 
     #[test]
     fn the_kernel_s_own_words_are_read() {
-        // an interface that nobody has
+        // Deleting a nonexistent interface makes the kernel return an error.
         let socket = Socket::open(Family::Route).unwrap();
         let error = socket.tell(&crate::route::delete_link("nobody-has-it")).unwrap_err();
         assert!(error.is_not_found(), "{error}");
         let lists = socket.ask(&crate::route::list_links()).unwrap();
-        assert!(!lists.is_empty(), "at least the loopback interface; and the refusal before did no harm");
+        assert!(!lists.is_empty(), "the socket should still list the loopback interface after an error");
     }
 
     proptest! {

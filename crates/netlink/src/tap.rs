@@ -1,4 +1,4 @@
-//! Tap and tun devices: links whose other end is a program (`linux/if_tun.h`).
+//! TAP and TUN devices: network interfaces that are backed by a userspace program (`linux/if_tun.h`).
 
 use std::fs::File;
 use std::os::fd::AsRawFd;
@@ -6,63 +6,63 @@ use std::os::fd::AsRawFd;
 use nix::libc;
 
 nix::ioctl_write_ptr_bad!(
-    /// Names the device that an open `/dev/net/tun` is.
+    /// Attaches an open `/dev/net/tun` file to the named device.
     set_interface,
     libc::TUNSETIFF,
     libc::ifreq
 );
 
 nix::ioctl_write_ptr_bad!(
-    /// Sets how long the note before each packet is.
+    /// Sets the size of the virtio-net header that precedes each packet.
     set_note,
     libc::TUNSETVNETHDRSZ,
     libc::c_int
 );
 nix::ioctl_write_int_bad!(
-    /// Says which packets a program can finish itself.
+    /// Declares the offloads that the program supports.
     set_offload,
     libc::TUNSETOFFLOAD
 );
 
-/// Makes a tap device in the calling thread's network namespace: whole frames, one for each read and write. It ends when
-/// the file is closed.
+/// Creates a TAP device in the calling thread's network namespace. Each read or write transfers one Ethernet frame. The
+/// device is removed when the file is closed.
 ///
 /// # Errors
-/// Where there is no `/dev/net/tun`, or it may not be opened, and where the name is taken or too long.
+/// Fails if `/dev/net/tun` is missing or can't be opened, or if the name is taken or too long.
 pub fn tap(name: &str) -> std::io::Result<File> {
     device(name, libc::IFF_TAP)
 }
 
-/// The same with a tun device: IP packets, without a link-layer header, each behind 24 bytes that say what of it is left to do
-/// (`struct virtio_net_hdr_v1_hash_tunnel`).
+/// Creates a TUN device, like [`tap`] but for IP packets. Each packet is preceded by a 24-byte header that describes
+/// its pending offloads (`struct virtio_net_hdr_v1_hash_tunnel`).
 ///
 /// # Errors
-/// As for [`tap`].
+/// Fails in the same cases as [`tap`].
 pub fn tun(name: &str) -> std::io::Result<File> {
     let file = device(name, libc::IFF_TUN | libc::IFF_VNET_HDR)?;
-    // SAFETY: the file is open, and the kernel reads one number.
+    // SAFETY: The file is open, and the kernel reads one int.
     unsafe { set_note(file.as_raw_fd(), &24) }?;
     Ok(file)
 }
 
-/// Has the kernel hand over what a tun device's packets carry of VXLAN as it has it: without sums, and many segments of TCP at a time.
-/// The program may do the same. IPv4 only.
+/// Enables checksum and TCP segmentation offload for VXLAN packets on a TUN device. The kernel and the program may then
+/// exchange packets that have no checksums and hold many TCP segments. IPv4 only.
 ///
 /// # Errors
-/// Before Linux 6.17, which cannot.
+/// Fails before Linux 6.17, which added support for this.
 pub fn carry_unfinished(tun: &File) -> std::io::Result<()> {
     const TUNNELS: libc::c_uint = 0x80 | 0x100;
     let offered = libc::TUN_F_CSUM | libc::TUN_F_TSO4 | libc::TUN_F_TSO6 | libc::TUN_F_TSO_ECN | TUNNELS;
-    // SAFETY: the file is open, and the kernel takes a number.
+    // SAFETY: The file is open, and the argument is a plain integer.
     unsafe { set_offload(tun.as_raw_fd(), offered as libc::c_int) }?;
     Ok(())
 }
 
 fn device(name: &str, kind: libc::c_int) -> std::io::Result<File> {
     let file = File::options().read(true).write(true).open("/dev/net/tun")?;
-    // SAFETY: a structure of numbers, for which zeros are valid.
+    // SAFETY: `ifreq` is plain data, for which all zeros is a valid value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
-    // the last byte stays zero
+    // Leave room for the terminating NUL.
     if name.is_empty() || name.len() >= request.ifr_name.len() {
         return Err(std::io::ErrorKind::InvalidInput.into());
     }

@@ -1,4 +1,4 @@
-//! The steps from what a namespace looks like to what it should.
+//! Computes the steps that bring a network namespace from its observed state to its planned state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,38 +9,38 @@ use super::{
     RoutePlan,
 };
 
-/// One change to make.
+/// A single change to a network namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Step {
-    /// Make a link.
+    /// Creates a link.
     Create(LinkPlan),
-    /// Remove a link that cannot be corrected.
+    /// Deletes a link that can't be corrected in place.
     Delete(String),
-    /// Set the link-layer address.
+    /// Sets a link's MAC address.
     SetMac(String, Mac),
-    /// Set the largest packet.
+    /// Sets a link's MTU.
     SetMtu(String, u32),
-    /// Make it a port of a bridge.
+    /// Attaches a link to a bridge.
     SetMaster(String, String),
-    /// Say how its bridge treats it.
+    /// Sets a link's bridge port flags.
     SetPort(String, BridgePort),
-    /// Add an address.
+    /// Adds an address to a link.
     AddAddress(String, Cidr),
-    /// Take an address away.
+    /// Removes an address from a link.
     RemoveAddress(String, Cidr),
-    /// Set it up.
+    /// Brings a link up.
     SetUp(String),
-    /// Add or replace a route.
+    /// Adds or replaces a route.
     AddRoute(RoutePlan),
-    /// Write a setting.
+    /// Writes a sysctl.
     Sysctl(String, String),
-    /// Remove the first, then add the second: permanent neighbours of a link.
+    /// Updates a link's permanent neighbours: removes the first list, then adds the second.
     Neighbors(String, Vec<Neighbor>, Vec<Neighbor>),
-    /// Remove the first, then add the second: forwarding entries of a link.
+    /// Updates a link's forwarding database (FDB) entries: removes the first list, then adds the second.
     Forwarding(String, Vec<ForwardingEntry>, Vec<ForwardingEntry>),
 }
 
-/// Steps that make `observed` satisfy `plan`; none when it already does.
+/// Returns the steps that make `observed` satisfy `plan`. The list is empty if it already does.
 pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     let mut steps = Vec::new();
     settings(observed, &plan.sysctls, &mut steps);
@@ -73,15 +73,16 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     steps
 }
 
-/// What the kernel takes from a link on the way to what it should be: it was seen, and is not there any more when the
-/// tables' turn comes.
+/// Link state that the kernel discards as a side effect of earlier steps. It was observed, but it will be gone by the
+/// time the neighbour and forwarding tables are updated.
 #[derive(Debug, Clone, Copy, Default)]
 struct Lost {
-    /// Everything: it is made anew.
+    /// All state is lost, because the link is recreated.
     all: bool,
-    /// Its entries in its bridge's table: it changes its bridge. Those in a VXLAN's own table stay.
+    /// The link's entries in the bridge FDB are lost, because it moves to another bridge. Entries in a VXLAN link's own
+    /// FDB survive.
     port: bool,
-    /// Its neighbours: it changes its link-layer address (`arp_netdev_event`, also the permanent ones go).
+    /// The link's neighbours are lost, even permanent ones, because its MAC address changes (`arp_netdev_event`).
     neighbors: bool,
 }
 
@@ -93,7 +94,7 @@ fn settings(observed: &Observed, wanted: &[(String, String)], steps: &mut Vec<St
     }
 }
 
-/// The steps for one link; what it loses by them.
+/// Appends the steps for one link, and returns the state that the link loses as a result.
 fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lost {
     let fresh = ObservedLink::default();
     let name = || link.name.clone();
@@ -127,7 +128,7 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
         steps.push(Step::SetMtu(name(), mtu));
     }
     if let Some(master) = &link.master {
-        // a port that changes its bridge begins with the kernel's defaults
+        // Moving a port to another bridge resets its flags to the kernel's defaults.
         let mut port = seen.port;
         if seen.master.as_ref() != Some(master) {
             steps.push(Step::SetMaster(name(), master.clone()));
@@ -138,7 +139,7 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
             steps.push(Step::SetPort(name(), link.port));
         }
     }
-    // those of a link that is made anew begin with the defaults
+    // A recreated link starts with default sysctls, so ignore the observed values.
     let nothing = Observed::default();
     settings(if lost.all { &nothing } else { observed }, &link.sysctls, steps);
     address_steps(seen, link, steps);
@@ -148,8 +149,11 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
     lost
 }
 
-/// Of IPv4, what is wanted comes before what goes, so that there is no gap. Of IPv6, a link has an address only once, with
-/// one prefix, which cannot be changed (`inet6_addr_modify`): one with another prefix goes first.
+/// Appends the address changes for one link.
+///
+/// New IPv4 addresses are added before old ones are removed, so there is no gap. A link can hold an IPv6 address only
+/// once and its prefix length can't be changed (`inet6_addr_modify`), so an address with the wrong prefix length is
+/// removed first.
 fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     let missing = || link.addresses.iter().filter(|wanted| !seen.addresses.contains(wanted));
     let in_the_way = |there: &&Cidr| there.is_ipv6() && missing().any(|wanted| wanted.address == there.address);
@@ -161,7 +165,8 @@ fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     steps.extend(last.map(|cidr| Step::RemoveAddress(link.name.clone(), *cidr)));
 }
 
-/// For each link whose table differs: what to remove and what to add. Of what was seen, some may not be left by then.
+/// Returns the entries to remove and to add for each link whose table differs. `survives` says whether an observed
+/// entry will still exist after the earlier steps.
 fn tables<T: Ord + Copy>(
     observed: &BTreeMap<String, BTreeSet<T>>,
     wanted: &BTreeMap<String, BTreeSet<T>>,
@@ -278,7 +283,7 @@ mod tests {
         assert_eq!(diff(&observed, &plan), vec![]);
     }
 
-    /// A VXLAN's end that somebody took from its bridge, while an endpoint went.
+    /// The VXLAN link was detached from its bridge externally, and an endpoint left at the same time.
     #[test]
     fn what_is_a_links_own_outlives_a_change_of_its_bridge() {
         let mut link = LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)));
@@ -370,7 +375,11 @@ mod tests {
         let set = Step::SetPort("veth1".into(), isolated);
         assert_eq!(diff(&there("br0", BridgePort::default()), &plan), vec![set.clone()]);
         let moved = Step::SetMaster("veth1".into(), "br0".into());
-        assert_eq!(diff(&there("br1", isolated), &plan), vec![moved, set], "the flags do not move with it");
+        assert_eq!(
+            diff(&there("br1", isolated), &plan),
+            vec![moved, set],
+            "port flags are reset when the bridge changes"
+        );
     }
 
     #[test]

@@ -1,7 +1,8 @@
-//! Addresses of one pool of a local network: who holds which. Pure; the caller stores it.
+//! IP address management (IPAM) for one pool of a local network. This module does no I/O; the caller persists the
+//! state.
 //!
-//! Leases are keyed by their owner (a container id), so asking twice gives the same address, and an owner that
-//! vanished without saying so is found by comparing with the owners that live: [`Ipam::retain`].
+//! Leases are keyed by owner (a container ID), so leasing is idempotent. [`Ipam::retain`] drops the leases of owners
+//! that disappeared without releasing them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -9,23 +10,23 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use serde::{Deserialize, Serialize};
 use swarm_types::Cidr;
 
-/// One address given out.
+/// An allocated address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// The address.
     pub ip: IpAddr,
 }
 
-/// Why no address was given. The texts are Docker's, which its users search for.
+/// The reason an address couldn't be allocated. The messages match Docker's, so that users can search for them.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IpamError {
-    /// All are taken.
+    /// Every address in the pool is in use.
     #[error("no available IPv{} addresses on this network's address pools: {}", family(.0), .0)]
     Exhausted(Cidr),
-    /// The wanted address belongs to another, or to the network itself.
+    /// The requested address belongs to another owner or is reserved by the network.
     #[error("Address already in use")]
     InUse(IpAddr),
-    /// The wanted address is not of this network.
+    /// The requested address is outside the network's subnet.
     #[error("invalid address {0}: It does not belong to any of this network's subnets")]
     Outside(IpAddr, Cidr),
 }
@@ -34,23 +35,24 @@ fn family(cidr: &Cidr) -> u8 {
     if cidr.is_ipv6() { 6 } else { 4 }
 }
 
-/// A range of addresses for a network, and which of them are not for containers.
+/// A network's address range, including the addresses that containers may not use.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AddressPool {
-    /// The network's addresses.
+    /// The network's subnet.
     pub subnet: Cidr,
-    /// The part of them that is given out unasked; `None`: all.
+    /// The part of the subnet used for automatic allocation. `None` means the whole subnet.
     #[serde(default)]
     pub range: Option<Cidr>,
-    /// The bridge's own address, the containers' default route.
+    /// The bridge's address, which is the containers' default gateway.
     pub gateway: IpAddr,
-    /// Addresses that others on the network have (`--aux-address`), never given out.
+    /// Addresses used by other hosts on the network (`--aux-address`). They are never allocated.
     #[serde(default)]
     pub reserved: BTreeSet<IpAddr>,
 }
 
 impl AddressPool {
-    /// A pool whose gateway is its first address, or the first of `range`, as Docker chooses it.
+    /// Creates a pool. As in Docker, the gateway is the first usable address of `range`, or of `subnet` if there is no
+    /// range.
     pub fn of(subnet: Cidr, range: Option<Cidr>) -> Self {
         let subnet = subnet.network();
         let (first, _) = range.unwrap_or(subnet).range();
@@ -58,13 +60,13 @@ impl AddressPool {
         Self { subnet, range, gateway, reserved: BTreeSet::new() }
     }
 
-    /// Whether the address lies in the pool's network.
+    /// Returns whether `ip` is in the pool's subnet.
     pub fn contains(&self, ip: IpAddr) -> bool {
         self.subnet.contains(ip)
     }
 }
 
-/// The next address; the last of all is its own successor.
+/// Returns the next address, saturating at the highest one.
 fn successor(ip: IpAddr) -> IpAddr {
     match ip {
         IpAddr::V4(ip) => Ipv4Addr::from(u32::from(ip).saturating_add(1)).into(),
@@ -72,7 +74,7 @@ fn successor(ip: IpAddr) -> IpAddr {
     }
 }
 
-/// The addresses of one pool. First, last and gateway address are never given out.
+/// The address allocator for one pool. It never allocates the gateway or the subnet's first and last addresses.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ipam {
     pool: AddressPool,
@@ -80,24 +82,25 @@ pub struct Ipam {
 }
 
 impl Ipam {
-    /// An empty pool.
+    /// Creates an allocator with no leases.
     pub fn new(pool: AddressPool) -> Self {
         Self { pool, leases: BTreeMap::new() }
     }
 
-    /// The pool.
+    /// Returns the pool.
     pub fn pool(&self) -> &AddressPool {
         &self.pool
     }
 
-    /// The owner's address, a new one (the lowest free) when it has none.
+    /// Returns the owner's lease, allocating the lowest free address if it has none.
     pub fn lease(&mut self, owner: &str) -> Result<Lease, IpamError> {
         if let Some(lease) = self.leases.get(owner) {
             return Ok(*lease);
         }
         let taken: BTreeSet<IpAddr> = self.leases.values().map(|lease| lease.ip).collect();
         let (mut ip, last) = self.pool.range.unwrap_or(self.pool.subnet).range();
-        // among one more candidates than there are taken addresses, one is free or the pool is at its end
+        // The loop is short: once it has skipped the unavailable addresses, it finds a free one or reaches the end of
+        // the pool.
         while !self.is_for_containers(ip) || taken.contains(&ip) {
             if ip >= last {
                 return Err(IpamError::Exhausted(self.pool.subnet));
@@ -109,7 +112,7 @@ impl Ipam {
         Ok(lease)
     }
 
-    /// Gives the owner a certain address, in place of one that it has.
+    /// Leases a specific address to the owner, replacing its current lease.
     pub fn lease_exactly(&mut self, owner: &str, ip: IpAddr) -> Result<Lease, IpamError> {
         if !self.pool.contains(ip) {
             return Err(IpamError::Outside(ip, self.pool.subnet));
@@ -128,24 +131,24 @@ impl Ipam {
         ip != first && ip != last && ip != self.pool.gateway && !self.pool.reserved.contains(&ip)
     }
 
-    /// The owner's address.
+    /// Returns the owner's address.
     pub fn of(&self, owner: &str) -> Option<IpAddr> {
         self.leases.get(owner).map(|lease| lease.ip)
     }
 
-    /// Takes the owner's address back; whether it had one.
+    /// Releases the owner's address. Returns whether it had one.
     pub fn release(&mut self, owner: &str) -> bool {
         self.leases.remove(owner).is_some()
     }
 
-    /// Drops the leases of all owners that `lives` does not know; how many.
+    /// Drops the leases of all owners for which `lives` returns `false`. Returns the number dropped.
     pub fn retain(&mut self, lives: impl Fn(&str) -> bool) -> usize {
         let before = self.leases.len();
         self.leases.retain(|owner, _| lives(owner));
         before - self.leases.len()
     }
 
-    /// Owners and their addresses.
+    /// Returns each owner with its lease.
     pub fn leases(&self) -> impl Iterator<Item = (&str, Lease)> {
         self.leases.iter().map(|(owner, lease)| (owner.as_str(), *lease))
     }

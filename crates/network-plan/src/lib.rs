@@ -1,11 +1,13 @@
-//! What the data plane of a node should be, and the steps that lead there. Pure: no netlink, no clock, no files.
+//! The desired state of a node's data plane, and the steps to reach it. This crate is pure: it uses no netlink, clock
+//! or files.
 //!
-//! A [`NetPlan`] says what a network namespace should look like, [`Observed`] what it does look like, and [`diff`] what is
-//! to be done. [`overlay`] makes the plans of overlay networks, [`rules`] the tables of their packet filter, and [`wishes`]
-//! turns what managers and gossip say into what these are made of. [`Ipam`] and its neighbours decide who gets which address
-//! on a node's own networks.
+//! A [`NetPlan`] is the desired state of a network namespace and [`Observed`] is its actual state. [`diff`] computes
+//! the steps between them. [`overlay`] builds the plans for overlay networks, and [`rules`] builds their nftables
+//! tables. [`wishes`] derives the inputs for both from the managers' assignments and from gossip. [`Ipam`] allocates
+//! addresses on a node's local networks.
 //!
-//! Left out: everything that reads or changes the kernel. `overlay-network` does that on a node, the simulator on a model.
+//! Nothing here reads or changes the kernel. The `overlay-network` crate applies plans on a node, and the simulator
+//! applies them to a model.
 
 mod diff;
 mod ipam;

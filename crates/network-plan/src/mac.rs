@@ -1,4 +1,4 @@
-//! Link-layer addresses.
+//! MAC addresses.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,14 +6,16 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// A link-layer address.
+/// A MAC address.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Mac(pub [u8; 6]);
 
 impl Mac {
-    /// Docker's rule for endpoints: `02:42` and the four bytes of the IPv4 address (of an endpoint that has only an
-    /// IPv6 one, its last four bytes). Unique on a network where the address is, and stable, so that a neighbour's
-    /// cache stays right when a container comes back with its address.
+    /// Derives an endpoint's MAC address as Docker does: `02:42` followed by the IPv4 address (for an IPv6-only
+    /// endpoint, the last four bytes of its address).
+    ///
+    /// The result is unique wherever the IP address is. It is also stable, so neighbour caches stay valid when a
+    /// container restarts with the same IP address.
     pub fn of_ip(ip: impl Into<IpAddr>) -> Self {
         let [a, b, c, d] = match ip.into() {
             IpAddr::V4(ip) => ip.octets(),
@@ -43,7 +45,7 @@ impl FromStr for Mac {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let bad = || format!("{text:?} is not a link-layer address: expected a form like 02:42:ac:11:00:02");
+        let bad = || format!("{text:?} is not a MAC address: expected a form like 02:42:ac:11:00:02");
         let mut bytes = [0; 6];
         let mut parts = text.split(':');
         for byte in &mut bytes {

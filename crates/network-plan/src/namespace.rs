@@ -1,9 +1,8 @@
-//! What a network namespace should look like, and what it does look like. Leaves out the steps between them (`diff`).
+//! The desired and the observed state of a network namespace. The `diff` module computes the steps between them.
 //!
-//! A [`NetPlan`] adds and corrects: links that it does not name are left alone, because a node's namespace has several
-//! owners (the sandbox's `eth0`, the bridges, overlays). Of the links that it names it may own a table wholly: their
-//! neighbours, their forwarding entries, their addresses. There the plan is the whole wish, and what it does not name
-//! goes.
+//! A [`NetPlan`] leaves links that it doesn't name alone, because a node's namespace has several owners (the sandbox's
+//! `eth0`, the bridges, overlays). For a link that it does name, a plan can own the whole set of neighbours, forwarding
+//! entries or addresses. Entries that the plan doesn't list are then removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -16,55 +15,57 @@ use super::Mac;
 /// A network namespace, as seen from the process that applies the plan.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Namespace {
-    /// That of a process.
+    /// The namespace of the process with this PID.
     Pid(u32),
-    /// The one that a file names: a pin, or `/proc/PID/ns/net`.
+    /// The namespace that a file refers to: a pin (bind mount) or `/proc/PID/ns/net`.
     Path(PathBuf),
 }
 
-/// What kind of link a [`LinkPlan`] makes when it is missing.
+/// The kind of link that a [`LinkPlan`] creates if the link is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkKind {
-    /// Made by someone else (`lo`, the near end of a pair that another namespace's plan makes): never created here.
+    /// A link that this plan never creates, such as `lo` or the end of a veth pair that another namespace's plan
+    /// creates.
     Existing,
-    /// A bridge, without spanning tree and forwarding at once: there are no loops in our wiring.
+    /// A bridge with STP off and no forwarding delay, since our topology has no loops.
     Bridge,
-    /// A pair of virtual cables.
+    /// A veth pair.
     Veth {
-        /// The other end's name.
+        /// The peer's name.
         peer: String,
-        /// The other end's link-layer address.
+        /// The peer's MAC address.
         peer_mac: Option<Mac>,
-        /// Where the other end appears at once.
+        /// The namespace in which the peer is created.
         peer_namespace: Namespace,
     },
-    /// One end of a VXLAN without learning and flooding, which answers ARP and neighbour solicitations from its own
-    /// neighbour table. Its packets travel in the namespace that the plan is applied over, wherever the link itself is.
-    /// One whose parameters differ is made anew.
+    /// A VXLAN link that doesn't learn or flood, and answers ARP requests and neighbour solicitations from its own
+    /// neighbour table. Its UDP packets use the underlay namespace, whichever namespace the link is in. The link is
+    /// recreated if its parameters differ.
     Vxlan(VxlanPlan),
 }
 
 /// The parameters of a VXLAN link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct VxlanPlan {
-    /// Network identifier, 1 to 16777215.
+    /// The VXLAN network identifier, from 1 to 16777215.
     pub vni: u32,
-    /// UDP port of all ends.
+    /// The UDP port that all VTEPs use.
     pub port: u16,
-    /// Source address of its packets.
+    /// The source address of the encapsulated packets.
     pub local: IpAddr,
 }
 
-/// How a bridge treats one of its ports. The default is the kernel's.
+/// The flags of a bridge port. The default matches the kernel's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BridgePort {
-    /// Whether it hears nothing from other isolated ports, only from the bridge and ports that are not isolated.
+    /// Whether traffic from other isolated ports is blocked. The bridge itself and non-isolated ports can still reach
+    /// the port.
     pub isolated: bool,
-    /// Whether the bridge notes source addresses of what comes in here.
+    /// Whether the bridge learns source MAC addresses from frames received on this port.
     pub learning: bool,
-    /// Whether packets to unknown link-layer addresses leave here.
+    /// Whether frames for unknown MAC addresses are flooded to this port.
     pub flooding: bool,
-    /// Whether a packet may leave where it came in.
+    /// Whether a frame may leave through the port that received it.
     pub hairpin: bool,
 }
 
@@ -74,31 +75,32 @@ impl Default for BridgePort {
     }
 }
 
-/// One link as it should be.
+/// The desired state of a link.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkPlan {
     /// Interface name, at most 15 bytes.
     pub name: String,
-    /// How it is made.
+    /// The kind of link to create.
     pub kind: LinkKind,
-    /// Link-layer address; `None`: the kernel's choice.
+    /// The MAC address. `None` leaves it to the kernel.
     pub mac: Option<Mac>,
-    /// Largest packet; `None`: the kernel's choice.
+    /// The MTU. `None` leaves it to the kernel.
     pub mtu: Option<u32>,
-    /// Bridge that it is a port of.
+    /// The bridge to attach the link to.
     pub master: Option<String>,
-    /// How that bridge treats it.
+    /// The link's bridge port flags.
     pub port: BridgePort,
-    /// Addresses that it has. IPv6 ones are usable at once: their uniqueness is known, so nothing is asked around.
+    /// The link's addresses. IPv6 addresses are known to be unique, so they skip duplicate address detection and are
+    /// usable immediately.
     pub addresses: Vec<Cidr>,
-    /// Whether it has no others.
+    /// Whether to remove all other addresses.
     pub only_these_addresses: bool,
-    /// Settings of this link: path below /proc/sys, value. Written before it goes up.
+    /// The link's sysctls, as (path under `/proc/sys`, value). They are written before the link is brought up.
     pub sysctls: Vec<(String, String)>,
 }
 
 impl LinkPlan {
-    /// A link without address, port of nothing.
+    /// Creates a plan for a link with no addresses and no bridge.
     pub fn new(name: impl Into<String>, kind: LinkKind) -> Self {
         Self {
             name: name.into(),
@@ -114,10 +116,10 @@ impl LinkPlan {
     }
 }
 
-/// One route as it should be.
+/// A desired route.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RoutePlan {
-    /// [`Cidr::ALL_IPV4`] for the default route.
+    /// The destination, or [`Cidr::ALL_IPV4`] for the default route.
     pub destination: Cidr,
     /// Next hop.
     pub via: Option<IpAddr>,
@@ -125,86 +127,87 @@ pub struct RoutePlan {
     pub dev: String,
 }
 
-/// An address on a link and where it is there: permanent, never asked for.
+/// A permanent neighbour table entry, which the kernel never needs to resolve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Neighbor {
-    /// The address.
+    /// The neighbour's IP address.
     pub ip: IpAddr,
-    /// Its link-layer address.
+    /// The neighbour's MAC address.
     pub mac: Mac,
 }
 
-/// Where packets to a link-layer address go: permanent, never learned.
+/// A static forwarding database (FDB) entry, which says where frames for a MAC address go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ForwardingEntry {
-    /// The address.
+    /// The destination MAC address.
     pub mac: Mac,
-    /// Where it is.
+    /// Where to forward the frames.
     pub to: ForwardTo,
 }
 
-/// See [`ForwardingEntry`].
+/// The target of a [`ForwardingEntry`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ForwardTo {
-    /// In the table of the link's bridge: out of this port.
+    /// An entry in the bridge's FDB that forwards through this port.
     Port,
-    /// In the table of a VXLAN link: to the end at this address.
+    /// An entry in a VXLAN link's FDB that forwards to the VTEP at this address.
     Remote(IpAddr),
 }
 
-/// One namespace as it should be: order matters (a master before its ports).
+/// The desired state of a namespace. Order matters: a bridge must come before its ports.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NetPlan {
-    /// Links; every one is set up.
+    /// The links, all of which are brought up.
     pub links: Vec<LinkPlan>,
     /// Routes.
     pub routes: Vec<RoutePlan>,
-    /// Kernel settings: path below /proc/sys, value.
+    /// Sysctls, as (path under `/proc/sys`, value).
     pub sysctls: Vec<(String, String)>,
-    /// The same, of parts of the kernel that may be missing: then nothing is to do.
+    /// Sysctls of optional kernel features. Any that don't exist are skipped.
     pub sysctls_if_present: Vec<(String, String)>,
-    /// The permanent neighbours of links, by the link's name. Others of that link go.
+    /// Permanent neighbours by link name. A listed link's other permanent neighbours are removed.
     pub neighbors: BTreeMap<String, BTreeSet<Neighbor>>,
-    /// The forwarding entries of links (ports and VXLAN ends), by the link's name. Others of that link go.
+    /// Forwarding entries by link name (bridge ports and VXLAN links). A listed link's other entries are removed.
     pub forwarding: BTreeMap<String, BTreeSet<ForwardingEntry>>,
 }
 
-/// A link as the kernel shows it.
+/// A link as the kernel reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ObservedLink {
-    /// Its number in its namespace.
+    /// The interface index.
     pub index: u32,
-    /// Of a pair: the number of the other end in that one's namespace.
+    /// For a veth, the peer's interface index in the peer's namespace.
     pub peer: Option<u32>,
-    /// Link-layer address.
+    /// The MAC address.
     pub mac: Option<Mac>,
-    /// Largest packet.
+    /// The MTU.
     pub mtu: u32,
-    /// Name of the bridge that it is a port of.
+    /// The name of the bridge that the link is attached to.
     pub master: Option<String>,
-    /// How that bridge treats it.
+    /// The link's bridge port flags.
     pub port: BridgePort,
-    /// Parameters of a VXLAN link without learning and with answering; `None` of any other.
+    /// The parameters of a VXLAN link that has learning off and ARP proxying on. `None` for any other link.
     pub vxlan: Option<VxlanPlan>,
-    /// Addresses, without those that IPv6 gives every link by itself (fe80::/10): no plan speaks of them.
+    /// The link's addresses, except the automatic IPv6 link-local ones (`fe80::/10`), which plans never include.
     pub addresses: Vec<Cidr>,
     /// Administratively up.
     pub up: bool,
-    /// Whether packets can travel: of a pair, whether both ends are up.
+    /// Whether the link has a carrier. A veth has one when both ends are up.
     pub carrier: bool,
 }
 
-/// A namespace as the kernel shows it.
+/// A namespace as the kernel reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Observed {
-    /// By name.
+    /// The links, by name.
     pub links: BTreeMap<String, ObservedLink>,
-    /// Main table: (destination, next hop, interface).
+    /// The routes in the main routing table.
     pub routes: Vec<RoutePlan>,
-    /// Values of the settings that the plan names.
+    /// The values of the sysctls that the plan names.
     pub sysctls: BTreeMap<String, String>,
-    /// Permanent neighbours of the links for which the plan names them.
+    /// The permanent neighbours of each link listed in [`NetPlan::neighbors`].
     pub neighbors: BTreeMap<String, BTreeSet<Neighbor>>,
-    /// Forwarding entries of the links for which the plan names them, without the links' own addresses.
+    /// The forwarding entries of each link listed in [`NetPlan::forwarding`], except those for the link's own MAC
+    /// address.
     pub forwarding: BTreeMap<String, BTreeSet<ForwardingEntry>>,
 }

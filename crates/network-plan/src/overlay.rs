@@ -1,8 +1,8 @@
-//! What the namespace of an overlay network should look like on one node, and what it puts into its containers.
+//! Plans for an overlay network on one node: its namespace, and its interfaces inside containers.
 //!
-//! Nothing is learned and nothing is flooded: every link-layer address that can be reached has a permanent entry, made
-//! of what the nodes tell each other. Who asks for an address (ARP, neighbour solicitation) is answered by `vxlan0` on
-//! the node itself, so no such question travels between nodes, and an address that nobody has is no traffic at all.
+//! There is no learning or flooding. Every reachable MAC address has a permanent entry, built from gossip. `vxlan0`
+//! answers ARP requests and neighbour solicitations locally, so they never travel between nodes, and looking up an
+//! unused address causes no traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,95 +13,98 @@ use super::{
     BridgePort, ForwardTo, ForwardingEntry, LinkKind, LinkPlan, Mac, Namespace, Neighbor, NetPlan, RoutePlan, VxlanPlan,
 };
 
-/// The bridge of an overlay's namespace.
+/// The name of the bridge in an overlay's namespace.
 pub const BRIDGE: &str = "br0";
-/// The VXLAN end of an overlay's namespace.
+/// The name of the VXLAN link in an overlay's namespace.
 pub const VXLAN: &str = "vxlan0";
-/// In the ingress network's namespace: the interface to the node's bridge.
+/// The name of the interface that connects the ingress namespace to the node's bridge.
 pub const INGRESS: &str = "eth1";
 
-/// No learning, and nothing to addresses that have no entry.
+/// Port flags that disable learning and flooding.
 const STATIC: BridgePort = BridgePort { isolated: false, learning: false, flooding: false, hairpin: false };
 
-/// An overlay network as this node takes part in it.
+/// An overlay network's configuration on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayNetwork {
-    /// The network's id: 25 characters.
+    /// The network's 25-character ID.
     pub id: String,
     /// VXLAN network identifier, 1 to 16777215.
     pub vni: u32,
-    /// Its addresses.
+    /// The network's subnets.
     pub subnets: Vec<Subnet>,
-    /// Largest packet: the underlay's less 50 (70 over IPv6), and less what sealing adds.
+    /// The MTU: the underlay's MTU minus 50 bytes (70 over IPv6) and minus any encryption overhead.
     pub mtu: u32,
     /// This node's load balancer addresses: the source of connections to virtual addresses.
     pub load_balancer: Vec<Cidr>,
-    /// Whether it is the one that published ports lead to.
+    /// Whether this is the ingress network, which carries traffic for published ports.
     pub ingress: bool,
-    /// Whether its packets are sealed on their way between nodes. Where they travel is not in the plan of its namespace: VXLAN's
-    /// packets leave in another one.
+    /// Whether traffic between nodes is encrypted. This doesn't affect the namespace's plan, because VXLAN packets are
+    /// sent from another namespace.
     pub encrypted: bool,
 }
 
-/// A range of a network's addresses.
+/// A subnet of an overlay network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Subnet {
-    /// The range.
+    /// The address range.
     pub subnet: Cidr,
-    /// Its gateway: every node's bridge has this address.
+    /// The gateway address, which is assigned to the bridge on every node.
     pub gateway: IpAddr,
 }
 
 /// A container's endpoint on an overlay network.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayPort {
-    /// Unique on the network: the container's id.
+    /// The container's ID, which is unique on the network.
     pub endpoint: String,
     /// A process in the container's network namespace.
     pub pid: u32,
-    /// Name of the interface in the container: `eth0`.
+    /// The interface name inside the container, such as `eth0`.
     pub interface: String,
-    /// Its addresses with the prefixes of their networks.
+    /// The endpoint's addresses, with their subnets' prefix lengths.
     pub addresses: Vec<Cidr>,
-    /// Its link-layer address.
+    /// The endpoint's MAC address.
     pub mac: Mac,
 }
 
 /// An endpoint on another node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RemotePort {
-    /// Its addresses.
+    /// The endpoint's IP addresses.
     pub addresses: Vec<IpAddr>,
-    /// Its link-layer address.
+    /// The endpoint's MAC address.
     pub mac: Mac,
-    /// Its node's address in the underlay.
+    /// The underlay address of the endpoint's node.
     pub vtep: IpAddr,
 }
 
-/// The cable from the ingress network's namespace to the node's.
+/// The veth pair that connects the ingress namespace to the node's namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IngressLink {
-    /// Bridge in the node's namespace: `docker_gwbridge`.
+    /// The bridge in the node's namespace: `docker_gwbridge`.
     pub bridge: String,
-    /// Address of `eth1` in the ingress network's namespace.
+    /// The address of `eth1` in the ingress namespace.
     pub address: Cidr,
-    /// Default route there: the bridge's address.
+    /// The default gateway of the ingress namespace, which is the bridge's address.
     pub gateway: IpAddr,
 }
 
 impl OverlayNetwork {
-    /// Says what of a description cannot be made, in a user's words.
+    /// Validates the configuration. The error is a message for the user.
     pub fn check(&self) -> Result<(), String> {
         let of = format!("overlay network {}", self.id);
         if self.id.len() < 10 || !self.id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-            return Err(format!("{:?} is not the id of an overlay network", self.id));
+            return Err(format!("{:?} is not a valid overlay network ID", self.id));
         }
         if !(1..1 << 24).contains(&self.vni) {
             return Err(format!("{of}: its VXLAN id {} is not between 1 and 16777215", self.vni));
         }
-        // 1280 is what IPv6 needs, 68 what IPv4 does (RFC 8200, RFC 791)
+        // IPv6 needs an MTU of at least 1280 (RFC 8200), and IPv4 at least 68 (RFC 791).
         if !(68..=65535).contains(&self.mtu) || (self.mtu < 1280 && self.has_ipv6()) {
-            return Err(format!("{of}: packets of {} bytes cannot be: set its MTU option to 1500", self.mtu));
+            return Err(format!(
+                "{of}: an MTU of {} bytes is out of range; set the network's MTU option to 1500",
+                self.mtu
+            ));
         }
         if let Some(subnet) = self.subnets.iter().find(|subnet| !subnet.subnet.contains(subnet.gateway)) {
             return Err(format!("{of}: its gateway {} is not in its subnet {}", subnet.gateway, subnet.subnet));
@@ -109,7 +112,7 @@ impl OverlayNetwork {
         Ok(())
     }
 
-    /// File name of the namespace's pin: genuine Docker's.
+    /// Returns the name of the file that pins the namespace. Docker Engine uses the same name.
     pub fn pin_name(&self) -> String {
         pin_name(&self.id)
     }
@@ -123,23 +126,24 @@ impl OverlayNetwork {
     }
 }
 
-/// File name of the pin of a network's namespace.
+/// Returns the name of the file that pins a network's namespace.
 pub fn pin_name(network: &str) -> String {
     format!("1-{}", network.chars().take(10).collect::<String>())
 }
 
-/// Name of the near end of an endpoint's cable: `veth` and eleven characters, since names have at most 15 bytes.
+/// Returns the name of the bridge end of an endpoint's veth pair: `veth` plus 11 characters, to fit the 15-byte limit.
 pub fn cable_name(endpoint: &str) -> String {
     let id: String = endpoint.chars().filter(char::is_ascii_alphanumeric).take(11).collect();
     format!("veth{id}")
 }
 
-/// Name of the near end, in the node's namespace, of the ingress network's cable.
+/// Returns the name of the ingress veth pair's end in the node's namespace.
 pub fn ingress_cable_name(network: &str) -> String {
     format!("veth{}", network.chars().take(10).collect::<String>())
 }
 
-/// Who is where, as far as this node knows. `None`: nobody has said yet, what is there stays.
+/// This node's view of the rest of the network. A field is `None` while it is still unknown, in which case the existing
+/// kernel state is kept.
 #[derive(Debug, Clone, Copy)]
 pub struct Surroundings<'a> {
     /// This node's address in the underlay.
@@ -152,7 +156,7 @@ pub struct Surroundings<'a> {
     pub virtual_ips: Option<&'a BTreeSet<IpAddr>>,
 }
 
-/// The network's namespace, without its containers' cables.
+/// Returns the plan for the network's namespace, without the containers' veth pairs.
 pub fn namespace<'a>(
     network: &OverlayNetwork,
     around: Surroundings<'_>,
@@ -183,21 +187,22 @@ pub fn namespace<'a>(
             ("net/ipv4/conf/default/send_redirects", "0"),
             ("net/ipv4/conf/all/rp_filter", "0"),
             ("net/ipv4/conf/default/rp_filter", "0"),
-            // removing one address must not take others of its network along
+            // Removing a primary address must not remove the other addresses in its subnet.
             ("net/ipv4/conf/all/promote_secondaries", "1"),
         ]),
         sysctls_if_present: settings(&[
             ("net/ipv4/conf/br0/send_redirects", "0"),
             ("net/ipv4/conf/br0/rp_filter", "0"),
-            // nearly all packets are on their way to elsewhere: to look for a socket first is in vain (ip-sysctl)
+            // Nearly all packets are forwarded, so an early socket lookup is wasted work (see the kernel's ip-sysctl
+            // docs).
             ("net/ipv4/ip_early_demux", "0"),
-            // what one container sends another passes no packet filter on its way through the bridge
+            // Bridged traffic between containers bypasses netfilter.
             ("net/bridge/bridge-nf-call-iptables", "0"),
             ("net/bridge/bridge-nf-call-ip6tables", "0"),
         ]),
         ..NetPlan::default()
     };
-    // without IPv6 subnets its own chatter (router solicitations, group memberships) is not wanted either
+    // Without IPv6 subnets, disable IPv6 to suppress router solicitations and multicast membership reports.
     let (off, forwarding) = if network.has_ipv6() { ("0", "1") } else { ("1", "0") };
     plan.sysctls_if_present.extend(settings(&[
         ("net/ipv6/conf/default/accept_dad", "0"),
@@ -213,7 +218,8 @@ pub fn namespace<'a>(
     plan
 }
 
-/// The near end of a container's cable, for the network's namespace. The far end appears in the container.
+/// Returns the plan for a container's veth pair, to apply in the network's namespace. The peer is created in the
+/// container.
 pub fn cable(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     let name = cable_name(&port.endpoint);
     let peer_namespace = Namespace::Pid(port.pid);
@@ -226,8 +232,8 @@ pub fn cable(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     NetPlan { links: vec![link], forwarding: BTreeMap::from([(name, BTreeSet::from([here]))]), ..NetPlan::default() }
 }
 
-/// The far end, for the container's namespace. Other subnets of the network lie behind the gateway; the default route
-/// is not this network's business.
+/// Returns the plan for the container's end of the veth pair. It routes the network's other subnets through the
+/// gateway, but sets no default route.
 pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     let mut link = LinkPlan::new(&port.interface, LinkKind::Existing);
     link.mac = Some(port.mac);
@@ -252,7 +258,8 @@ pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     }
 }
 
-/// The near end of the ingress network's cable, for the node's namespace. `pin` names the ingress network's.
+/// Returns the plan for the ingress veth pair, to apply in the node's namespace. `pin` is the path of the ingress
+/// namespace.
 pub fn ingress_cable(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
     let kind = LinkKind::Veth {
         peer: INGRESS.into(),
@@ -265,7 +272,7 @@ pub fn ingress_cable(network: &OverlayNetwork, ingress: &IngressLink, pin: &std:
     NetPlan { links: vec![link], ..NetPlan::default() }
 }
 
-/// The far end, for the ingress network's namespace.
+/// Returns the plan for the ingress namespace's end of the veth pair.
 pub fn ingress_interface(ingress: &IngressLink) -> NetPlan {
     let mut link = LinkPlan::new(INGRESS, LinkKind::Existing);
     link.mac = Some(Mac::of_ip(ingress.address.address));
@@ -279,22 +286,26 @@ pub fn ingress_interface(ingress: &IngressLink) -> NetPlan {
     }
 }
 
-/// `02:42` and the load balancer's address, which no other node has; the gateway's every node has.
+/// Derives the bridge's MAC address from the load balancer address, which, unlike the gateway, is unique to this node.
 fn bridge_mac(network: &OverlayNetwork) -> Option<Mac> {
     let balancers = network.load_balancer.iter().map(|cidr| cidr.address);
     balancers.clone().find(IpAddr::is_ipv4).or_else(|| balancers.clone().next()).map(Mac::of_ip)
 }
 
-/// Whether a record of a peer says where one of these addresses is: it may be old, the container may have come here.
+/// Returns whether `peer` claims the MAC address or an IP address of `port`. That happens when the peer record is
+/// stale, for example because the container moved to this node.
 pub fn speaks_of(peer: &RemotePort, port: &OverlayPort) -> bool {
     peer.mac == port.mac || port.addresses.iter().any(|cidr| peer.addresses.contains(&cidr.address))
 }
 
-/// The neighbours and forwarding entries of `vxlan0`.
+/// Adds the neighbours and forwarding entries of `vxlan0` to `plan`.
 ///
-/// What cannot be is left out, so that one bad record does no harm to others: an end that is this node or not an
-/// address of one machine, one of another family than the underlay, addresses outside the network, group addresses,
-/// what a container of this node has, and a second claim to an address (the first in order counts).
+/// Invalid data is skipped, so that one bad record doesn't affect the others:
+///
+/// - a VTEP that is this node, isn't a unicast address, or isn't in the underlay's address family;
+/// - IP addresses outside the network, and multicast MAC addresses;
+/// - addresses that belong to a local container;
+/// - duplicate claims to an address (the first in sort order wins).
 fn remote_tables<'a>(
     network: &OverlayNetwork,
     data_path: IpAddr,
@@ -422,7 +433,7 @@ mod tests {
             peer(1, node(2)),
             peer(9, node(2)),
         ];
-        // .8 runs here, .1 is the gateway and .9 this node's balancer
+        // .8 is a local container, .1 is the gateway, and .9 is this node's load balancer.
         let plan = planned(&peers, &[port(8)]);
         assert_eq!(known(&plan), [ip(3), ip(21)]);
         assert!(plan.forwarding[VXLAN].iter().all(|entry| entry.mac != Mac::of_ip(ip(8))));
@@ -460,7 +471,7 @@ mod tests {
     #[test]
     fn other_subnets_of_the_network_lie_behind_the_gateway() {
         let mut network = network();
-        assert_eq!(interface(&network, &port(3)).routes, vec![], "those of another family are not reached that way");
+        assert_eq!(interface(&network, &port(3)).routes, vec![], "no route to a subnet of the other address family");
         network.subnets.push(Subnet { subnet: "10.0.2.0/24".parse().unwrap(), gateway: "10.0.2.1".parse().unwrap() });
         let routes = interface(&network, &port(3)).routes;
         assert_eq!(routes.len(), 1);
@@ -479,7 +490,7 @@ mod tests {
         wrong(|network| network.vni = 0, "VXLAN id 0");
         wrong(|network| network.vni = 1 << 24, "VXLAN id 16777216");
         wrong(|network| network.mtu = 1000, "1000 bytes");
-        wrong(|network| network.id = "../../etc/passwd".into(), "not the id");
+        wrong(|network| network.id = "../../etc/passwd".into(), "not a valid overlay network ID");
         wrong(|network| network.subnets[0].gateway = node(1), "not in its subnet");
     }
 
@@ -510,11 +521,11 @@ mod tests {
             let plan = planned(&peers, &[port(8)]);
             let (neighbors, forwarding) = (&plan.neighbors[VXLAN], &plan.forwarding[VXLAN]);
             let macs: BTreeSet<Mac> = forwarding.iter().map(|entry| entry.mac).collect();
-            prop_assert_eq!(forwarding.len(), 2 * macs.len(), "one port and one remote end for each");
-            prop_assert!(neighbors.iter().all(|neighbor| macs.contains(&neighbor.mac)), "who is known can be reached");
+            prop_assert_eq!(forwarding.len(), 2 * macs.len(), "each MAC address has one port and one VTEP");
+            prop_assert!(neighbors.iter().all(|neighbor| macs.contains(&neighbor.mac)), "every neighbour has an FDB entry");
             let ips: BTreeSet<IpAddr> = neighbors.iter().map(|neighbor| neighbor.ip).collect();
-            prop_assert_eq!(ips.len(), neighbors.len(), "every address is in one place");
-            prop_assert!(!ips.contains(&ip(8)) && !macs.contains(&Mac::of_ip(ip(8))), "what runs here is here");
+            prop_assert_eq!(ips.len(), neighbors.len(), "no IP address appears twice");
+            prop_assert!(!ips.contains(&ip(8)) && !macs.contains(&Mac::of_ip(ip(8))), "local endpoints have no remote entries");
         }
     }
 }

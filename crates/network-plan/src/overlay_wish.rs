@@ -1,6 +1,7 @@
-//! All that is wished for one overlay network on one node, and what follows from it: the plan of its namespace and the rules of
-//! its packet filter. The wishes of a daemon that has just started are incomplete: what nobody has wished for yet stays as it
-//! is. Leaves out when they are carried out.
+//! The desired state of one overlay network on one node, from which its namespace plan and firewall rules are derived.
+//!
+//! Just after the daemon starts, parts of the desired state are still unknown. The corresponding kernel state is left
+//! as it is. The caller decides when to apply the plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -12,37 +13,37 @@ use crate::overlay::{
 use crate::rules::{OverlayRules, VirtualService};
 use crate::{NetPlan, Observed};
 
-/// Where a node's VXLAN packets come from and go to.
+/// The address and port that a node uses for VXLAN traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Underlay {
-    /// The node's address, at which others send VXLAN packets to it.
+    /// The address at which the node receives VXLAN packets.
     pub data_path: IpAddr,
-    /// Their UDP port.
+    /// The VXLAN UDP port.
     pub port: u16,
 }
 
-/// See the module.
+/// The desired state of one overlay network on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayWish {
     /// The network, with this node's own addresses on it.
     pub network: OverlayNetwork,
-    /// The endpoints on other nodes; `None`: nobody has said yet.
+    /// The endpoints on other nodes, or `None` if they aren't known yet.
     pub peers: Option<BTreeSet<RemotePort>>,
-    /// The network's services; `None`: nobody has said yet.
+    /// The network's services, or `None` if they aren't known yet.
     pub services: Option<Vec<VirtualService>>,
-    /// The way in for published ports.
+    /// The link through which traffic for published ports enters.
     pub ingress: Option<IngressLink>,
-    /// This node's containers on it, by endpoint.
+    /// This node's containers on the network, by endpoint ID.
     pub ports: BTreeMap<String, OverlayPort>,
 }
 
 impl OverlayWish {
-    /// The network alone.
+    /// Creates the desired state for a network with no containers, and with unknown peers and services.
     pub fn new(network: OverlayNetwork) -> Self {
         Self { network, peers: None, services: None, ingress: None, ports: BTreeMap::new() }
     }
 
-    /// What the network's namespace should look like, with the near ends of its containers' cables.
+    /// Returns the plan for the network's namespace, including the containers' veth pairs.
     pub fn plan(&self, underlay: Underlay) -> NetPlan {
         let virtual_ips: Option<BTreeSet<IpAddr>> =
             self.services.as_ref().map(|all| all.iter().flat_map(|one| one.virtual_ips.iter().copied()).collect());
@@ -60,7 +61,8 @@ impl OverlayWish {
         plan
     }
 
-    /// The plan without the cables that are not there: their containers may be gone, and only who looks at those can tell.
+    /// Removes missing veth pairs from `plan`. Their containers may have exited, which can't be determined from this
+    /// namespace.
     pub fn without_missing_cables(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
         for cable in self.ports.keys().map(|endpoint| cable_name(endpoint)) {
             if !observed.links.contains_key(&cable) {
@@ -71,7 +73,7 @@ impl OverlayWish {
         plan
     }
 
-    /// The plan for when only tables and addresses may have changed: without the kernel's settings.
+    /// Returns the plan without sysctls, for use when only tables and addresses can have changed.
     pub fn tables(&self, underlay: Underlay) -> NetPlan {
         let mut plan = self.plan(underlay);
         plan.sysctls.clear();
@@ -79,12 +81,13 @@ impl OverlayWish {
         plan
     }
 
-    /// Whether the links are there that [`Self::tables`] builds on: those that are made anew need their settings.
+    /// Returns whether the links that [`Self::tables`] relies on exist. If they don't, the full plan is needed, because
+    /// recreated links need their sysctls.
     pub fn has_its_links(observed: &Observed) -> bool {
         [BRIDGE, VXLAN].iter().all(|link| observed.links.contains_key(*link))
     }
 
-    /// The rules of its packet filter; `None` while nobody has said which services there are.
+    /// Returns the network's firewall rules, or `None` if the services aren't known yet.
     pub fn rules(&self) -> Option<OverlayRules> {
         Some(OverlayRules {
             subnets: self.network.subnets.iter().map(|one| one.subnet).collect(),
@@ -94,7 +97,8 @@ impl OverlayWish {
         })
     }
 
-    /// Whether any of the peers claims what the container has: then its coming or going changes the tables.
+    /// Returns whether any peer claims one of the container's addresses. If so, adding or removing the container
+    /// changes the tables.
     pub fn is_claimed(&self, port: &OverlayPort) -> bool {
         self.peers.iter().flatten().any(|peer| speaks_of(peer, port))
     }

@@ -1,17 +1,17 @@
-//! Which subnet a local network gets when the user names none: Docker's default pools.
+//! Docker's default address pools, which supply a local network's subnet when the user doesn't specify one.
 
 use std::net::Ipv4Addr;
 
 use swarm_types::Cidr;
 
-/// Docker's pools for local networks, in its order: (first subnet's network, prefix of each, how many).
+/// Docker's pools for local networks, in Docker's order, as (base address, prefix length, number of subnets).
 const LOCAL: [(Ipv4Addr, u8, u32); 2] =
     [(Ipv4Addr::new(172, 17, 0, 0), 16, 15), (Ipv4Addr::new(192, 168, 0, 0), 20, 16)];
 
-/// The first of the default subnets that shares no address with those in use; `None` when all do.
+/// Returns the first default subnet that doesn't overlap any in `in_use`, or `None` if they all do.
 pub fn choose_local(in_use: &[Cidr]) -> Option<Cidr> {
     LOCAL.iter().flat_map(|(base, prefix, count)| subnets(*base, *prefix, *count)).find(|candidate| {
-        // a default route is on every way and says nothing of who has the addresses
+        // Ignore default routes: they overlap everything but don't mean that the addresses are in use.
         in_use.iter().filter(|used| used.prefix > 0).all(|used| !candidate.overlaps(*used))
     })
 }

@@ -1,5 +1,5 @@
-//! From what managers and other nodes say, in the swarm's types, to what the data plane is asked for. Leaves out names, which
-//! are no part of a plan.
+//! Derives the data plane's desired state from the managers' network objects and from gossip. DNS names aren't part of
+//! a plan and are handled elsewhere.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,49 +11,50 @@ use crate::Mac;
 use crate::overlay::{OverlayNetwork, RemotePort, Subnet};
 use crate::rules::{Protocol, ServicePort, VirtualService};
 
-/// The underlay's largest packet, unless the driver's option says otherwise.
+/// The default MTU of the underlay, which a driver option can override.
 const UNDERLAY_MTU: u32 = 1500;
 
-/// The driver's option for the underlay's largest packet.
+/// The driver option that sets the underlay's MTU.
 const MTU_OPTION: &str = "com.docker.network.driver.mtu";
 
-/// VXLAN's own headers take so many bytes of it: Docker's figure, for IPv4 below.
+/// The overhead of VXLAN over IPv4, in bytes. Docker uses the same value.
 const VXLAN_BYTES: u32 = 50;
 
-/// What ESP with AES-GCM adds: SPI, sequence number and IV, two bytes behind the payload, and 16 that prove it. Docker's kernels
-/// prove by 8, so its networks have packets that are 8 longer.
+/// The overhead of ESP with AES-GCM, in bytes: SPI, sequence number, IV, trailer and a 16-byte authentication tag.
+/// Docker uses an 8-byte tag, so its MTU is 8 bytes larger.
 const ESP_BYTES: u32 = 4 + 4 + 8 + 2 + 16;
 
-/// ESP fills packets up to a multiple of so many bytes.
+/// ESP pads packets to a multiple of this many bytes.
 const ESP_STEP: u32 = 4;
 
-/// The driver's option that has packets sealed, whatever its value.
+/// The driver option that enables encryption, regardless of its value.
 const ENCRYPTED_OPTION: &str = "encrypted";
 
-/// The driver's option that holds the VXLAN ids, one for each subnet; ours has one for all.
+/// The driver option that lists the VXLAN IDs, one per subnet. We use the first ID for all subnets.
 const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
-/// What is wrong with a network as the managers describe it.
+/// The reason a network received from the managers can't be set up.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
-    /// The allocator has not come to it.
+    /// The allocator hasn't assigned a VXLAN ID yet.
     #[error("it has no VXLAN id yet")]
     NoVxlanId,
-    /// Likewise.
+    /// The allocator hasn't assigned a subnet yet.
     #[error("it has no subnet yet")]
     NoSubnet,
-    /// This is not what it should be.
+    /// A subnet or gateway address is malformed.
     #[error("'{0}' is not an address")]
     Address(String),
 }
 
-/// Whether the data plane is an overlay of ours: `host` and `bridge` are each node's own.
+/// Returns whether the network uses the overlay driver. `host` and `bridge` networks are local to each node.
 pub fn is_overlay(network: &Network) -> bool {
     let driver = network.driver_state.as_ref().or(network.spec.driver.as_ref());
     driver.is_none_or(|driver| matches!(driver.name.as_str(), "" | "overlay"))
 }
 
-/// The network for the driver. `attachment` holds this node's load balancer there.
+/// Converts a network into the overlay driver's configuration. `attachment` holds this node's load balancer addresses
+/// on it.
 pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Result<OverlayNetwork, Unusable> {
     let options = network.driver_state.as_ref().map(|state| &state.options);
     let option = |name: &str| options.and_then(|options| options.get(name));
@@ -84,7 +85,7 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     })
 }
 
-/// The other nodes' endpoints. Each has the link-layer address that its first address gives it.
+/// Returns the endpoints on other nodes. Each one's MAC address is derived from its first IPv4 address.
 pub fn peers(view: &NetworkView) -> BTreeSet<RemotePort> {
     let peer = |addresses: &Vec<IpAddr>, vtep: IpAddr| {
         Some(RemotePort { addresses: addresses.clone(), mac: mac(addresses)?, vtep })
@@ -92,7 +93,8 @@ pub fn peers(view: &NetworkView) -> BTreeSet<RemotePort> {
     view.remote.iter().filter_map(|remote| peer(&remote.addresses, remote.data_path)).collect()
 }
 
-/// Docker's rule: made of the IPv4 address; networks without one have none of our endpoints.
+/// Derives an endpoint's MAC address from its IPv4 address, as Docker does. Returns `None` if there is none; we don't
+/// create endpoints on IPv6-only networks.
 pub fn mac(addresses: &[IpAddr]) -> Option<Mac> {
     addresses.iter().find_map(|address| match address {
         IpAddr::V4(ip) => Some(Mac::of_ip(*ip)),
@@ -100,7 +102,7 @@ pub fn mac(addresses: &[IpAddr]) -> Option<Mac> {
     })
 }
 
-/// The services for the load balancer.
+/// Returns the services to load-balance.
 pub fn services(view: &NetworkView) -> Vec<VirtualService> {
     let service = |one: &swarm_gossip::view::ServiceView| VirtualService {
         name: one.name.clone(),
@@ -119,7 +121,7 @@ fn service_port(port: &PortConfig) -> Option<ServicePort> {
     })
 }
 
-/// The ports that the node hands over to the ingress network.
+/// Returns the ports that the node forwards to the ingress network.
 pub fn published(view: &NetworkView) -> BTreeSet<(Protocol, u16)> {
     let ports = view.services.iter().flat_map(|service| &service.ports);
     ports.filter(|port| port.published_port != 0).map(|port| (port.protocol, port.published_port)).collect()

@@ -1,4 +1,4 @@
-//! Whatever is there, the steps lead to the plan, also when they are broken off and begun again.
+//! Checks that the steps converge to the plan from any state, even if they are interrupted and recomputed.
 #![allow(clippy::unwrap_used)]
 
 mod plans;
@@ -11,7 +11,7 @@ use network_plan::*;
 use plans::*;
 use proptest::prelude::*;
 
-/// Makes at most so many of the steps that are due; how many were due.
+/// Executes at most `limit` of the pending steps. Returns how many were pending.
 fn advance(model: &mut ModelNamespace, plan: &NetPlan, most: usize) -> usize {
     let steps = diff(&model.observe(plan), plan);
     for step in steps.iter().take(most) {
@@ -20,7 +20,7 @@ fn advance(model: &mut ModelNamespace, plan: &NetPlan, most: usize) -> usize {
     steps.len()
 }
 
-/// That the namespace is as the plan says, found out without [`diff`].
+/// Checks that the namespace matches the plan, without using [`diff`].
 fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError> {
     let seen = model.observe(plan);
     for link in &plan.links {
@@ -56,7 +56,7 @@ fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError
     Ok(())
 }
 
-/// What somebody does by hand.
+/// A manual change to the namespace.
 #[derive(Debug, Clone)]
 enum Drift {
     Delete(&'static str),
@@ -98,7 +98,7 @@ fn drift(model: &mut ModelNamespace, drift: Drift) {
         Drift::Delete(name) => drop(model.delete_link(name)),
         Drift::Unplug(name) => drop(model.unplug(name)),
         Drift::SetDown(name) => drop(model.set_down(name)),
-        // the kernel may refuse: then nothing is done
+        // The model may reject the step, in which case nothing changes.
         Drift::Step(step) => drop(model.execute(&step)),
     }
 }

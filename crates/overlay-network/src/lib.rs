@@ -1,11 +1,11 @@
-//! overlay-network: the wires between containers.
+//! Container networking: bridges, overlays, DNS, firewall rules and encryption.
 //!
-//! What links, addresses and routes a namespace should have, who gets which address, and which steps lead there from what
-//! is observed, is decided by `network-plan`, which is pure and goes by the name of [`plan`] here. [`apply`] talks to the
-//! kernel, over netlink; it reads, lets `plan` decide, and executes. Applying a plan twice changes nothing the second time.
+//! The pure `network-plan` crate, re-exported as [`plan`], decides which links, addresses and routes a namespace should
+//! have and which steps lead there. [`apply`] reads the kernel's state over netlink and executes those steps. Applying
+//! a plan is idempotent.
 //!
-//! [`BridgeDriver`] joins both into a node's local networks: Docker's default `bridge`, users' own, `docker_gwbridge`;
-//! [`OverlayDriver`] into its part of the swarm's overlay networks.
+//! [`BridgeDriver`] builds on both to manage a node's local networks: the default `bridge`, user-defined bridges and
+//! `docker_gwbridge`. [`OverlayDriver`] manages the node's part of the swarm's overlay networks.
 
 pub mod apply;
 mod bridge;

@@ -1,19 +1,20 @@
-//! Where a node's overlays are.
+//! Node-wide configuration for overlay networks.
 
 use std::path::PathBuf;
 
 use crate::plan::Underlay;
 
-/// What all overlays of a node share.
+/// The configuration shared by all of a node's overlay networks.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct OverlayConfig {
-    /// This node's address in the underlay, at which others send VXLAN packets to it.
+    /// The underlay address at which this node receives VXLAN packets.
     pub data_path: std::net::IpAddr,
-    /// Their UDP port: 4789, or the swarm's data path port.
+    /// The VXLAN UDP port: 4789, or the swarm's data path port.
     pub port: u16,
-    /// Where the namespaces have their names: `/var/run/docker/netns`.
+    /// The directory in which namespaces are pinned, normally `/var/run/docker/netns`.
     pub netns_dir: PathBuf,
-    /// The user namespace that they belong to, whose root may enter them, by its file; without it the caller's own.
+    /// The path of the user namespace that owns the overlay namespaces, and whose root may enter them. `None` means the
+    /// caller's.
     pub users: Option<PathBuf>,
 }
 

@@ -1,5 +1,5 @@
-//! Whether this kernel makes the kinds of links, tables and rules that the project uses. Really makes them, so it is
-//! only called in a fresh network namespace that ends with its process.
+//! Probes whether the kernel supports the link types and nftables features that we need. The probes create real
+//! objects, so only run them in a throwaway network namespace.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use netlink::{Attributes, Error, Family, Socket, route};
 use crate::apply::{NetError, NetNamespace};
 use crate::rules::table::{Action, Base, Chain, DSTNAT, FILTER, Hook, Match, Rule, SRCNAT, Table};
 
-/// The abilities that [`probe`] tries, in its order.
+/// The features that [`probe`] tests, in order.
 pub const ABILITIES: [&str; 11] = [
     "bridge",
     "veth",
@@ -24,7 +24,7 @@ pub const ABILITIES: [&str; 11] = [
     "nft-conntrack",
 ];
 
-/// Makes one of each: its name, and the kernel's answer when it refused.
+/// Tests each feature. Returns its name and, if it is unsupported, the kernel's error.
 pub async fn probe() -> Vec<(&'static str, Result<(), String>)> {
     let mut found = links();
     found.push(("tap", crate::apply::try_tap()));
@@ -58,7 +58,7 @@ fn links() -> Vec<(&'static str, Result<(), String>)> {
     };
     let mut found: Vec<_> =
         requests.iter().map(|(name, request)| (*name, ask(&|socket| socket.tell(request)))).collect();
-    // at the loopback interface, which is always there
+    // Use the loopback interface, which always exists.
     let netem = ask(&|socket| {
         socket.tell(&route::set_delay(socket.index_of("lo")?, Duration::from_millis(1), Duration::ZERO, 1000))
     });
@@ -66,7 +66,7 @@ fn links() -> Vec<(&'static str, Result<(), String>)> {
     found
 }
 
-/// The kernel's words alone: what was tried is told by the ability's name.
+/// Returns only the kernel's message, because the feature's name already says what was attempted.
 fn why(error: NetError) -> String {
     match error {
         NetError::Netlink { why, .. } => why,
@@ -78,7 +78,7 @@ fn table(name: &str, chains: Vec<Chain>) -> Table {
     Table { name: name.to_owned(), sets: Vec::new(), chains }
 }
 
-/// A chain with a rule for each ability.
+/// Returns a one-rule chain for each nftables feature.
 fn chains() -> impl Iterator<Item = (&'static str, Chain)> {
     let localhost = Ipv4Addr::LOCALHOST.into();
     let base = |nat, hook, priority| Some(Base { nat, hook, priority });

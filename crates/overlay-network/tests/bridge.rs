@@ -1,5 +1,5 @@
-//! Local bridges in a real kernel, in namespaces of the test's own. Works as root and as an ordinary user: each
-//! test starts itself again in fresh user, network and mount namespaces, which end with it.
+//! Tests of local bridges against a real kernel. They work as root and as an unprivileged user, because each test
+//! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, TcpStream};
@@ -12,7 +12,7 @@ use nix::libc;
 use overlay_network::plan::{AddressPool, LinkKind, LinkPlan, Namespace, NetPlan};
 use overlay_network::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointWish, NetNamespace};
 
-/// Runs `inside` in fresh namespaces: the first call starts the test anew there, the second one runs it.
+/// Re-executes the test in new namespaces, and runs `inside` in that child process.
 fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     const MARK: &str = "OVERLAY_TEST_INSIDE";
     if std::env::var_os(MARK).is_some() {
@@ -27,7 +27,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         ("/proc/self/uid_map\0", format!("0 {uid} 1")),
         ("/proc/self/gid_map\0", format!("0 {gid} 1")),
     ];
-    // SAFETY: only system calls between fork and exec.
+    // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
         again.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
@@ -52,14 +52,14 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     );
 }
 
-/// A process with a network namespace of its own, as a container has.
+/// A process with its own network namespace, standing in for a container.
 struct Container(Child);
 
 impl Container {
     fn start() -> Self {
         let mut command = Command::new("sleep");
         command.arg("1000").stdin(Stdio::null());
-        // SAFETY: only system calls between fork and exec.
+        // SAFETY: The closure only makes system calls between fork and exec.
         unsafe {
             command.pre_exec(|| match libc::unshare(libc::CLONE_NEWNET) {
                 0 => Ok(()),
@@ -87,7 +87,7 @@ async fn links() -> Vec<String> {
 
 const NO_WISH: EndpointWish = EndpointWish { ipv4: None, ipv6: None, mac: None };
 
-/// A driver with `docker0` as network "default".
+/// Opens a driver that has `docker0` as the network `default`.
 async fn docker0(dir: &Path) -> BridgeDriver {
     let mut driver = BridgeDriver::open(dir).await.unwrap();
     driver.ensure(&BridgeNetwork::docker0("default")).await.unwrap();
@@ -102,7 +102,7 @@ fn ip(info: &EndpointInfo) -> Ipv4Addr {
     info.ipv4().unwrap().0
 }
 
-/// Does something in the container's network namespace, on a thread of its own.
+/// Runs `f` on a new thread in the container's network namespace.
 fn inside<T: Send + 'static>(pid: u32, f: impl FnOnce() -> T + Send + 'static) -> T {
     let namespace = std::fs::File::open(format!("/proc/{pid}/ns/net")).unwrap();
     let entered = move || {
@@ -112,7 +112,7 @@ fn inside<T: Send + 'static>(pid: u32, f: impl FnOnce() -> T + Send + 'static) -
     std::thread::spawn(entered).join().unwrap()
 }
 
-/// A listener in a container; sockets stay in the namespace that they were made in.
+/// Opens a listener in a container. A socket stays in the namespace in which it was created.
 fn listen(pid: u32, address: Ipv4Addr) -> TcpListener {
     inside(pid, move || TcpListener::bind((address, 80)).unwrap())
 }
@@ -144,10 +144,10 @@ fn a_container_gets_eth0_with_dockers_addresses() {
             let own = std::fs::read_to_string("/proc/thread-self/net/if_inet6").unwrap_or_default();
             !own.lines().any(|line| line.ends_with("eth0"))
         });
-        assert!(off, "no IPv6 where the network has none");
+        assert!(off, "IPv6 should be disabled on an IPv4-only network");
 
         let again = driver.attach("default", "0123456789abcdef", &NO_WISH, container.pid(), "eth0").await.unwrap();
-        assert_eq!(again, endpoint, "twice is once");
+        assert_eq!(again, endpoint, "attaching should be idempotent");
         driver.detach("default", "0123456789abcdef").await.unwrap();
         driver.detach("default", "0123456789abcdef").await.unwrap();
         assert_eq!(links().await, ["docker0", "lo"]);
@@ -174,7 +174,7 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let subnet = driver.choose_subnet().await.unwrap().unwrap();
-        assert_eq!(subnet.to_string(), "172.18.0.0/16", "docker0 has the first");
+        assert_eq!(subnet.to_string(), "172.18.0.0/16", "docker0 uses the first default subnet");
         let mut own = network("0123456789abcdef", &subnet.to_string());
         own.mtu = 1400;
         driver.ensure(&own).await.unwrap();
@@ -226,7 +226,10 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
         drop(node);
         driver.reconcile(|_, _| false).await.unwrap();
         assert_eq!(driver.lookup("gw", "overlay_network"), None);
-        assert!(driver.lookup("gw", overlay_network::INGRESS_ENDPOINT).is_some(), "not a container's to lose");
+        assert!(
+            driver.lookup("gw", overlay_network::INGRESS_ENDPOINT).is_some(),
+            "reconciling should keep the ingress endpoint"
+        );
     });
 }
 
@@ -277,17 +280,17 @@ fn leases_survive_a_restart_and_those_of_the_dead_are_dropped() {
         let names = links().await;
         assert_eq!((names.len(), names[2].starts_with("veth")), (3, true), "{names:?}");
         let freed = driver.reserve("default", "cccccccccccc", &NO_WISH).unwrap();
-        assert_eq!(ip(&freed), Ipv4Addr::new(172, 17, 0, 2), "the freed one");
+        assert_eq!(ip(&freed), Ipv4Addr::new(172, 17, 0, 2), "the freed address should be reused");
 
         drop(driver);
         let file = dir.path().join("default.leases");
         let text = std::fs::read_to_string(&file).unwrap().replace("172.17.0.3", "172.17.0.4");
         std::fs::write(&file, text).unwrap();
         let mut driver = docker0(dir.path()).await;
-        assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), None, "a damaged file starts empty");
+        assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), None, "a corrupt lease file should count as empty");
         let wish = EndpointWish { ipv4: Some(ip(&kept)), ..NO_WISH };
         assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &wish, two.pid(), "eth0").await.unwrap(), kept);
-        assert!(driver.reserve("default", "dddddddddddd", &wish).is_err(), "the address has its owner");
+        assert!(driver.reserve("default", "dddddddddddd", &wish).is_err(), "the address should be leased again");
         drop(one);
     });
 }

@@ -1,5 +1,5 @@
-//! Name servers on real sockets, in network namespaces of the test's own. Works as root and as an ordinary user: each
-//! test starts itself again in fresh user, network and mount namespaces, which end with it.
+//! Tests of the DNS servers over real sockets. They work as root and as an unprivileged user, because each test
+//! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -17,7 +17,7 @@ use overlay_network::{DnsServers, DnsView, NameEntry, NetNamespace};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
-/// Runs `inside` in fresh namespaces: the first call starts the test anew there, the second one runs it.
+/// Re-executes the test in new namespaces, and runs `inside` in that child process.
 fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     const MARK: &str = "OVERLAY_TEST_INSIDE";
     if std::env::var_os(MARK).is_some() {
@@ -35,7 +35,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         ("/proc/self/uid_map\0", format!("0 {uid} 1")),
         ("/proc/self/gid_map\0", format!("0 {gid} 1")),
     ];
-    // SAFETY: only system calls between fork and exec.
+    // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
         again.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
@@ -60,7 +60,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     );
 }
 
-/// A thread with a network namespace of its own: all of a container that matters to its name server.
+/// A thread with its own network namespace, which is all that the DNS server needs of a container.
 struct Container {
     tid: u32,
     jobs: mpsc::Sender<Box<dyn FnOnce() + Send>>,
@@ -85,7 +85,7 @@ impl Container {
         result.recv().unwrap()
     }
 
-    /// A datagram socket of the container, connected to its name server.
+    /// Opens a UDP socket in the container, connected to its DNS server.
     fn udp(&self) -> UdpSocket {
         let socket = self.within(|| {
             let socket = std::net::UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
@@ -115,7 +115,7 @@ impl Container {
 }
 
 async fn within<T>(limit: u64, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(limit), future).await.expect("in time")
+    tokio::time::timeout(Duration::from_secs(limit), future).await.expect("timed out")
 }
 
 fn query(id: u16, name: &str, kind: RecordType) -> Message {
@@ -161,7 +161,7 @@ fn addresses(reply: &Message) -> Vec<String> {
     reply.answers.iter().filter_map(|record| record.data.ip_addr()).map(|address| address.to_string()).collect()
 }
 
-/// A name server in the node's namespace that answers every question by `f` of it: any number of messages.
+/// Starts a mock upstream server in the node's namespace. It answers each query with the messages that `f` returns.
 async fn upstream(f: impl Fn(Message) -> Vec<Message> + Clone + Send + 'static) -> SocketAddr {
     let udp = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     let address = udp.local_addr().unwrap();
@@ -208,7 +208,7 @@ fn view(upstream: &[SocketAddr]) -> DnsView {
     DnsView { networks: vec![("n".into(), "net".into())], upstream: upstream.to_vec(), forward: true }
 }
 
-/// Servers that know `web` with three addresses and `many` with a thousand.
+/// Returns servers on which `web` has three addresses and `many` has a thousand.
 fn servers() -> DnsServers {
     let servers = DnsServers::new();
     let entry = |name: &str, addresses: Vec<IpAddr>| NameEntry { names: vec![name.into()], addresses, reverse: None };
@@ -220,7 +220,7 @@ fn servers() -> DnsServers {
     servers
 }
 
-/// A port of the node's loopback where nobody listens.
+/// Returns a loopback address on which nothing listens.
 fn nobody() -> SocketAddr {
     std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
@@ -288,7 +288,11 @@ fn unknown_names_are_asked_upstream_under_another_id() {
         assert_eq!(addresses(&reply), ["192.0.2.7"]);
         let ids: std::collections::BTreeSet<u16> = ids.try_iter().collect();
         assert!(ids.len() >= 4, "five questions under {} ids", ids.len());
-        assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3, "known names stay here");
+        assert_eq!(
+            addresses(&container.ask("web.", RecordType::A).await).len(),
+            3,
+            "known names should not be forwarded"
+        );
     });
 }
 
@@ -322,7 +326,7 @@ fn a_server_that_fails_makes_for_the_next() {
 fn a_server_that_is_not_there_costs_no_time() {
     in_namespaces("a_server_that_is_not_there_costs_no_time", async || {
         let (servers, container) = (servers(), Container::start());
-        // neither a closed port, nor an address that no route leads to
+        // Neither a closed port nor an unroutable address should cause a delay.
         let servers_of_it = [nobody(), "192.0.2.1:53".parse().unwrap()];
         servers.start("c", container.tid, view(&servers_of_it)).await.unwrap();
         let begin = Instant::now();
@@ -346,7 +350,7 @@ fn a_silent_server_is_given_up_after_two_seconds() {
         let begin = Instant::now();
         let socket = container.udp();
         socket.send(&query(1, "example.com.", RecordType::A).to_vec().unwrap()).await.unwrap();
-        // what is known is answered meanwhile
+        // Local names are still answered while the upstream query is pending.
         assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
         assert!(begin.elapsed() < Duration::from_secs(1));
         assert_eq!(addresses(&receive(&socket).await.unwrap()), ["192.0.2.8"]);
@@ -434,7 +438,8 @@ fn a_server_can_be_started_again_at_once_and_by_a_later_daemon() {
             servers.start("c", container.tid, view(&[])).await.unwrap();
             assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
             drop(servers);
-            // the tasks end when the event loop comes to them; a daemon that dies takes them with it at once
+            // Aborted tasks only finish when the runtime gets to them. A real daemon's tasks would die with its
+            // process.
             within(10, async {
                 while container.try_tcp().is_ok() {
                     tokio::task::yield_now().await;
@@ -497,16 +502,16 @@ fn a_flood_of_connections_leaves_room_for_datagrams() {
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let mut flood: Vec<TcpStream> = (0..17).map(|_| container.tcp()).collect();
         let mut last = flood.pop().unwrap();
-        assert!(read_framed(&mut last).await.is_err(), "the seventeenth is closed");
+        assert!(read_framed(&mut last).await.is_err(), "the seventeenth connection should be closed");
         assert_eq!(addresses(&ask_tcp(&mut flood[0], "web.", RecordType::A).await).len(), 3);
         assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
-        // a question that is longer than questions are
+        // An oversized query closes the connection.
         flood[1].write_all(&[0xff, 0xff]).await.unwrap();
         assert!(read_framed(&mut flood[1]).await.is_err());
     });
 }
 
-/// Resident memory of this process, in KiB.
+/// Returns this process's resident memory in KiB.
 fn resident() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();
     let line = status.lines().find(|line| line.starts_with("VmRSS:")).unwrap();

@@ -1,4 +1,4 @@
-//! Encrypted overlay networks with real packets: what stands on the cable between two nodes, and what it takes to get in.
+//! Tests of encrypted overlay networks with real packets: what is visible on the wire, and what can be injected.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -16,14 +16,14 @@ use swarm_types::SecretBytes;
 
 const UDP: u8 = 17;
 const ESP: u8 = 50;
-/// What `network-plan` gives encrypted networks on a cable of 1500.
+/// The MTU that `network-plan` gives an encrypted network on a 1500-byte underlay.
 const MTU: u32 = 1416;
 
 fn secrets(ring: &[u8]) -> Vec<SecretBytes> {
     ring.iter().map(|byte| SecretBytes(vec![*byte; 16])).collect()
 }
 
-/// The encrypted network is `NETWORK`, the open one `OTHER`.
+/// Joins the node to `NETWORK`, which is encrypted, and `OTHER`, which isn't.
 async fn join(node: &mut Node, number: u8) {
     let mut sealed = network(NETWORK, 4097, number);
     (sealed.encrypted, sealed.mtu) = (true, MTU);
@@ -39,7 +39,7 @@ async fn meet(nodes: &mut [Node; 2], places: &[Place; 2]) {
     }
 }
 
-/// Two nodes, and on each a container in each of the two networks.
+/// Sets up two nodes, each with one container on each of the two networks.
 async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
     let (mut nodes, places) = ([lab.node(1).await, lab.node(2).await], [place(3, 1), place(4, 2)]);
     for (node, number) in nodes.iter_mut().zip(1..) {
@@ -54,7 +54,8 @@ async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
     (nodes, places, containers.try_into().ok().unwrap())
 }
 
-/// Sends a word from one container to another, and says how it travelled between the nodes.
+/// Sends a message between two containers. Returns the IP protocols seen on the wire, and whether the message was
+/// readable.
 fn on_the_cable(cable: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<u8>, bool) {
     let listening = within(&to.namespace(), || UdpSocket::bind((at, 0)).unwrap());
     listening.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
@@ -80,7 +81,7 @@ fn only_an_encrypted_network_cannot_be_read_on_the_cable() {
         assert_eq!(on_the_cable(&cable, &open, places[1].v4()), (vec![UDP], true));
         assert_eq!(on_the_cable(&cable, &sealed, places[1].v4()), (vec![ESP], false));
 
-        // the largest packet that the containers' interfaces let through fits into one of the cable's
+        // A packet that fills the containers' MTU must fit in one underlay packet.
         let (one, two) = (sealed[0].namespace(), sealed[1].namespace());
         cable.packets();
         udp_echo(&two, &one, places[1].v4(), MTU as usize - 28).unwrap();
@@ -91,7 +92,7 @@ fn only_an_encrypted_network_cannot_be_read_on_the_cable() {
         tcp_echo(&one, &two, places[0].v6()).unwrap();
         assert_eq!(cable.udp_to(4789), 0);
 
-        // what only such networks need goes with the last one
+        // The ESP namespace is removed with the last encrypted network.
         let pin = nodes[0].config.netns_dir.join(PIN);
         assert!(pin.exists());
         nodes[0].driver.remove(OTHER).await.unwrap();
@@ -112,7 +113,7 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
         receiving.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let sending = within(&one, || UdpSocket::bind("0.0.0.0:0").unwrap());
         sending.connect(receiving.local_addr().unwrap()).unwrap();
-        // each time one node hears of the new keys before the other, and packets are under way
+        // In each round, one node rotates its keys before the other while packets are in flight.
         for (round, ring) in (0u8..).zip([[3, 4, 2], [4, 5, 3], [5, 6, 4]]) {
             let send = |numbers: std::ops::Range<u8>| {
                 numbers.for_each(|number| assert_eq!(sending.send(&[round, number]).unwrap(), 2));
@@ -125,7 +126,7 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
             for number in 0..60 {
                 let mut buffer = [0; 9];
                 assert_eq!(receiving.recv(&mut buffer).unwrap(), 2);
-                assert_eq!(buffer[..2], [round, number], "none is missing, and none comes twice");
+                assert_eq!(buffer[..2], [round, number], "no packet should be lost or duplicated");
             }
         }
 
@@ -137,7 +138,7 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
     });
 }
 
-/// A UDP packet for a container, as VXLAN carries it, made up by somebody.
+/// Forges a VXLAN packet that carries a UDP datagram for a container.
 fn forged(vni: u32, from: &Place, to: &Place, port: u16, word: &[u8]) -> Vec<u8> {
     let octets = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.octets(),
@@ -150,7 +151,7 @@ fn forged(vni: u32, from: &Place, to: &Place, port: u16, word: &[u8]) -> Vec<u8>
     ip.extend(octets(to.v4()));
     let sum: u32 = ip.chunks(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1])).sum();
     ip[10..12].copy_from_slice(&length(usize::from(!((sum & 0xffff) + (sum >> 16)) as u16)));
-    // without a checksum, which UDP allows
+    // Omit the checksum, which is optional for UDP.
     let udp = [1u16.to_be_bytes(), port.to_be_bytes(), length(8 + word.len()), [0, 0]].concat();
     let vxlan = [[8, 0, 0, 0], (vni << 8).to_be_bytes()].concat();
     let mac = |place: &Place| Mac::of_ip(place.v4()).0;
@@ -169,19 +170,19 @@ fn what_somebody_puts_on_the_cable_in_clear_does_not_enter_an_encrypted_network(
         let lab = Lab::new().await;
         let (nodes, [here, there], [sealed, open]) = two_nodes(&lab).await;
         let [into_sealed, into_open] = [&sealed, &open].map(|pair| listen(&pair[1].namespace(), there.v4()));
-        // from the very node that may
+        // Send from a legitimate peer node, so that only the missing encryption can cause a rejection.
         let stranger = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
         for vni in [4097, 4098] {
             let packet = forged(vni, &here, &there, 99, b"open the safe");
             stranger.send_to(&packet, (Ipv4Addr::new(10, 99, 0, 2), 4789)).unwrap();
         }
         let mut buffer = [0; 99];
-        until("the open network lets it in", || into_open.recv(&mut buffer).is_ok());
+        until("the unencrypted network delivers the forged packet", || into_open.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..13], b"open the safe");
-        // what is sent now comes after it
+        // This packet is sent after the forged one, so receiving it first proves that the forged one was dropped.
         let friend = within(&sealed[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
         friend.send_to(b"good morning", (there.v4(), 99)).unwrap();
-        until("the encrypted network carries its own", || into_sealed.recv(&mut buffer).is_ok());
+        until("the encrypted network delivers the legitimate packet", || into_sealed.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..12], b"good morning");
     });
 }

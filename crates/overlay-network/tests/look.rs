@@ -1,4 +1,4 @@
-//! What is read back from a real kernel is what was put there.
+//! Checks that inspecting a real namespace returns what was configured in it.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -22,7 +22,7 @@ fn ip(last: u8) -> IpAddr {
     Ipv4Addr::new(10, 0, 1, last).into()
 }
 
-/// The lines of a table that was read, one for each set, member, chain and rule.
+/// Formats an inspected table with one line per set, element, chain and rule.
 fn read(view: &View, name: &str) -> Vec<String> {
     let table = view.tables.iter().find(|table| table.name == name).unwrap();
     let mut lines = vec![format!("table {} {} {{", table.family, table.name)];
@@ -38,7 +38,7 @@ fn read(view: &View, name: &str) -> Vec<String> {
     lines
 }
 
-/// The same of one that was written, by its text.
+/// Normalizes a planned table's text to the same format as [`read`].
 fn written(text: &str) -> Vec<String> {
     let lines = text.lines().map(str::trim).filter(|line| !matches!(*line, "" | "}"));
     let member =
@@ -48,7 +48,7 @@ fn written(text: &str) -> Vec<String> {
             true => line.to_owned(),
             false => member(line),
         })
-        // implied by a field of it
+        // The address field implies the family, so the listing omits the family match.
         .map(|line| line.replace("meta nfproto ipv4 dnat ip to ip daddr", "dnat ip to ip daddr"))
         .collect()
 }

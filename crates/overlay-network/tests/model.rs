@@ -1,5 +1,5 @@
-//! The model of a namespace that the simulator uses, against a kernel: for plan after plan, and after changes by hand, both see
-//! the same to do and come to the same.
+//! Checks the simulator's namespace model against a real kernel. For random sequences of plans and manual changes, both
+//! must need the same steps and reach the same state.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -17,7 +17,7 @@ use proptest::test_runner::TestRunner;
 
 const CASES: usize = 40;
 
-/// What happens to a namespace.
+/// An operation on a namespace.
 #[derive(Debug, Clone)]
 enum Deed {
     Apply(Box<NetPlan>),
@@ -36,13 +36,13 @@ fn deeds() -> impl Strategy<Value = Vec<Deed>> {
     proptest::collection::vec(deed, 2..8)
 }
 
-/// Regardless of the order in which a kernel lists addresses.
+/// Returns the steps as a set, because the kernel may list addresses in any order.
 fn sorted(steps: &[Step]) -> BTreeSet<String> {
     steps.iter().map(|step| format!("{step:?}")).collect()
 }
 
-/// Gives a new namespace the settings that the model begins with. The kernel takes IPv4's from the machine, and there
-/// Docker, for one, has changed some (`devinet.c`: `devinet_init_net`).
+/// Resets a new namespace's sysctls to the model's defaults. The kernel inherits the IPv4 ones from the host
+/// (`devinet_init_net` in `devinet.c`), where Docker or other software may have changed them.
 async fn forget_the_machine(namespace: &NetNamespace, model: &ModelNamespace) {
     let of_links = ["promote_secondaries", "route_localnet", "rp_filter", "send_redirects"];
     let keys = of_links.iter().flat_map(|name| ["all", "default"].map(|scope| format!("net/ipv4/conf/{scope}/{name}")));
@@ -52,7 +52,7 @@ async fn forget_the_machine(namespace: &NetNamespace, model: &ModelNamespace) {
     namespace.apply(&NetPlan { sysctls, ..NetPlan::default() }).await.unwrap();
 }
 
-/// What the plan speaks of.
+/// Reduces an observation to the parts that the plan specifies.
 fn shown(mut seen: Observed, plan: &NetPlan) -> Observed {
     seen.links.retain(|name, _| name != "lo" && plan.links.iter().any(|link| link.name == *name));
     for link in &plan.links {

@@ -1,4 +1,4 @@
-//! Overlay networks in a real kernel, with real packets: nodes as network namespaces at a common bridge.
+//! Tests of overlay networks with real packets. Each node is a network namespace attached to a common bridge.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -22,7 +22,7 @@ fn containers_on_two_nodes_reach_each_other_by_both_families() {
         let lab = Lab::new().await;
         let (_nodes, [here, there], [one, two]) = two_nodes(&lab).await;
         let (one, two) = (one.namespace(), two.namespace());
-        // at once: no duplicate address detection, no learning
+        // This must work immediately, since there is no duplicate address detection or learning.
         tcp_echo(&two, &one, there.v6()).unwrap();
         tcp_echo(&one, &two, here.v6()).unwrap();
         ping(&one, there.v4()).unwrap();
@@ -30,7 +30,7 @@ fn containers_on_two_nodes_reach_each_other_by_both_families() {
         tcp_echo(&two, &one, there.v4()).unwrap();
         udp_echo(&two, &one, there.v4(), 100).unwrap();
         udp_echo(&one, &two, here.v6(), 100).unwrap();
-        // the network's gateway is on every node
+        // The network's gateway exists on every node.
         ping(&one, Ipv4Addr::new(10, 0, 1, 1).into()).unwrap();
     });
 }
@@ -43,7 +43,7 @@ fn an_address_that_nobody_has_is_no_packet_between_nodes() {
         let (a, b) = (a.namespace(), b.namespace());
         let underlay = Capture::on(&one.namespace, "eth0");
         udp_echo(&b, &a, there.v4(), 10).unwrap();
-        assert!(underlay.udp_to(4789) >= 2, "what is meant for another node is seen");
+        assert!(underlay.udp_to(4789) >= 2, "the capture should see traffic to the other node");
         for nobody in ["10.0.1.77", "fd00:1::77"] {
             let result = within(&a, || {
                 let nobody: IpAddr = nobody.parse().unwrap();
@@ -51,18 +51,18 @@ fn an_address_that_nobody_has_is_no_packet_between_nodes() {
             });
             assert!(result.is_err());
         }
-        // a broadcast, and a group
+        // Send one broadcast and two multicast datagrams.
         for to in ["10.0.1.255:99", "224.0.0.251:5353", "[ff02::1%2]:99"] {
             within(&a, || {
                 let any = if to.starts_with('[') { "[::]:0" } else { "0.0.0.0:0" };
                 let socket = std::net::UdpSocket::bind(any).unwrap();
                 socket.set_broadcast(true).unwrap();
-                // some are refused for want of a route: then nothing travels anyway
+                // Some sends fail for lack of a route, in which case nothing is transmitted anyway.
                 let _ = socket.send_to(b"everybody?", to);
             });
         }
         udp_echo(&b, &a, there.v4(), 10).unwrap();
-        assert_eq!(underlay.udp_to(4789), 2, "only the datagram and its answer");
+        assert_eq!(underlay.udp_to(4789), 2, "only the echo and its reply should cross the underlay");
     });
 }
 
@@ -75,7 +75,7 @@ fn containers_see_nothing_that_is_meant_for_others() {
         let seen = Capture::on(&curious.namespace(), "eth0");
         let server = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
         let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", server)).unwrap());
-        // a link-layer address that nobody has
+        // Add a neighbour entry for a MAC address that no container has.
         let nobody: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
         let known = BTreeSet::from([Neighbor { ip: nobody, mac: Mac::of_ip(nobody) }]);
         let plan = NetPlan { neighbors: BTreeMap::from([("eth0".into(), known)]), ..NetPlan::default() };
@@ -86,13 +86,13 @@ fn containers_see_nothing_that_is_meant_for_others() {
                 socket.send_to(b"for one only", (to, server)).unwrap();
             });
         }
-        // what is meant for it, it sees: so what was before that has passed
+        // Finally, send a datagram to the observer itself. Once it arrives, any leaked ones would have arrived too.
         within(&a.namespace(), || {
             let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
             socket.send_to(b"for you", (place(8, 1).v4(), server)).unwrap();
         });
         let mut count = 0;
-        until("its own datagram", || {
+        until("the observer receives its own datagram", || {
             count += seen.udp_to(server);
             count > 0
         });
@@ -137,7 +137,7 @@ fn packets_of_1450_bytes_pass_whole_and_larger_ones_do_not() {
         let lab = Lab::new().await;
         let (_nodes, [_, there], [one, two]) = two_nodes(&lab).await;
         let (one, two) = (one.namespace(), two.namespace());
-        // headers: 20 or 40, and 8
+        // The headers take 20 bytes for IPv4 or 40 for IPv6, plus 8 for UDP.
         udp_echo(&two, &one, there.v4(), 1450 - 28).unwrap();
         udp_echo(&two, &one, there.v6(), 1450 - 48).unwrap();
         assert!(udp_echo(&two, &one, there.v4(), 1450 - 28 + 1).unwrap_err().starts_with("send"));
@@ -150,7 +150,7 @@ fn networks_do_not_see_each_other() {
     in_namespaces("networks_do_not_see_each_other", async || {
         let lab = Lab::new().await;
         let ([mut one, mut two], [_, there], [_a, _b]) = two_nodes(&lab).await;
-        // the same addresses, another network
+        // Create a second network with the same subnets.
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         two.driver.ensure(&network(OTHER, 4098, 2)).await.unwrap();
         let (near, far, local) = (place(5, 1), place(6, 2), place(7, 1));
@@ -196,7 +196,7 @@ fn a_new_daemon_changes_nothing_under_its_containers() {
         one.restart().await;
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        // it has not heard of other nodes yet
+        // Traffic must still flow before the new daemon knows its peers.
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
         tcp_echo(&ns_a, &ns_b, here.v4()).unwrap();
@@ -224,7 +224,7 @@ fn removing_leaves_nothing_behind() {
         one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
         assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
-        // somebody looks into the namespace while it is removed, and a container is still there
+        // Remove the network while another handle holds its namespace open and a container is still attached.
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
         let looking = std::fs::File::open(&pin).unwrap();
         one.driver.remove(NETWORK).await.unwrap();
@@ -236,7 +236,7 @@ fn removing_leaves_nothing_behind() {
         assert_eq!(links(&one.namespace).await, ["eth0", "lo"]);
         let error = one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap_err();
         assert!(error.to_string().contains("not set up on this node"), "{error}");
-        // and it can come back at once, with its VXLAN id
+        // The network can be recreated immediately with the same VXLAN ID.
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         drop(looking);
     });
@@ -250,7 +250,7 @@ fn networks_that_are_not_kept_go_whoever_made_them() {
         for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
             one.driver.ensure(&network(id, vni, 1)).await.unwrap();
         }
-        // what others keep there is theirs
+        // Namespaces that other programs pinned in the directory must be left alone.
         let foreign = one.config.netns_dir.join("0123456789ab");
         NetNamespace::pinned(&foreign, None).unwrap();
         one.restart().await;
@@ -261,7 +261,7 @@ fn networks_that_are_not_kept_go_whoever_made_them() {
         left.sort();
         assert_eq!(left, ["0123456789ab", "1-aaaaaaaaaa"]);
         assert!(NetNamespace::is_pinned(&foreign));
-        // the id of a network that a former daemon had is taken over by another network
+        // A new network takes over the VXLAN ID of one that a previous daemon left behind.
         one.restart().await;
         one.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
         assert!(!NetNamespace::is_pinned(&one.driver.pin(NETWORK)));
@@ -288,22 +288,26 @@ fn what_others_broke_is_repaired() {
         inside.set_up("vxlan0", false).await.unwrap();
         one.driver.ensure(&wish).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
-        // all entries gone, and one too many
+        // Delete all table entries, then add a surplus peer and remove it again.
         let mut plan = one.driver.plan(NETWORK).unwrap();
         plan.neighbors.values_mut().for_each(BTreeSet::clear);
         plan.forwarding.values_mut().for_each(BTreeSet::clear);
         inside.apply(&plan).await.unwrap();
-        assert_eq!(one.missing(NETWORK).await, 3, "neighbours, remote ends, and the container's own");
+        assert_eq!(
+            one.missing(NETWORK).await,
+            3,
+            "expected steps for the neighbours, the VXLAN FDB and the container's FDB entry"
+        );
         one.driver.set_peers(NETWORK, &peers([&there, &place(9, 2)])).await.unwrap();
         one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
         assert_eq!(one.missing(NETWORK).await, 0);
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
-        // the container's own side
+        // Bring down the container's end of the veth pair.
         let container = NetNamespace::at(&ns_a).unwrap();
         container.set_up("eth0", false).await.unwrap();
         one.driver.ensure(&wish).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
-        // the name: the namespace lives through the daemon
+        // Remove the pin. The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
         one.driver.ensure(&wish).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
@@ -335,7 +339,7 @@ fn a_daemon_that_died_half_way_is_no_obstacle() {
         let whole = one.driver.plan(NETWORK).unwrap();
         let wish = network(NETWORK, 4097, 1);
         let underlay = NetNamespace::at(&one.namespace).unwrap();
-        // after the name, after each of the links, and before it was told of the others
+        // Simulate a crash after pinning the namespace and after creating each link, always before peers are set.
         for links in 0..=whole.links.len() {
             one.driver.remove(NETWORK).await.unwrap();
             let mut half = NetPlan { links: whole.links.clone(), ..NetPlan::default() };
@@ -346,7 +350,7 @@ fn a_daemon_that_died_half_way_is_no_obstacle() {
             let namespace = NetNamespace::pinned(&one.driver.pin(NETWORK), None).unwrap();
             namespace.apply_over(&half, &underlay).await.unwrap();
             if links == whole.links.len() {
-                // a cable whose ends have neither bridge nor address
+                // Leave a veth pair that has no bridge or addresses.
                 let port = here.port(a.pid());
                 let kind = LinkKind::Veth {
                     peer: port.interface.clone(),
@@ -373,18 +377,18 @@ fn a_container_that_moves_is_found_at_once() {
         let lab = Lab::new().await;
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
-        // its address appears on the first node, before that has heard that it left the second
+        // The container's address appears on the first node before that node learns that it left the second.
         two.driver.detach(NETWORK, &there.port(0).endpoint).await.unwrap();
         drop(b);
         let moved = place(4, 1);
         let b = one.run(NETWORK, &moved).await;
-        assert_eq!(one.missing(NETWORK).await, 0, "what the others say of it counts no more");
+        assert_eq!(one.missing(NETWORK).await, 0, "the local endpoint should override the stale peer record");
         tcp_echo(&b.namespace(), &a.namespace(), moved.v4()).unwrap();
         two.driver.set_peers(NETWORK, &peers([&here, &moved])).await.unwrap();
         let c = two.run(NETWORK, &place(5, 2)).await;
         one.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
-        // and back, while both ends still think that they know each other's link-layer address
+        // Move the container back while the others still have its MAC address cached.
         one.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
         drop(b);
         let b = two.run(NETWORK, &there).await;
@@ -402,7 +406,7 @@ fn an_interface_that_is_there_already_is_not_taken() {
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
         let error = one.driver.attach(OTHER, &here.port(a.pid())).await.unwrap_err();
-        assert!(error.to_string().contains("has another interface eth0 already"), "{error}");
+        assert!(error.to_string().contains("already has another interface named eth0"), "{error}");
         let mut second = here.port(a.pid());
         second.interface = "eth1".into();
         one.driver.attach(OTHER, &second).await.unwrap();
@@ -423,7 +427,7 @@ fn looking_after_many_containers_and_peers_is_cheap() {
         wide.subnets[0].subnet = "10.0.0.0/16".parse().unwrap();
         let begin = std::time::Instant::now();
         one.driver.ensure(&wide).await.unwrap();
-        eprintln!("measured: a network made in {:?}", begin.elapsed());
+        eprintln!("measured: created a network in {:?}", begin.elapsed());
         let many = (0..1000u32).map(|n| {
             let ip = Ipv4Addr::from(0x0a00_0200 + n);
             let vtep = Ipv4Addr::from(0x0a63_0100 + n / 10).into();
@@ -439,7 +443,7 @@ fn looking_after_many_containers_and_peers_is_cheap() {
         let begin = std::time::Instant::now();
         one.driver.ensure(&wide).await.unwrap();
         let took = begin.elapsed();
-        eprintln!("measured: a look at a network with 40 containers and 1000 peers in {took:?}");
+        eprintln!("measured: reconciled a network with 40 containers and 1000 peers in {took:?}");
         assert!(took < std::time::Duration::from_secs(5), "{took:?}");
         assert_eq!(one.missing(NETWORK).await, 0);
     });
@@ -465,7 +469,7 @@ fn a_thousand_peers_are_a_matter_of_milliseconds() {
             one.driver.set_peers(NETWORK, peers).await.unwrap();
             let took = begin.elapsed();
             eprintln!("measured: {what} in {took:?}");
-            // far more than it takes anywhere, far less than one request at a time to a thousand answers by people
+            // The limit is deliberately generous, so that only a drastic slowdown fails the test.
             assert!(took < std::time::Duration::from_secs(5), "{what}: {took:?}");
             assert_eq!(one.missing(NETWORK).await, 0);
         };

@@ -1,4 +1,5 @@
-//! Services on overlay networks in a real kernel: virtual addresses, and ports published through the ingress network.
+//! Tests of services on overlay networks in a real kernel: virtual IPs, and ports published through the ingress
+//! network.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -32,7 +33,7 @@ fn service(backends: &[IpAddr], ports: Vec<ServicePort>) -> VirtualService {
     VirtualService { name: "web".into(), virtual_ips: vec![VIRTUAL], backends: backends.to_vec(), ports }
 }
 
-/// Tells two nodes of each other's containers and balancers; what the first one knows then.
+/// Gives each of two nodes the other's containers and load balancer as peers. Returns the first node's peers.
 async fn acquaint(
     [one, two]: [&mut Node; 2],
     of_one: &BTreeSet<RemotePort>,
@@ -45,7 +46,7 @@ async fn acquaint(
     of_two
 }
 
-/// Asks so often; how often each word was the answer.
+/// Connects `times` times and counts the replies from each server.
 fn survey(client: &std::path::Path, at: SocketAddr, times: usize) -> BTreeMap<String, usize> {
     let mut answers = BTreeMap::new();
     for _ in 0..times {
@@ -70,23 +71,27 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         let _servers = [Server::start(&a.namespace(), 80, "one"), Server::start(&b.namespace(), 80, "two")];
         let at = (VIRTUAL, 80).into();
         assert_eq!(survey(&client.namespace(), at, 10), BTreeMap::from([("one".into(), 5), ("two".into(), 5)]));
-        assert_eq!(ask(&client.namespace(), at).unwrap().1, balancer(1), "the address of the client's node");
+        assert_eq!(
+            ask(&client.namespace(), at).unwrap().1,
+            balancer(1),
+            "the source should be the load balancer of the client's node"
+        );
         assert_eq!(ask(&b.namespace(), at).unwrap().1, balancer(2));
         ping(&client.namespace(), VIRTUAL).unwrap();
-        // a task asks its own service, and may be given itself
+        // A task that connects to its own service can be routed to itself.
         assert_eq!(survey(&a.namespace(), at, 4).len(), 2);
 
-        // nobody serves: refused at once, not silence
+        // Without backends, connections are refused immediately instead of timing out.
         one.driver.set_services(NETWORK, &[service(&[], vec![])]).await.unwrap();
         let refused = ask(&client.namespace(), at).unwrap_err();
         assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
-        // a new daemon leaves that as it is until it is told, and repairs it then
+        // A new daemon keeps the old state until the services are set again.
         one.restart().await;
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         ping(&client.namespace(), VIRTUAL).unwrap();
         one.driver.set_services(NETWORK, &[web]).await.unwrap();
         assert_eq!(survey(&client.namespace(), at, 4).len(), 2);
-        // the service goes, and its address with it
+        // Removing the service also removes its virtual IP.
         one.driver.set_services(NETWORK, &[]).await.unwrap();
         assert!(is_silent(&client.namespace(), VIRTUAL));
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
@@ -101,7 +106,7 @@ fn connections_live_on_while_their_task_drains_and_are_reset_once_it_is_gone() {
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
         let of_two = acquaint([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
-        // one connection to a task on another node, and one to a task on the same
+        // Test a task on another node, and then one on the client's node.
         for (container, place, other) in [(&b, &there, &here), (&a, &here, &there)] {
             one.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
             let listener = within(&container.namespace(), || TcpListener::bind("0.0.0.0:80").unwrap());
@@ -125,7 +130,7 @@ fn connections_live_on_while_their_task_drains_and_are_reset_once_it_is_gone() {
             one.driver.set_services(NETWORK, &[service(&[other.v4()], vec![])]).await.unwrap();
             let mut word = [0];
             let ended = asking.write_all(b"x").and_then(|()| asking.read_exact(&mut word)).unwrap_err();
-            assert_eq!(ended.kind(), std::io::ErrorKind::ConnectionReset, "of {}", place.v4());
+            assert_eq!(ended.kind(), std::io::ErrorKind::ConnectionReset, "backend {}", place.v4());
             one.driver.set_peers(NETWORK, &of_two).await.unwrap();
         }
     });
@@ -195,14 +200,14 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
         let outside = lab.node(9).await;
         for (node, balancer) in [(1, balancer(1)), (2, balancer(2))] {
             let at = (Ipv4Addr::new(10, 99, 0, node), 8080).into();
-            assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer), "by node {node}");
+            assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer), "through node {node}");
         }
 
         let cable = overlay_network::plan::overlay::ingress_cable_name(NETWORK);
         let node = NetNamespace::at(&nodes[0].namespace).unwrap();
         let port = &node.observe(&NetPlan::default()).await.unwrap().links[&cable];
         assert_eq!(port.port, BridgePort { isolated: true, ..BridgePort::default() });
-        // the cable is pulled out, on either side
+        // Break the ingress veth pair, first on the node's side and then on the other.
         let ingress = NetNamespace::at(&nodes[0].driver.pin(NETWORK)).unwrap();
         let mut wish = network(NETWORK, 4096, 1);
         wish.ingress = true;

@@ -1,6 +1,8 @@
-//! How much an overlay network costs: TCP between containers of two nodes, against a plain VXLAN link between the nodes,
-//! and for an encrypted network against one that the kernel's IPsec protects.
-//! Only on demand, since it measures for two minutes: `cargo test -p overlay-network --test throughput -- --ignored`.
+//! Benchmarks TCP between containers on two nodes. An overlay network is compared with a plain VXLAN link, and an
+//! encrypted one with kernel IPsec.
+//!
+//! The benchmarks take two minutes, so they only run on request: `cargo test -p overlay-network --test throughput --
+//! --ignored`.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -18,11 +20,11 @@ use overlay_network::plan::Mac;
 use overlay_network::rules::VirtualService;
 use swarm_types::SecretBytes;
 
-/// Bytes that went from the client to the server.
+/// The throughput from the client to the server.
 struct Flow {
-    /// Per second.
+    /// Bytes per second of wall-clock time.
     by_clock: f64,
-    /// Per second of this process' processor time: says something also on a machine that has other things to do.
+    /// Bytes per second of this process's CPU time, which is meaningful even on a busy machine.
     by_work: f64,
 }
 
@@ -33,7 +35,7 @@ fn work() -> Duration {
     time(usage.user_time()) + time(usage.system_time())
 }
 
-/// Sends for so long to an address that leads to the server.
+/// Sends data to the server through address `at` for the given time.
 fn flow(server: &Path, client: &Path, at: IpAddr, time: Duration) -> Flow {
     let listener = within(server, || TcpListener::bind(("0.0.0.0", 0)).unwrap());
     let address = SocketAddr::new(at, listener.local_addr().unwrap().port());
@@ -63,7 +65,7 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// Whether the kernel does it; `ip` says why not.
+/// Runs an `ip` command and returns whether it succeeded. `ip` prints any error itself.
 fn ip_works(namespace: &Path, command: &str) -> bool {
     within(namespace, || std::process::Command::new("ip").args(command.split(' ')).status().unwrap().success())
 }
@@ -72,7 +74,7 @@ fn ip(namespace: &Path, command: &str) {
     assert!(ip_works(namespace, command), "ip {command}");
 }
 
-/// A VXLAN link as people make it by hand, between the nodes of these numbers. The address of the second on it.
+/// Creates a plain VXLAN link between the nodes with these numbers. Returns the second node's address on it.
 fn bare_vxlan(nodes: &[Node; 2], [one, two]: [u8; 2], mtu: u16) -> IpAddr {
     for (node, (own, other)) in nodes.iter().zip([(one, two), (two, one)]) {
         let namespace = &node.namespace;
@@ -86,8 +88,8 @@ fn bare_vxlan(nodes: &[Node; 2], [one, two]: [u8; 2], mtu: u16) -> IpAddr {
     Ipv4Addr::new(10, 98, 0, two).into()
 }
 
-/// Has the kernel encrypt VXLAN between the nodes of these numbers as Docker has it do: ESP in transport mode, AES-128-GCM (RFC 4106).
-/// `false`: this kernel cannot.
+/// Configures kernel IPsec for VXLAN between the nodes with these numbers, as Docker does: ESP in transport mode with
+/// AES-128-GCM (RFC 4106). Returns `false` if the kernel doesn't support it.
 fn kernel_ipsec(nodes: &[Node; 2], [one, two]: [u8; 2]) -> bool {
     let way = |from: u8, to: u8| format!("src 10.99.0.{from} dst 10.99.0.{to}");
     nodes.iter().zip([(one, two), (two, one)]).all(|(node, (own, other))| {
@@ -102,7 +104,8 @@ fn kernel_ipsec(nodes: &[Node; 2], [one, two]: [u8; 2]) -> bool {
     })
 }
 
-/// Both in turn, so that what else the machine does hits both: how fast the first is for each of the second.
+/// Alternates between two benchmarks, so that background load affects both equally. Returns the ratio of `ours` to
+/// `plain`.
 fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64 {
     let (plain, ours): (Vec<Flow>, Vec<Flow>) = (0..15).map(|_| (plain(), ours())).unzip();
     let report = |unit: &str, of: fn(&Flow) -> f64| {
@@ -112,7 +115,7 @@ fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64
         ratio
     };
     report("per second", |flow| flow.by_clock);
-    report("per second of work", |flow| flow.by_work)
+    report("per CPU second", |flow| flow.by_work)
 }
 
 #[test]
@@ -129,7 +132,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
         let ratio = compare("overlay", || flow(&two, &one, there.v4(), time), plain);
         assert!(ratio > 0.5, "{ratio}");
 
-        // with load balancing in the overlay's namespace: packet filter and connection tracking are at work there
+        // Repeat with load balancing, which activates nftables and conntrack in the overlay's namespace.
         let virtual_ip = Ipv4Addr::new(10, 0, 1, 50).into();
         let web = VirtualService {
             name: "web".into(),
@@ -146,7 +149,7 @@ fn an_overlay_is_about_as_fast_as_a_bare_vxlan() {
             node.driver.set_peers(NETWORK, &peers).await.unwrap();
         }
         compare("overlay with services", || flow(&two, &one, there.v4(), time), plain);
-        compare("by a virtual address", || flow(&two, &one, virtual_ip, time), plain);
+        compare("through a virtual IP", || flow(&two, &one, virtual_ip, time), plain);
     });
 }
 
@@ -171,13 +174,13 @@ fn what_encryption_costs() {
         let sealed = || flow(&sealed[1].namespace(), &sealed[0].namespace(), there.v4(), time);
         compare("encrypted overlay", sealed, plain);
 
-        // nodes of their own: on the others our thread would be woken by the kernel's packets
+        // Use separate nodes, because on the first two the kernel's ESP packets would wake our thread.
         let others = [lab.node(3).await, lab.node(4).await];
         if !kernel_ipsec(&others, [3, 4]) {
             return eprintln!("measured: no IPsec link to compare with, since this kernel has no ESP with AES-GCM");
         }
         let bare = bare_vxlan(&others, [3, 4], 1416);
         let ipsec = || flow(&others[1].namespace, &others[0].namespace, bare, time);
-        compare("encrypted overlay beside IPsec", sealed, ipsec);
+        compare("encrypted overlay versus IPsec", sealed, ipsec);
     });
 }

@@ -1,4 +1,5 @@
-//! One node's gossip: joins membership, own records and those of others, and decides what to send to whom.
+//! The gossip state machine of one node. It ties together membership, local records and replicas, and decides what to
+//! send to which member.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -16,33 +17,35 @@ use crate::wire::{
 };
 use crate::{Config, Event, Input, Output, Timings};
 
-/// Up to so many members get each change from its owner; with more, a few get it and pass it on.
+/// The largest cluster in which an owner sends each change directly to every member. In larger clusters, a few members
+/// receive it and forward it.
 const FEW: usize = 16;
-/// How many members a change is sent or passed on to at once where there are many.
+/// The number of members to which a change is sent or forwarded in a large cluster.
 const FAN_OUT: usize = 6;
-/// More datagrams than this are rather sent as one stream.
+/// The maximum number of datagrams per delta. A larger delta is sent as one stream.
 const MOST_DATAGRAMS: usize = 8;
-/// How many nodes are greeted at once.
+/// The maximum number of nodes that are sent a `Hello` per round.
 const GREETINGS: usize = 4;
-/// How many greetings are answered in a second: two nodes that cannot agree must not talk without end.
+/// The maximum number of `Hello` replies per second. It stops two nodes that disagree from replying to each other in a
+/// tight loop.
 const ANSWERS: u32 = 64;
-/// The least time between two new identities.
+/// The minimum interval between identity renewals.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(100);
-/// The least time to wait for the acknowledgement of a stream.
+/// The minimum time to wait for the acknowledgement of a stream.
 const STREAM_WAIT: Duration = Duration::from_secs(1);
-/// How soon those are looked at again whose turn to be sent to again it was not.
+/// The delay before retrying overdue members that weren't chosen in a retransmission round.
 const RESEND_PAUSE: Duration = Duration::from_millis(100);
 
-/// What a node's gossip did not take.
+/// Counters of rejected input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Payloads that no node of ours sends, or that go beyond a limit.
+    /// The number of received payloads that were invalid or exceeded a limit.
     pub malformed: u64,
-    /// Own records that are larger or more than others would take; they were not published.
+    /// The number of local records that weren't published because they exceeded a size or count limit.
     pub refused: u64,
 }
 
-/// One node's gossip.
+/// The gossip state machine of one node.
 #[derive(Debug)]
 pub struct Gossip {
     now: Timestamp,
@@ -52,17 +55,17 @@ pub struct Gossip {
     ledger: Ledger,
     replicas: BTreeMap<NodeId, Replica>,
     seeds: Vec<SocketAddr>,
-    /// Who answered at a seed's address.
+    /// The node that replied at each seed address.
     answered: BTreeMap<SocketAddr, NodeId>,
     choices: IdSource,
     out: VecDeque<Output>,
-    /// Owners to tell how much of their records is here.
+    /// Owners to which an acknowledgement is due.
     acknowledge: BTreeSet<NodeId>,
-    /// Members that were taken for dead just now, each until when it may still turn out to live.
+    /// Members that were just declared down, each with the deadline for refuting it.
     missing: BTreeMap<NodeId, (Timestamp, Identity)>,
     digest_at: Option<Timestamp>,
     greet_at: Option<Timestamp>,
-    /// How many answers may still be given in the second that began then.
+    /// The rate limiter for `Hello` replies: the start of the current second, and the replies left in it.
     answers: (Timestamp, u32),
     renewed_at: Option<Timestamp>,
     left: bool,
@@ -70,8 +73,10 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Begins a life of this node. `now` shall be later than at the beginnings of its earlier lives: else the others tell
-    /// it of them first.
+    /// Starts a new generation of this node.
+    ///
+    /// `now` should be later than the start of every earlier generation. Otherwise the node must first learn about
+    /// those generations from its peers.
     pub fn new(now: Timestamp, config: Config) -> Self {
         let Config { mut me, seed, timings } = config;
         me.name = limits::cut_node_name(&me.name).to_owned();
@@ -101,7 +106,7 @@ impl Gossip {
         }
     }
 
-    /// Takes what happened. Malformed and hostile payloads change nothing.
+    /// Processes an input. Malformed and hostile payloads are ignored.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         self.now = self.now.max(now);
         if self.left {
@@ -125,7 +130,8 @@ impl Gossip {
         self.settle();
     }
 
-    /// The next thing to do, until `None`. Changes made since the last call are sent together.
+    /// Returns the next output, or `None` if there is none. Call it until it returns `None`. Changes made since the
+    /// last call are batched.
     pub fn poll_output(&mut self) -> Option<Output> {
         if self.out.is_empty() && !self.left {
             self.push();
@@ -134,7 +140,7 @@ impl Gossip {
         self.out.pop_front()
     }
 
-    /// When [`Self::tick`] wants to be called next.
+    /// Returns when [`Self::tick`] should be called next.
     pub fn poll_timeout(&self) -> Option<Timestamp> {
         if self.left {
             return None;
@@ -146,7 +152,7 @@ impl Gossip {
         times.into_iter().flatten().min()
     }
 
-    /// Time has passed.
+    /// Advances the clock and runs the timers that are due.
     pub fn tick(&mut self, now: Timestamp) {
         self.now = self.now.max(now);
         if self.left {
@@ -168,25 +174,26 @@ impl Gossip {
         }
     }
 
-    /// All records of live nodes, this node's own among them, by owner.
+    /// Returns the records of all live nodes, including this one, each with its owner.
     pub fn records(&self) -> impl Iterator<Item = (NodeId, &EndpointRecord)> {
         let me = self.membership.me().node();
         let own = self.ledger.records().map(move |record| (me, record));
         own.chain(self.replicas.iter().flat_map(|(owner, replica)| replica.records().map(|record| (*owner, record))))
     }
 
-    /// The other nodes that live, or may live.
+    /// Returns the other nodes that are alive or can still refute being declared down.
     pub fn peers(&self) -> impl Iterator<Item = &NetworkPeer> {
         let missing = self.missing.values().map(|(_, identity)| identity);
         self.live.values().chain(missing).map(|identity| &identity.peer)
     }
 
-    /// Whether every live member has this node's latest word (record or removal) on an endpoint.
+    /// Returns whether every live member has acknowledged this node's latest update (record or removal) for an
+    /// endpoint.
     pub fn acknowledged(&self, network: NetworkId, id: &str) -> bool {
         self.ledger.acknowledged(network, id)
     }
 
-    /// What was not taken so far.
+    /// Returns the counters of rejected input.
     pub fn stats(&self) -> Stats {
         self.stats
     }
@@ -201,11 +208,11 @@ impl Gossip {
         self.stats.malformed += u64::from(!taken);
     }
 
-    /// Takes a frame. False: it goes beyond a limit.
+    /// Processes a frame. Returns `false` if it exceeds a limit.
     fn frame(&mut self, addr: SocketAddr, Frame { from, body }: Frame) -> bool {
         let me = self.membership.me();
         if from.node() == me.node() {
-            // This node in another life: the later one goes on.
+            // The frame is from another epoch of this node. If that epoch is later, move past it.
             if from.life > me.life {
                 self.renew_beyond(from.life);
             }
@@ -260,7 +267,7 @@ impl Gossip {
         live
     }
 
-    /// Draws the consequences of what became of members.
+    /// Processes pending membership changes and queues outgoing SWIM packets.
     fn settle(&mut self) {
         for note in std::mem::take(&mut self.membership.notes) {
             match note {
@@ -276,14 +283,14 @@ impl Gossip {
     fn up(&mut self, identity: Identity) {
         let node = identity.node();
         self.ledger.add_reader(node);
-        // It hears how much of it is here, in case it does not know that it was away.
+        // Tell the member how much of its data we have, in case it doesn't know that it was considered down.
         self.acknowledge.insert(node);
         if self.digest_at.is_none() {
             let period = u64::try_from(self.timings.anti_entropy.as_nanos()).unwrap_or(u64::MAX);
             self.digest_at = Some(self.now.plus(Duration::from_nanos(self.choices.below(period))));
         }
         if let Some((_, before)) = self.missing.remove(&node) {
-            // It lived all the while: nobody need hear that it was taken for dead.
+            // The member refuted in time, so don't report that it was down.
             self.live.insert(node, before);
             return self.renamed(identity);
         }
@@ -292,8 +299,8 @@ impl Gossip {
         self.live.insert(node, identity);
     }
 
-    /// A member is taken for dead. After a partition nodes that live are, on the word of those who were cut off: they
-    /// object at once, and their endpoints must not vanish for as long as that takes.
+    /// Handles a member being declared down. Its endpoints are kept for a grace period, because after a partition
+    /// heals, the isolated nodes spread false reports about live members, who refute them promptly.
     fn down(&mut self, node: NodeId) {
         self.ledger.remove_reader(node);
         self.acknowledge.remove(&node);
@@ -305,7 +312,7 @@ impl Gossip {
         }
     }
 
-    /// A member has not objected: it is dead, and its endpoints are gone.
+    /// Removes a member and its endpoints for good, once it can no longer refute being down.
     fn give_up(&mut self, node: NodeId) {
         if self.missing.remove(&node).is_none() {
             return;
@@ -343,7 +350,8 @@ impl Gossip {
         }));
     }
 
-    /// Others hold a life of this node against it: it takes a later one, and if that is a new life says all anew.
+    /// Moves to an epoch later than `seen`, which peers know for this node. If that starts a new generation, all
+    /// records are sent again.
     fn renew_beyond(&mut self, seen: Life) {
         if self.renewed_at.is_some_and(|at| self.now < at.plus(RENEWAL_PAUSE)) {
             return;
@@ -354,10 +362,10 @@ impl Gossip {
         }
     }
 
-    /// A delta from a live member. False: it goes beyond a limit.
+    /// Applies a delta from a live member. Returns `false` if it exceeds a limit.
     fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
         let owner = delta.owner;
-        // Of a life that is not known from the membership nothing is taken, whoever tells it.
+        // Ignore a generation that the membership layer doesn't know, regardless of the sender.
         if self.live.get(&owner).is_none_or(|identity| identity.life.generation != delta.generation) {
             return true;
         }
@@ -391,7 +399,7 @@ impl Gossip {
         chosen.into_iter().for_each(|member| self.send_to(member, payload.clone()));
     }
 
-    /// Compares what a member says it knows with what is known here.
+    /// Compares a member's digest with the local state, and exchanges whatever either side lacks.
     fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
         let member = from.node();
         let mut lacking = Vec::new();
@@ -413,7 +421,7 @@ impl Gossip {
                 self.relay(member, theirs.owner, theirs.complete);
             }
         }
-        // SWIM spreads news of members by chance, and each only so often: what was missed is made up for here.
+        // SWIM spreads membership updates randomly and a limited number of times, so repair any that were missed.
         let mine = self.members_digest();
         let differ = members.is_some_and(|theirs| theirs != mine);
         if differ {
@@ -425,18 +433,19 @@ impl Gossip {
         }
     }
 
-    /// How much of this node's own records a member has.
+    /// Processes a member's summary of this node's own records.
     fn heard_of_me(&mut self, member: NodeId, theirs: Summary) {
         let mine = self.ledger.generation();
         if theirs.generation > mine {
             self.renew_beyond(Life { generation: theirs.generation, renewal: 0 });
         } else if theirs.generation == mine && !self.ledger.acknowledge(self.now, member, theirs.complete) {
-            // It knows more than this node ever said: of a life that began at the same instant, or made up.
+            // The member claims a version that this node never issued. It is forged, or from a generation that started
+            // at the same instant.
             self.renew_beyond(Life { generation: mine.saturating_add(1), renewal: 0 });
         }
     }
 
-    /// Sends own changes to all that have not been sent them.
+    /// Sends new local changes to the members that haven't been sent them yet.
     fn push(&mut self) {
         let behind = self.ledger.behind();
         if behind.is_empty() {
@@ -461,7 +470,7 @@ impl Gossip {
         }
     }
 
-    /// Sends again what was not acknowledged in time.
+    /// Retransmits changes that weren't acknowledged in time.
     fn resend(&mut self) {
         let overdue = self.ledger.overdue(self.now);
         let chosen = if self.live.len() <= FEW { overdue.clone() } else { self.choose(overdue.clone(), FEW) };
@@ -483,7 +492,7 @@ impl Gossip {
         }
     }
 
-    /// Sends own changes later than `after`.
+    /// Sends the local changes with versions greater than `after`.
     fn send_own(&mut self, members: &[NodeId], after: u64, hops: u8) {
         let head = Delta {
             owner: self.membership.me().node(),
@@ -506,7 +515,7 @@ impl Gossip {
         }
     }
 
-    /// Sends a member what is known here of a third node's records beyond `after`.
+    /// Sends a member the changes to a third node's records with versions greater than `after`.
     fn relay(&mut self, member: NodeId, owner: NodeId, after: u64) {
         let Some(replica) = self.replicas.get(&owner) else { return };
         let head = Delta {
@@ -523,8 +532,8 @@ impl Gossip {
         payloads.into_iter().for_each(|payload| self.send_to(member, payload));
     }
 
-    /// The payloads that carry what `listing` says is later than `head.after`: all of it if removals since then are
-    /// forgotten. Few changes go in datagrams of their own, many as one stream.
+    /// Encodes the changes after `head.after`, which `listing` supplies. Falls back to a full snapshot if tombstones in
+    /// that range have been discarded. Small deltas are split into datagrams, and large ones are sent as one stream.
     fn encode_deltas(&self, mut head: Delta, listing: impl Fn(u64) -> Vec<Entry>) -> Vec<Vec<u8>> {
         let mut entries = listing(head.after);
         let mut sizes: Vec<usize> = entries.iter().map(encoded_len).collect();
@@ -535,7 +544,7 @@ impl Gossip {
             sizes = entries.iter().map(encoded_len).collect();
         }
         let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
-        // The list's length takes one byte when empty, and three when it is not short.
+        // An empty array's length takes one byte, but a longer array's can take three.
         let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEAD + 2);
         let total: usize = sizes.iter().sum();
         let splits = !head.whole && total <= MOST_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
@@ -553,7 +562,7 @@ impl Gossip {
         Some(Summary { owner, generation: replica.generation(), complete: replica.complete(), floor: 0 })
     }
 
-    /// Tells owners how much of their records is here.
+    /// Sends the pending acknowledgements to record owners.
     fn acknowledge(&mut self) {
         for owner in std::mem::take(&mut self.acknowledge) {
             if let Some(summary) = self.summary(owner) {
@@ -562,7 +571,7 @@ impl Gossip {
         }
     }
 
-    /// Compares everything with a random member.
+    /// Runs an anti-entropy round by sending a full digest to a random member.
     fn digest(&mut self) {
         let members: Vec<NodeId> = self.live.keys().copied().collect();
         self.digest_at = (!members.is_empty()).then(|| self.now.plus(self.timings.anti_entropy));
@@ -579,18 +588,18 @@ impl Gossip {
         wire::members_digest(self.live.values().chain([self.membership.me()]))
     }
 
-    /// Greets some of those that should be members and are not: at the seeds' addresses, and members that went down.
+    /// Sends a `Hello` to some of the nodes that should be members but aren't: seeds, and members that are down.
     fn greet(&mut self) {
         let known = |addr: &SocketAddr| {
             let answered = self.answered.get(addr).is_some_and(|node| self.live.contains_key(node));
             answered || self.live.values().any(|identity| identity.peer.addr == *addr)
         };
         let seeds = self.seeds.iter().copied().filter(|addr| !known(addr)).map(|addr| (addr, None));
-        // Whoever lives at another's address has taken its place.
+        // A live member at the same address has replaced the one that is down.
         let replaced = |addr: &SocketAddr| self.live.values().any(|identity| identity.peer.addr == *addr);
         let down = self.membership.down().map(|identity| (identity.peer.addr, Some(identity.node())));
         let down = down.filter(|(addr, _)| !replaced(addr));
-        // A seed that is also a member that is down is told so.
+        // If a seed is also a member that is down, the later entry wins, so its `Hello` reports that state.
         let strangers: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
         self.greet_at = (!strangers.is_empty()).then(|| self.now.plus(self.timings.join));
         for (addr, node) in self.choose(strangers.into_iter().collect(), GREETINGS) {
@@ -601,7 +610,7 @@ impl Gossip {
         }
     }
 
-    /// Tells a node how it stands here.
+    /// Replies with a `Hello` that carries our view of the node's state. Replies are rate-limited.
     fn answer(&mut self, to: &Identity, answer: bool) {
         if self.now.since(self.answers.0) >= Duration::from_secs(1) {
             self.answers = (self.now, ANSWERS);
@@ -616,7 +625,7 @@ impl Gossip {
         }
     }
 
-    /// Removes what only earlier lives of members said, when its time has come.
+    /// Removes the records of members' earlier generations once their grace period has expired.
     fn sweep(&mut self) {
         let now = self.now;
         let due = self.replicas.iter_mut().filter(|(_, replica)| replica.sweep_at().is_some_and(|at| at <= now));
@@ -634,7 +643,7 @@ impl Gossip {
         self.left = true;
     }
 
-    /// At most `most` of `from`, at random.
+    /// Picks up to `limit` random items from `from`.
     fn choose<T>(&mut self, mut from: Vec<T>, most: usize) -> Vec<T> {
         let count = from.len().min(most);
         for index in 0..count {
@@ -664,13 +673,13 @@ impl Gossip {
         } else if bytes.len() <= MAX_STREAM {
             self.out.push_back(Output::Stream { to, bytes });
         } else {
-            // The limits on an owner's records keep it from coming to this.
+            // Not expected to happen, because the limits on an owner's records keep a payload within `MAX_STREAM`.
             self.stats.refused += 1;
         }
     }
 }
 
-/// Divides a delta into ones whose entries take at most `room` bytes each.
+/// Splits a delta into parts whose entries take at most `room` bytes each.
 fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<Delta> {
     let mut parts = Vec::new();
     let mut part = Delta { entries: Vec::new(), ..head };
@@ -679,7 +688,7 @@ fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<
         if used + size > room
             && let Some(last) = part.entries.last()
         {
-            // What is later than the end of all belongs to the last part's stretch.
+            // Entries later than `head.through` must not extend the part's version range.
             let end = last.version.min(head.through);
             let next = Delta { after: end, through: head.through, entries: Vec::new(), ..part };
             parts.push(Delta { through: end, ..std::mem::replace(&mut part, next) });

@@ -1,24 +1,25 @@
-//! Who a member is: a node, in one of its lives.
+//! Member identities. An identity is a node plus an epoch.
 //!
-//! A node begins a new life each time its daemon starts, and a new identity each time the others gave it up while it
-//! lived. The later identity wins, so that a node that comes back need not wait until it is forgotten.
+//! A node starts a new generation each time its daemon starts. Within a generation, it renews its identity each time it
+//! is wrongly declared down. The later epoch wins, so a returning node doesn't have to wait until its old identity is
+//! forgotten.
 
 use serde::{Deserialize, Serialize};
 use swarm_types::{NetworkPeer, NodeId};
 
 use crate::limits;
 
-/// Where a node is in the sequence of its identities.
+/// The position of an identity in a node's sequence of identities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Life {
-    /// Which life: the time of its beginning in nanoseconds, or one more than what others knew of the last.
+    /// The generation's start time in nanoseconds, or the last generation known to peers plus one.
     pub generation: u64,
-    /// How often it was given up in this life.
+    /// The number of times that the node was declared down in this generation.
     pub renewal: u32,
 }
 
 impl Life {
-    /// The life after which no other can come is refused from outside, so that there always is a next one.
+    /// The highest generation accepted from peers. It is far below `u64::MAX`, so adding one can't overflow.
     pub(crate) const LAST_GENERATION: u64 = i64::MAX as u64;
 
     pub(crate) fn is_valid(self) -> bool {
@@ -26,7 +27,7 @@ impl Life {
     }
 }
 
-/// A member of the cluster as SWIM sees it.
+/// A cluster member's SWIM identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub peer: NetworkPeer,
@@ -38,7 +39,7 @@ impl Identity {
         self.peer.id
     }
 
-    /// Whether it may have come from a node of ours: sizes, ranges, and an address that can be sent to.
+    /// Returns whether all sizes and ranges are within limits and the addresses are usable destinations.
     pub(crate) fn is_valid(&self) -> bool {
         self.life.is_valid() && limits::peer_is_valid(&self.peer)
     }
@@ -56,8 +57,8 @@ impl foca::Identity for Identity {
         self.peer.id
     }
 
-    /// The later life wins. Two that differ in nothing but addresses do not exist among honest nodes; an order among
-    /// them lets all nodes agree on one.
+    /// The later epoch wins. Honest nodes never share an epoch with different addresses, but the tie-break makes all
+    /// nodes pick the same winner anyway.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.life, &self.peer) > (adversary.life, &adversary.peer)
     }

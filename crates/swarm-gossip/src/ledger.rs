@@ -1,7 +1,7 @@
-//! A node's own records, and how much of them each other node has.
+//! This node's own records, and each member's progress in replicating them.
 //!
-//! Each change gets the next version. A removal is remembered until every live member has it; members that were away
-//! longer get the whole list instead.
+//! Each change gets the next version number. A removal is kept as a tombstone until every live member has acknowledged
+//! it. Members that were away for longer receive a full snapshot instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,39 +12,39 @@ use crate::limits;
 use crate::replica::Key;
 use crate::wire::{Entry, Word, encoded_len};
 
-/// This node's latest word on one endpoint.
+/// This node's latest update for one endpoint.
 #[derive(Debug, Clone)]
 struct Own {
     version: u64,
-    /// `None`: it is gone.
+    /// The record, or `None` for a tombstone.
     record: Option<EndpointRecord>,
     bytes: usize,
 }
 
-/// How much of this node's records a member has.
+/// A member's progress in replicating this node's records.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Reader {
-    /// It said that it has all changes up to here.
+    /// The member has acknowledged all changes up to this version.
     pub acknowledged: u64,
-    /// All changes up to here were sent to it, or left to others to pass on.
+    /// All changes up to this version were sent to the member, or left for other members to forward.
     pub sent: u64,
-    /// When to send again unless it has said that it has them.
+    /// When to retransmit if no acknowledgement arrives.
     pub resend_at: Option<Timestamp>,
-    /// The time until then.
+    /// The current retransmission timeout.
     pub wait: Duration,
 }
 
-/// A node's own records.
+/// The versioned log of this node's own records.
 #[derive(Debug, Clone)]
 pub(crate) struct Ledger {
     generation: u64,
     version: u64,
-    /// Removals up to here are forgotten.
+    /// Tombstones up to this version have been discarded.
     floor: u64,
     entries: BTreeMap<Key, Own>,
-    /// The keys of `entries` by version.
+    /// The keys of `entries`, indexed by version.
     order: BTreeMap<u64, Key>,
-    /// The removals among them.
+    /// The versions of the tombstones in `entries`.
     removals: BTreeSet<u64>,
     bytes: usize,
     readers: BTreeMap<NodeId, Reader>,
@@ -82,7 +82,7 @@ impl Ledger {
         self.entries.values().filter_map(|own| own.record.as_ref())
     }
 
-    /// Says that an endpoint is there. False: the record, or the sum of them, is more than others take.
+    /// Adds or replaces a record. Returns `false` if the record, or all records together, would exceed the limits.
     #[must_use]
     pub(crate) fn publish(&mut self, record: EndpointRecord) -> bool {
         let key = (record.network, record.id.clone());
@@ -103,7 +103,7 @@ impl Ledger {
         true
     }
 
-    /// Says that an endpoint is gone.
+    /// Removes a record, leaving a tombstone.
     pub(crate) fn withdraw(&mut self, key: Key) {
         if self.entries.get(&key).is_some_and(|own| own.record.is_some()) {
             self.say(key, None, 0);
@@ -125,7 +125,7 @@ impl Ledger {
         self.collect();
     }
 
-    /// Forgets the removals that every member has, or the oldest if there are too many to keep.
+    /// Discards the tombstones that every member has acknowledged, and the oldest ones if there are too many.
     pub(crate) fn collect(&mut self) {
         let known = self.readers.values().map(|reader| reader.acknowledged).min().unwrap_or(self.version);
         while let Some(version) = self.removals.first().copied() {
@@ -140,7 +140,7 @@ impl Ledger {
         }
     }
 
-    /// A new life: all that was said is said anew, and nobody has any of it yet.
+    /// Starts a new generation. Resets every member's progress, so that all records are sent again.
     pub(crate) fn begin_life(&mut self, generation: u64) {
         self.generation = generation;
         let members: Vec<NodeId> = self.readers.keys().copied().collect();
@@ -149,7 +149,7 @@ impl Ledger {
         members.into_iter().for_each(|member| self.add_reader(member));
     }
 
-    /// A member that has nothing of this yet.
+    /// Starts tracking a member that has none of the records yet.
     pub(crate) fn add_reader(&mut self, member: NodeId) {
         let reader = Reader { acknowledged: 0, sent: 0, resend_at: None, wait: self.resend };
         self.readers.insert(member, reader);
@@ -160,7 +160,7 @@ impl Ledger {
         self.collect();
     }
 
-    /// A member says how far it has come. False: that is further than anything that was said.
+    /// Records that a member has all changes up to `complete`. Returns `false` if that version was never issued.
     #[must_use]
     pub(crate) fn acknowledge(&mut self, now: Timestamp, member: NodeId, complete: u64) -> bool {
         if complete > self.version {
@@ -172,7 +172,8 @@ impl Ledger {
         if complete >= reader.sent {
             (reader.sent, reader.resend_at, reader.wait) = (complete, None, resend);
         } else if complete != before {
-            // Less than before: an older message came late, or it has lost what it had, for it held this node to be down.
+            // The version can go backwards if an old message arrives late, or if the member dropped our records because
+            // it considered this node down.
             (reader.resend_at, reader.wait) = (Some(now.plus(resend)), resend);
         }
         if complete > before {
@@ -181,13 +182,13 @@ impl Ledger {
         true
     }
 
-    /// Members to which not all changes were sent.
+    /// Returns the members that have unsent changes.
     pub(crate) fn behind(&self) -> Vec<NodeId> {
         let behind = self.readers.iter().filter(|(_, reader)| reader.sent < self.version);
         behind.map(|(member, _)| *member).collect()
     }
 
-    /// Members that have not said in time that they have what was sent.
+    /// Returns the members whose acknowledgement is overdue.
     pub(crate) fn overdue(&self, now: Timestamp) -> Vec<NodeId> {
         let overdue = self.readers.iter().filter(|(_, reader)| reader.resend_at.is_some_and(|at| at <= now));
         overdue.map(|(member, _)| *member).collect()
@@ -201,13 +202,13 @@ impl Ledger {
         self.readers.get_mut(&member)
     }
 
-    /// Whether every member has the latest word on this endpoint.
+    /// Returns whether every member has acknowledged the latest update for this endpoint.
     pub(crate) fn acknowledged(&self, network: NetworkId, id: &str) -> bool {
         let Some(own) = self.entries.get(&(network, id.to_owned())) else { return true };
         self.readers.values().all(|reader| reader.acknowledged >= own.version)
     }
 
-    /// The words later than `after`, in order.
+    /// Returns the updates with versions greater than `after`, in order.
     pub(crate) fn listing(&self, after: u64) -> Vec<Entry> {
         let range = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
         let keys = self.order.range(range);

@@ -1,17 +1,20 @@
-//! swarm-gossip: which nodes live, and what each of them says of its endpoints, without asking a manager.
+//! Gossip-based membership and endpoint replication. Nodes learn which peers are alive and which endpoints they have,
+//! without involving a manager.
 //!
-//! Pure: [`Gossip`] takes opened payloads, wishes and the time, and gives out payloads to send and events. Left out:
-//! sockets, keys and clocks (`swarm-node/src/gossip_io`).
+//! The crate does no I/O. [`Gossip`] takes decrypted payloads, local changes and the time, and produces payloads to
+//! send and events. Sockets, keys and clocks are in `swarm-node/src/gossip_io`.
 //!
-//! - `membership`: who lives, by SWIM (`foca`).
-//! - `ledger`: a node's own records, numbered, and how far each member has them. It sends what a member lacks at once, and
-//!   again until the member has said that it has it.
-//! - `replica`: what is known of another node's records. Once a second it is compared with what a random member knows,
-//!   whoever knows more sends it: so records also reach members that their owner does not reach.
-//! - [`view`]: what a node makes of the records for one network.
+//! - `membership` detects failures with SWIM (`foca`).
+//! - `ledger` holds the node's own versioned records and each member's progress. Changes are sent immediately and
+//!   retransmitted until they are acknowledged.
+//! - `replica` holds a copy of another node's records. Once a second, an anti-entropy round with a random member
+//!   exchanges missing changes, so records also reach members that their owner can't reach.
+//! - [`view`] derives a node's view of one network from the records.
 //!
-//! Trust: payloads come from nodes of the swarm, since they are sealed with the swarm's key, so identities are believed.
-//! Still nothing that arrives can make a node panic, hold more than the limits in `limits`, or go back to an older word.
+//! # Trust
+//!
+//! Payloads are encrypted with the swarm's key, so the identities in them are trusted. Even so, no payload can make a
+//! node panic, exceed the bounds in `limits`, or revert to an older update.
 
 mod gossip;
 mod identity;
@@ -37,41 +40,43 @@ pub use limits::{
     MAX_SEEDS, MAX_STREAM,
 };
 
-/// What a node's gossip is made with.
+/// The configuration of a [`Gossip`] instance.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// This node, as others shall reach it.
+    /// This node's identity and advertised addresses.
     pub me: NetworkPeer,
-    /// All random choices follow from it.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// Times between actions.
+    /// Protocol intervals and timeouts.
     pub timings: Timings,
 }
 
-/// Times between actions; the defaults suit a LAN. With them 60 simulated deaths among 5 nodes were noticed after 4.0 s on
-/// the average and 4.8 s at most, among 20 nodes after 4.4 s and 6.1 s; in 12 simulated hours of 2, 3 and 5 nodes that
-/// lost 20 % of all packets nobody was given up.
+/// Protocol intervals and timeouts. The defaults suit a LAN.
+///
+/// With the defaults, 60 simulated crashes were detected in 4.0 s on average (4.8 s at most) with 5 nodes, and in 4.4 s
+/// (6.1 s at most) with 20 nodes. In 12 simulated hours with 2, 3 and 5 nodes at 20% packet loss, no node was wrongly
+/// evicted.
 #[derive(Debug, Clone, Copy)]
 pub struct Timings {
-    /// How often a member is probed.
+    /// The interval between probes.
     pub probe_period: Duration,
-    /// How long a direct answer may take before others are asked to probe.
+    /// How long to wait for a direct reply before asking other members to probe indirectly.
     pub probe_rtt: Duration,
-    /// How long a suspect has to refute.
+    /// How long a suspected member has to refute before it is declared down.
     pub suspicion: Duration,
-    /// How long one that is taken for dead has to object, before its endpoints go.
+    /// How long a member that was declared down has to refute before its endpoints are removed.
     pub objection: Duration,
-    /// How often news of members are passed on while there are any.
+    /// The interval between gossip rounds while membership updates are pending.
     pub spread: Duration,
-    /// How often what is known is compared with a random member's knowledge.
+    /// The interval between anti-entropy rounds, each with a random member.
     pub anti_entropy: Duration,
-    /// How often nodes are greeted that should be members and are not.
+    /// The interval between attempts to contact seeds and members that are down.
     pub join: Duration,
-    /// After which time an unacknowledged change is sent again; doubles up to [`Self::resend_most`].
+    /// The initial retransmission timeout for unacknowledged changes. It doubles up to [`Self::resend_most`].
     pub resend: Duration,
-    /// The longest time between two such sendings.
+    /// The maximum retransmission timeout.
     pub resend_most: Duration,
-    /// How long records of a node's earlier life stand after its new life began.
+    /// How long the records of a node's previous generation are kept after it restarts.
     pub restart_grace: Duration,
 }
 
@@ -93,8 +98,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// So many times slower in what goes on while nothing happens, for machines on which that alone keeps the processor busy. News are
-    /// told as soon as ever.
+    /// Slows down background activity by a factor of `times`, for machines on which idle gossip alone keeps the CPU
+    /// busy. Changes are still sent just as quickly.
     pub fn calmer(self, times: u32) -> Self {
         let slower = |time: Duration| time.saturating_mul(times.max(1));
         Self {
@@ -110,7 +115,7 @@ impl Timings {
         }
     }
 
-    /// Nothing may happen endlessly often.
+    /// Raises each interval to at least 1 ms, so that no timer can spin.
     fn at_least_a_millisecond(self) -> Self {
         let least = |time: Duration| time.max(Duration::from_millis(1));
         let probe_rtt = least(self.probe_rtt);
@@ -130,82 +135,82 @@ impl Timings {
 }
 
 impl Config {
-    /// With default timings.
+    /// Creates a configuration with the default timings.
     pub fn new(me: NetworkPeer, seed: u64) -> Self {
         Self { me, seed, timings: Timings::default() }
     }
 }
 
-/// What happens to a node's gossip.
+/// An input to [`Gossip::handle`].
 #[derive(Debug, Clone)]
 pub enum Input {
-    /// A packet arrived, already opened.
+    /// A datagram was received and decrypted.
     Datagram {
-        /// From where.
+        /// The sender's address.
         from: SocketAddr,
-        /// Its payload.
+        /// The decrypted payload.
         bytes: Vec<u8>,
     },
-    /// A stream arrived whole, already opened.
+    /// A complete stream was received and decrypted.
     Stream {
-        /// From where.
+        /// The sender's address.
         from: SocketAddr,
-        /// Its payload.
+        /// The decrypted payload.
         bytes: Vec<u8>,
     },
-    /// This node has this endpoint now; replaces what it said of the same network and id before.
+    /// Publishes a local endpoint, replacing any record with the same network and ID.
     Publish(EndpointRecord),
-    /// This node no longer has this endpoint.
+    /// Withdraws a local endpoint.
     Withdraw {
         /// The endpoint's network.
         network: NetworkId,
         /// The record's id.
         id: String,
     },
-    /// Addresses to greet while nobody there is known as a member; replaces earlier ones.
+    /// Replaces the seed addresses. Each is contacted repeatedly until a member is known at that address.
     Seeds(Vec<SocketAddr>),
-    /// Tells the others that this node goes; afterwards nothing more is sent.
+    /// Announces that this node is leaving. Nothing is sent afterwards.
     Leave,
 }
 
-/// What the edge shall do.
+/// An action for the I/O layer to perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
-    /// Send this as one packet: at most [`MAX_DATAGRAM`] bytes.
+    /// Sends a single datagram of at most [`MAX_DATAGRAM`] bytes.
     Datagram {
-        /// Where to.
+        /// The destination address.
         to: SocketAddr,
         /// The payload.
         bytes: Vec<u8>,
     },
-    /// Send this by a connection: at most [`MAX_STREAM`] bytes.
+    /// Sends at most [`MAX_STREAM`] bytes over a connection.
     Stream {
-        /// Where to.
+        /// The destination address.
         to: SocketAddr,
         /// The payload.
         bytes: Vec<u8>,
     },
-    /// Something changed.
+    /// Reports a change in membership or records.
     Event(Event),
 }
 
-/// What changed among the other nodes. A node's own records make no events: it knows them.
+/// A change on another node. This node's own records don't produce events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Event {
-    /// A node is there, or a node that is there has changed its addresses or name.
+    /// A node joined, or changed its addresses or name.
     Up(NetworkPeer),
-    /// A node is gone. All its records were removed before, each with its own event.
+    /// A node left or failed. A `Removed` event for each of its records precedes this one.
     Down(NodeId),
-    /// A record is new or changed.
+    /// A record was added or changed.
     Changed {
-        /// The node that it was issued for.
+        /// The node that owns the record.
         owner: NodeId,
-        /// As it is now.
+        /// The record's new value.
         record: EndpointRecord,
     },
-    /// A record is gone.
+    /// A record was removed.
     Removed {
-        /// The node that it was issued for.
+        /// The node that owned the record.
         owner: NodeId,
         /// The endpoint's network.
         network: NetworkId,

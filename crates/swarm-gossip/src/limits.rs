@@ -1,37 +1,37 @@
-//! How much a node takes from others, and what it refuses to say itself since they would not take it.
+//! Limits on what a node accepts from peers. They also apply to its own records, which peers would otherwise reject.
 
 use std::net::{IpAddr, SocketAddr};
 
 use swarm_types::{EndpointRecord, NetworkPeer, ServiceBinding};
 
-/// The most bytes of a datagram's payload: with what sealing adds it fits an Ethernet frame.
+/// The maximum size of a datagram payload in bytes. With encryption overhead, it still fits in an Ethernet frame.
 pub const MAX_DATAGRAM: usize = 1400;
-/// The most bytes of a stream's payload.
+/// The maximum size of a stream payload in bytes.
 pub const MAX_STREAM: usize = 4 << 20;
-/// The most nodes that are known at once, those that are down included.
+/// The maximum number of known nodes, including those that are down.
 pub const MAX_NODES: usize = 1000;
-/// The most records of one node.
+/// The maximum number of records per node.
 pub const MAX_RECORDS: usize = 4096;
-/// The most records and not yet forgotten removals of one node.
+/// The maximum number of records plus tombstones per node.
 pub(crate) const MAX_ENTRIES: usize = 2 * MAX_RECORDS;
-/// The most encoded bytes that one node's records have together, so that all of them fit one stream.
+/// The maximum total encoded size of a node's records in bytes, chosen so that they fit in one stream.
 pub const MAX_RECORDS_BYTES: usize = 3 << 20;
-/// The most encoded bytes of one record.
+/// The maximum encoded size of one record in bytes.
 pub const MAX_RECORD_BYTES: usize = 64 << 10;
-/// The most addresses to greet.
+/// The maximum number of seed addresses.
 pub const MAX_SEEDS: usize = 64;
-/// The most bytes of a node's name; a longer one is cut.
+/// The maximum length of a node name in bytes. Longer names are truncated.
 pub const MAX_NODE_NAME: usize = 64;
-/// The most bytes of a record's id.
+/// The maximum length of a record ID in bytes.
 pub const MAX_ID: usize = 128;
-/// The most bytes of any other name: that of a DNS name.
+/// The maximum length of any other name in bytes, which is the limit for DNS names.
 pub const MAX_NAME: usize = 255;
 
 const MAX_ADDRESSES: usize = 16;
 const MAX_ALIASES: usize = 128;
 const MAX_PORTS: usize = 512;
 
-/// Whether one can send to this address at all.
+/// Returns whether `addr` is a usable unicast destination.
 fn address_is_valid(addr: IpAddr) -> bool {
     !addr.is_unspecified() && !addr.is_multicast() && addr != IpAddr::V4(std::net::Ipv4Addr::BROADCAST)
 }
@@ -44,7 +44,7 @@ pub(crate) fn peer_is_valid(peer: &NetworkPeer) -> bool {
     peer.name.len() <= MAX_NODE_NAME && target_is_valid(peer.addr) && address_is_valid(peer.data_path)
 }
 
-/// `name`, cut to what others take.
+/// Truncates `name` to [`MAX_NODE_NAME`] bytes at a character boundary.
 pub(crate) fn cut_node_name(name: &str) -> &str {
     let mut end = name.len().min(MAX_NODE_NAME);
     while !name.is_char_boundary(end) {

@@ -1,7 +1,7 @@
-//! Who lives: SWIM, done by `foca`, with its timers and random choices.
+//! Cluster membership, using `foca`'s implementation of SWIM. This module supplies its timers and randomness.
 //!
-//! foca probes, suspects, refutes and spreads the word. What it leaves to its user is here: finding the first member,
-//! and finding each other again after all were cut off from each other, by greetings ([`crate::wire::Body::Hello`]).
+//! foca handles probing, suspicion, refutation and dissemination. It leaves finding the first member, and reconnecting
+//! after a total partition, to its user. We do both with [`crate::wire::Body::Hello`] messages.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -18,17 +18,17 @@ use crate::limits::{self, MAX_DATAGRAM};
 use crate::packet::{self, SwimCodec};
 use crate::wire::{self, Body, Frame, HEAD, MemberState, Standing};
 
-/// How long a node that is down is remembered, and greeted in case it is back.
+/// How long a node that is down is remembered and contacted in case it returns.
 const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
-/// How often each news of a member is sent.
+/// The number of times that each membership update is transmitted.
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
-/// How many members are asked to probe one that does not answer, and how many are told news at once.
+/// The number of members that are asked to probe indirectly. foca also uses it as the gossip fan-out.
 const HELPERS: NonZeroUsize = NonZeroUsize::new(3).expect("not zero");
-/// How many suspects are told so at once.
+/// The maximum number of suspects that are notified per round.
 const MAX_WARNINGS: usize = 16;
 const MAX_PACKET: NonZeroUsize = NonZeroUsize::new(MAX_DATAGRAM - HEAD).expect("not zero");
 
-/// foca's random choices, from the seed.
+/// The seeded random number generator for foca.
 #[derive(Debug, Clone)]
 pub(crate) struct Choices(pub IdSource);
 
@@ -61,18 +61,18 @@ fn standing(member: &Member<Identity>) -> Standing {
     Standing { node: identity.node(), life: identity.life, incarnation: member.incarnation(), state }
 }
 
-/// What became of a member.
+/// A change in a member's state.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Note {
-    /// It lives.
+    /// The member is alive.
     Up(Identity),
-    /// It is gone.
+    /// The member is down.
     Down(NodeId),
-    /// It has a new identity and may live or not, as before.
+    /// The member has a new identity. Whether it is alive is unchanged.
     Renamed(Identity),
 }
 
-/// foca's way out.
+/// The [`foca::Runtime`] that collects foca's packets, timers and notifications.
 struct Exit<'a> {
     now: Timestamp,
     timers: &'a mut Timers,
@@ -99,7 +99,7 @@ impl foca::Runtime<Identity> for Exit<'_> {
     }
 }
 
-/// foca's timers in the order of their times, and of their submission.
+/// foca's pending timers, ordered by deadline and then by submission.
 #[derive(Debug, Default)]
 struct Timers {
     due: BTreeMap<(Timestamp, u64), Timer<Identity>>,
@@ -113,15 +113,15 @@ impl Timers {
     }
 }
 
-/// The members as this node sees them.
+/// This node's view of the cluster's membership.
 pub(crate) struct Membership {
     foca: Foca<Identity, SwimCodec, Choices, NoCustomBroadcast>,
     timers: Timers,
     /// Payloads to send.
     pub packets: VecDeque<(SocketAddr, Vec<u8>)>,
-    /// What became of members since the last look.
+    /// Membership changes that the caller hasn't processed yet.
     pub notes: Vec<Note>,
-    /// When news are passed on next; `None` while there are none.
+    /// The time of the next gossip round. `None` while there are no updates to spread.
     spread_at: Option<Timestamp>,
     spread: Duration,
     left: bool,
@@ -145,10 +145,10 @@ impl Membership {
             remove_down_after: Some(REMEMBER_DOWN),
             max_packet_size: MAX_PACKET,
             notify_down_members: true,
-            // Greetings do this, also where nobody is left.
+            // Our `Hello` messages replace announcements, and also work when no live member is left.
             periodic_announce: None,
             periodic_announce_to_down_members: None,
-            // `spread` does this, but only while there is something to tell.
+            // The `spread` timer replaces periodic gossip, and only runs while updates are pending.
             periodic_gossip: None,
         };
         Self {
@@ -166,7 +166,8 @@ impl Membership {
         self.foca.identity()
     }
 
-    /// Does something with foca. Its errors are either malformed packets, which change nothing, or of no consequence.
+    /// Calls into foca, then schedules a gossip round if needed. Callers can ignore foca's errors: they are either
+    /// harmless or report a malformed packet, which changes nothing.
     fn drive<R>(
         &mut self,
         now: Timestamp,
@@ -181,14 +182,15 @@ impl Membership {
         result
     }
 
-    /// A packet of SWIM arrived. False: it was malformed, or speaks of more nodes than there may be.
+    /// Processes a SWIM packet. Returns `false` if it is malformed or would exceed the node limit.
     pub(crate) fn packet(&mut self, now: Timestamp, packet: &[u8]) -> bool {
         let Ok(identities) = packet::identities(packet) else { return false };
         if !self.have_room(&identities) {
             return false;
         }
         match self.drive(now, |foca, exit| foca.handle_data(packet, exit)) {
-            // Sent to a node that was at this node's address before it, on behalf of one that does not know yet.
+            // This node sent the packet itself, to the previous holder of its address, on behalf of a member with a
+            // stale view.
             Ok(()) | Err(foca::Error::DataFromOurselves) => true,
             Err(_) => false,
         }
@@ -203,7 +205,8 @@ impl Membership {
         known + identities.iter().filter(stranger).count() <= limits::MAX_NODES
     }
 
-    /// Hears from a node, or that it goes. Returns whether it is now a live member under this very identity.
+    /// Records that a node is alive or, if `leaves` is set, leaving. Returns whether it is then a live member with
+    /// exactly this identity.
     pub(crate) fn learn(&mut self, now: Timestamp, who: &Identity, leaves: bool) -> bool {
         if who.node() == self.me().node() || !self.have_room(std::slice::from_ref(who)) {
             return false;
@@ -218,7 +221,7 @@ impl Membership {
         self.foca.iter_members().any(|member| member.id() == who)
     }
 
-    /// How a node stands with this one.
+    /// Returns our view of a node's state.
     pub(crate) fn standing(&self, node: NodeId) -> Option<Standing> {
         self.foca.iter_membership_state().find(|member| member.id().node() == node).map(standing)
     }
@@ -228,16 +231,16 @@ impl Membership {
         let _ = self.drive(now, |foca, exit| foca.announce(of.clone(), exit));
     }
 
-    /// A member suspects this node: it objects, to all and to that member at once.
+    /// Refutes a member's suspicion of this node, both through gossip and directly to that member.
     pub(crate) fn object(&mut self, now: Timestamp, to: &Identity, incarnation: u16) {
         let suspected = Member::new(self.me().clone(), incarnation, State::Suspect);
         let _ = self.drive(now, |foca, exit| foca.apply_many(std::iter::once(suspected), true, exit));
-        // foca has no message that only objects, but each of its messages does.
+        // foca has no dedicated refutation message, but every message carries the new incarnation.
         let _ = self.drive(now, |foca, exit| foca.announce(to.clone(), exit));
     }
 
-    /// Tells suspects that they are suspected. SWIM leaves it to chance whether a suspect hears of it; after a partition
-    /// the news may have been told often enough while it could not.
+    /// Notifies suspects directly. SWIM doesn't guarantee that a suspect learns of the suspicion, because the update
+    /// may use up its transmissions during a partition.
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
         let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {
@@ -252,13 +255,14 @@ impl Membership {
         self.foca.iter_members().any(|member| member.state() == State::Suspect)
     }
 
-    /// The members that are down and not forgotten.
+    /// Returns the members that are down but still remembered.
     pub(crate) fn down(&self) -> impl Iterator<Item = &Identity> {
         let down = self.foca.iter_membership_state().filter(|member| member.state() == State::Down);
         down.map(Member::id)
     }
 
-    /// Takes an identity later than `seen`, which others hold against the present one. Returns whether it is a new life.
+    /// Moves to an epoch later than `seen`, which peers know for this node. Returns whether that started a new
+    /// generation.
     pub(crate) fn renew_beyond(&mut self, now: Timestamp, seen: Life) -> bool {
         let mut me = self.me().clone();
         let old = me.life;
@@ -288,7 +292,7 @@ impl Membership {
         [timer, self.spread_at].into_iter().flatten().min()
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     pub(crate) fn tick(&mut self, now: Timestamp) {
         while let Some(entry) = self.timers.due.first_entry() {
             if entry.key().0 > now {

@@ -1,5 +1,5 @@
-//! How packets of SWIM are written: plain numbers one after the other, since idle nodes do little else than read them. Whatever is
-//! read here has passed [`limits`](crate::limits).
+//! The binary codec for SWIM packets. It is a plain sequence of fields, because decoding these packets is most of an
+//! idle node's work. Decoded values are validated against [`limits`](crate::limits).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -11,13 +11,13 @@ use crate::identity::{Identity, Life};
 use crate::limits;
 use crate::wire::Malformed;
 
-/// Writes and reads for foca.
+/// The [`foca::Codec`] for SWIM packets.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SwimCodec;
 
 impl From<TryGetError> for Malformed {
     fn from(_: TryGetError) -> Self {
-        Self("cut off".into())
+        Self("truncated packet".into())
     }
 }
 
@@ -60,16 +60,16 @@ impl foca::Codec<Identity> for SwimCodec {
             0 => State::Alive,
             1 => State::Suspect,
             2 => State::Down,
-            state => return Err(Malformed(format!("a member's state {state}"))),
+            state => return Err(Malformed(format!("unknown member state {state}"))),
         };
         Ok(Member::new(id, incarnation, state))
     }
 }
 
-/// All of it or nothing.
+/// Copies all of `bytes` into `buffer`, or nothing if they don't fit.
 fn hand_over(bytes: &[u8], mut buffer: impl BufMut) -> Result<(), Malformed> {
     if buffer.remaining_mut() < bytes.len() {
-        return Err(Malformed("does not fit".into()));
+        return Err(Malformed("the packet buffer is too small".into()));
     }
     buffer.put_slice(bytes);
     Ok(())
@@ -92,10 +92,10 @@ fn identity(buffer: &mut impl Buf) -> Result<Identity, Malformed> {
     let life = Life { generation: buffer.try_get_u64()?, renewal: buffer.try_get_u32()? };
     let mut name = vec![0; buffer.try_get_u8()?.into()];
     buffer.try_copy_to_slice(&mut name)?;
-    let name = String::from_utf8(name).map_err(|_| Malformed("a name that is no text".into()))?;
+    let name = String::from_utf8(name).map_err(|_| Malformed("node name is not valid UTF-8".into()))?;
     let addr = SocketAddr::new(address(buffer)?, buffer.try_get_u16()?);
     let identity = Identity { peer: NetworkPeer { id, name, addr, data_path: address(buffer)? }, life };
-    if identity.is_valid() { Ok(identity) } else { Err(Malformed("not a node's identity".into())) }
+    if identity.is_valid() { Ok(identity) } else { Err(Malformed("invalid node identity".into())) }
 }
 
 fn put_address(bytes: &mut Vec<u8>, address: IpAddr) {
@@ -115,7 +115,7 @@ fn address(buffer: &mut impl Buf) -> Result<IpAddr, Malformed> {
     match buffer.try_get_u8()? {
         4 => Ok(Ipv4Addr::from_bits(buffer.try_get_u32()?).into()),
         6 => Ok(Ipv6Addr::from_bits(buffer.try_get_u128()?).into()),
-        kind => Err(Malformed(format!("an address of version {kind}"))),
+        kind => Err(Malformed(format!("unknown IP version {kind}"))),
     }
 }
 
@@ -155,11 +155,11 @@ fn message(buffer: &mut impl Buf) -> Result<Message<Identity>, Malformed> {
         8 => Message::Gossip,
         9 => Message::Broadcast,
         10 => Message::TurnUndead,
-        kind => return Err(Malformed(format!("a message of kind {kind}"))),
+        kind => return Err(Malformed(format!("unknown message type {kind}"))),
     })
 }
 
-/// The identities that a packet of SWIM speaks of, its sender's first, without handing it to foca.
+/// Returns the identities in a SWIM packet, starting with the sender's, without passing the packet to foca.
 pub(crate) fn identities(mut packet: &[u8]) -> Result<Vec<Identity>, Malformed> {
     let mut codec = SwimCodec;
     let header = foca::Codec::decode_header(&mut codec, &mut packet)?;
@@ -181,14 +181,15 @@ mod tests {
     use super::*;
 
     fn identities() -> impl Strategy<Value = Identity> {
-        let address = any::<IpAddr>().prop_filter("can be sent to", |one| !one.is_unspecified() && !one.is_multicast());
+        let address =
+            any::<IpAddr>().prop_filter("unicast address", |one| !one.is_unspecified() && !one.is_multicast());
         let parts =
             (any::<u128>(), "[a-zä]{1,30}", address.clone(), 1..=u16::MAX, address, 1..=1_000_000_u64, 0..9_u32);
         let identity = |(id, name, addr, port, data_path, generation, renewal)| Identity {
             peer: NetworkPeer { id: NodeId::from_bits(id), name, addr: SocketAddr::new(addr, port), data_path },
             life: Life { generation, renewal },
         };
-        parts.prop_map(identity).prop_filter("may exist", Identity::is_valid)
+        parts.prop_map(identity).prop_filter("valid identity", Identity::is_valid)
     }
 
     proptest! {

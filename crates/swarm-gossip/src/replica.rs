@@ -1,8 +1,8 @@
-//! What a node knows of another node's records.
+//! This node's copy of another node's records.
 //!
-//! The owner numbers its changes. A node knows all changes up to [`Replica::complete`], and maybe some later ones that
-//! overtook others on the way. Nothing that a node once knew is undone by what arrives late: a word is taken only if it
-//! is later than `complete` and than the word on the same endpoint before it.
+//! The owner numbers its changes. A replica has every change up to [`Replica::complete`], and possibly later ones that
+//! arrived out of order. A late message never undoes newer state: an update is applied only if its version is greater
+//! than both `complete` and the stored version for that endpoint.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,31 +11,31 @@ use swarm_types::{EndpointRecord, NetworkId, Timestamp};
 use crate::limits;
 use crate::wire::{Delta, Entry, Word, encoded_len};
 
-/// An endpoint: its network, and its id there.
+/// Identifies an endpoint by its network and ID.
 pub(crate) type Key = (NetworkId, String);
 
-/// The most stretches of changes that are remembered as known beyond a gap.
+/// The maximum number of version ranges that are tracked beyond a gap.
 const MAX_AHEAD: usize = 64;
 
-/// What changed for this node's user.
+/// A change that is visible to the application.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Change {
     Changed(EndpointRecord),
     Removed(Key),
 }
 
-/// The latest known word on one endpoint.
+/// The latest known update for one endpoint.
 #[derive(Debug, Clone)]
 struct Held {
     generation: u64,
     version: u64,
-    /// `None`: it is gone.
+    /// The record, or `None` for a tombstone.
     record: Option<EndpointRecord>,
     /// The record's encoded length.
     bytes: usize,
 }
 
-/// A word that is news.
+/// An update that is newer than the stored one.
 struct Fresh {
     version: u64,
     key: Key,
@@ -53,29 +53,29 @@ impl Fresh {
     }
 }
 
-/// What is known of one owner's records.
+/// This node's copy of one owner's records.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     generation: u64,
     complete: u64,
-    /// Removals up to here are no longer held.
+    /// Tombstones up to this version have been discarded.
     floor: u64,
-    /// Stretches beyond a gap of which all changes are known: `after` to `through`.
+    /// Version ranges that were fully received beyond a gap, as a map from `after` to `through`.
     ahead: BTreeMap<u64, u64>,
     entries: BTreeMap<Key, Held>,
     bytes: usize,
-    /// When the records of the owner's earlier lives go, if it has said nothing else of them by then.
+    /// When to remove the records of earlier generations that the owner hasn't republished.
     sweep_at: Option<Timestamp>,
 }
 
-/// What came of a delta.
+/// The result of applying a delta.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Applied {
-    /// It goes beyond what one owner may say: nothing changed.
+    /// The delta exceeds the per-owner limits and was ignored.
     Refused,
-    /// It said nothing new.
+    /// The delta contained nothing new.
     Known,
-    /// It was news, with these visible changes.
+    /// The delta contained new data, which caused these visible changes.
     News(Vec<Change>),
 }
 
@@ -100,7 +100,8 @@ impl Replica {
         self.complete
     }
 
-    /// Removals up to here are forgotten: who knows less needs the whole list.
+    /// Returns the version up to which tombstones were discarded. A member that is further behind needs a full
+    /// snapshot.
     pub(crate) fn floor(&self) -> u64 {
         self.floor
     }
@@ -109,18 +110,18 @@ impl Replica {
         self.sweep_at
     }
 
-    /// The owner lives anew. What it said before stands until `sweep_at`, so that a daemon's restart, which its
-    /// containers outlive, disturbs nobody.
+    /// Starts a new generation of the owner. Its old records are kept until `sweep_at`, because containers outlive a
+    /// daemon restart and should stay reachable.
     pub(crate) fn begin_life(&mut self, generation: u64, sweep_at: Timestamp) {
         self.entries.retain(|_, held| held.record.is_some());
-        debug_assert!(generation > self.generation, "lives go on");
+        debug_assert!(generation > self.generation, "generations must increase");
         self.generation = generation;
         (self.complete, self.floor) = (0, 0);
         self.ahead.clear();
         self.sweep_at = (!self.entries.is_empty()).then_some(sweep_at);
     }
 
-    /// Removes what only earlier lives said.
+    /// Removes the records of earlier generations.
     pub(crate) fn sweep(&mut self) -> Vec<Change> {
         self.sweep_at = None;
         let generation = self.generation;
@@ -131,11 +132,12 @@ impl Replica {
         self.entries.values().filter_map(|held| held.record.as_ref())
     }
 
-    /// Takes a delta of the owner's present life, which the caller has checked.
+    /// Applies a delta. The caller must have checked that it belongs to the owner's current generation.
     pub(crate) fn apply(&mut self, delta: Delta) -> Applied {
         let Delta { after, through, whole, entries, .. } = delta;
         let whole = whole && through > self.complete;
-        // A whole list names what is there as of `through`: what else is held of that time is gone.
+        // A snapshot lists every record that exists as of `through`, so unlisted entries up to that version were
+        // removed.
         let listed: Option<BTreeSet<Key>> = whole.then(|| entries.iter().map(|entry| entry.word.key()).collect());
         let generation = self.generation;
         let dead = |key: &Key, held: &Held| {
@@ -156,13 +158,13 @@ impl Replica {
         if news { Applied::News(changes) } else { Applied::Known }
     }
 
-    /// Whether a word is later than what is known.
+    /// Returns whether an update is newer than the stored state.
     fn is_fresh(&self, entry: &Entry) -> bool {
         let later = |held: &Held| (held.generation, held.version) < (self.generation, entry.version);
         entry.version > self.complete && self.entries.get(&entry.word.key()).is_none_or(later)
     }
 
-    /// Whether the owner stays within its limits if these words come and the dead go.
+    /// Returns whether the owner stays within its limits after adding `fresh` and removing the `dead` entries.
     fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &Held) -> bool) -> bool {
         let within = |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;
         let added: usize = fresh.iter().map(|fresh| fresh.bytes).sum();
@@ -172,7 +174,8 @@ impl Replica {
         if within(self.entries.len() + fresh.len(), self.bytes + added) {
             return true;
         }
-        // Only now it matters what goes: the dead, the replaced, and earlier lives' records, which do not count.
+        // The quick estimate is over the limit, so count exactly. Exclude dead and replaced entries, and those of
+        // earlier generations.
         let replaced: BTreeSet<&Key> = fresh.iter().map(|fresh| &fresh.key).collect();
         let stays = |(key, held): &(&Key, &Held)| {
             held.generation == self.generation && !dead(key, held) && !replaced.contains(key)
@@ -209,7 +212,7 @@ impl Replica {
         }
     }
 
-    /// All changes of a stretch are known. Returns whether that was new.
+    /// Marks a version range as fully received. Returns whether that is new information.
     fn advance(&mut self, after: u64, through: u64) -> bool {
         if through <= self.complete {
             return false;
@@ -233,14 +236,14 @@ impl Replica {
         true
     }
 
-    /// The owner has forgotten the removals up to `floor`: no live member needs them.
+    /// Discards tombstones up to `floor`, which the owner reports that no live member needs.
     pub(crate) fn forget(&mut self, floor: u64) {
         self.floor = self.floor.max(floor.min(self.complete));
         let (generation, floor) = (self.generation, self.floor);
         self.entries.retain(|_, held| held.record.is_some() || held.generation < generation || held.version > floor);
     }
 
-    /// The words on this life later than `after`, in order.
+    /// Returns the current generation's updates with versions greater than `after`, in order.
     pub(crate) fn listing(&self, after: u64) -> Vec<Entry> {
         let later = |held: &&Held| held.generation == self.generation && held.version > after;
         let mut entries: Vec<Entry> = self

@@ -1,6 +1,7 @@
-//! What a node makes of the records for one network: whom to reach where, which names mean what, and who takes the
-//! connections to which virtual address. A pure function of records and members, so that nodes with equal records have
-//! equal views, and a node needs no manager for any of it.
+//! Derives a node's view of one network from the gossiped records: remote endpoints, DNS names and service backends.
+//!
+//! The view is a pure function of the records and members. Nodes with the same records therefore have the same view,
+//! and none of them needs a manager.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,22 +14,22 @@ use swarm_types::*;
 pub struct NetworkView {
     /// The endpoints on other nodes.
     pub remote: BTreeSet<RemoteEndpoint>,
-    /// The services with virtual addresses, in the order of their ids.
+    /// The services that have virtual IPs or published ports, ordered by ID.
     pub services: Vec<ServiceView>,
-    /// What names stand for. A name may be in several entries: their addresses add up.
+    /// The DNS entries. If a name appears in several entries, it resolves to all of their addresses.
     pub names: Vec<NameView>,
 }
 
-/// What a node knows of one network, for `docker network inspect`.
+/// A node's knowledge of one network, as shown by `docker network inspect`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct NetworkStatus {
     /// This node.
     pub node: NodeId,
-    /// The network, as the managers told this node of it.
+    /// The network, as received from the managers.
     pub network: Arc<Network>,
-    /// The nodes that take part.
+    /// The nodes that participate in the network.
     pub peers: Vec<NetworkPeer>,
-    /// The services behind virtual addresses.
+    /// The load-balanced services.
     pub services: Vec<ServiceView>,
     /// The endpoints on all of these nodes, each with its node.
     pub endpoints: Vec<(NetworkPeer, EndpointRecord)>,
@@ -37,46 +38,46 @@ pub struct NetworkStatus {
 /// An endpoint on another node.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RemoteEndpoint {
-    /// Its addresses, the IPv4 one first.
+    /// The endpoint's addresses, IPv4 first.
     pub addresses: Vec<IpAddr>,
-    /// Where its node takes VXLAN packets.
+    /// The address at which the endpoint's node receives VXLAN packets.
     pub data_path: IpAddr,
 }
 
-/// A service behind virtual addresses.
+/// A load-balanced service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServiceView {
-    /// Which service.
+    /// The service's ID.
     pub id: ServiceId,
-    /// Its name.
+    /// The service's name.
     pub name: String,
-    /// Its virtual addresses; may be empty on a network where it only publishes ports.
+    /// The virtual IPs. May be empty on a network where the service only publishes ports.
     pub virtual_ips: Vec<IpAddr>,
-    /// The addresses of the tasks that take connections, in order.
+    /// The addresses of the tasks that accept connections, sorted.
     pub backends: Vec<IpAddr>,
-    /// The ports that it publishes through the routing mesh.
+    /// The ports published through the routing mesh.
     pub ports: Vec<PortConfig>,
 }
 
-/// What some names stand for.
+/// A group of DNS names that resolve to the same addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NameView {
-    /// The names, none of them qualified.
+    /// The unqualified names.
     pub names: Vec<String>,
-    /// Their addresses.
+    /// The addresses that the names resolve to.
     pub addresses: Vec<IpAddr>,
-    /// What a reverse look-up of the addresses answers, without the network's name; `None`: they are another's, or
-    /// a service's virtual ones.
+    /// The answer to a reverse lookup of the addresses, without the network's name. `None` if the addresses are virtual
+    /// IPs or belong to another entry.
     pub reverse: Option<String>,
 }
 
-/// Digits of a container's id that serve as its name.
+/// The length of a container's short ID, which also resolves as a name.
 const SHORT_ID: usize = 12;
 
-/// The view of `network` from the node `me`.
+/// Returns node `me`'s view of `network`.
 ///
-/// A service stays in the view while any of its tasks has an endpoint there, taking connections or not: a connection to
-/// a service that has no healthy task is refused at once, instead of hanging on an address that nobody answers.
+/// A service stays in the view while any of its tasks has an endpoint on the network, even if none is serving.
+/// Connections to a service without healthy tasks are then refused immediately instead of hanging.
 pub fn network_view<'a>(
     me: NodeId,
     network: NetworkId,
@@ -87,7 +88,8 @@ pub fn network_view<'a>(
     let mut services: BTreeMap<ServiceId, Gathered<'a>> = BTreeMap::new();
     for (owner, record) in records.filter(|(_, record)| record.network == network) {
         if owner != me {
-            // Without its node's address there is no way to it; the member's own event brings another look.
+            // The endpoint is unreachable until its node's address is known. The node's `Up` event will trigger a new
+            // view.
             let Some(peer) = peers.get(&owner) else { continue };
             view.remote.insert(RemoteEndpoint { addresses: record.addresses.clone(), data_path: peer.data_path });
         }
@@ -115,7 +117,7 @@ pub fn network_view<'a>(
     view
 }
 
-/// A service's records on one network, put together.
+/// The merged records of one service on one network.
 struct Gathered<'a> {
     binding: &'a ServiceBinding,
     ports: BTreeSet<PortConfig>,
@@ -127,8 +129,8 @@ impl<'a> Gathered<'a> {
         Self { binding, ports: BTreeSet::new(), backends: BTreeSet::new() }
     }
 
-    /// Tasks of before and after an update may say different things for a moment: the one that says more is taken, and
-    /// which that is depends only on what is said, not on the order.
+    /// Merges in another task's binding. Bindings can differ briefly during a service update. The one with more virtual
+    /// IPs and aliases wins, regardless of the order in which they are merged.
     fn newest(&mut self, binding: &'a ServiceBinding) {
         let rank = |one: &ServiceBinding| (one.virtual_ips.len(), one.aliases.len(), one.virtual_ips.clone());
         if rank(binding) > rank(self.binding) {
@@ -143,7 +145,8 @@ impl<'a> Gathered<'a> {
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
         let tasks = names.iter().map(|name| format!("tasks.{name}")).collect();
         let backends: Vec<IpAddr> = backends.into_iter().collect();
-        // No reverse names: an address that is looked up backwards names a task, and a virtual one nobody, as in Docker.
+        // As in Docker, service names have no reverse entries: a task's address resolves to the task, and a virtual IP
+        // to nothing.
         let addresses = if binding.virtual_ips.is_empty() { backends.clone() } else { binding.virtual_ips.clone() };
         view.names.push(NameView { names, addresses, reverse: None });
         view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });
@@ -230,7 +233,7 @@ mod tests {
         assert_eq!(addresses_of(&seen, "bbbbbbbbbbbb"), [ip("10.0.1.4")], "the short id");
         assert_eq!(seen.services[0].backends, [ip("10.0.1.3"), ip("10.0.1.4")]);
         let backwards: Vec<&str> = seen.names.iter().filter_map(|entry| entry.reverse.as_deref()).collect();
-        assert_eq!(backwards, ["web.a", "web.b"], "the virtual address is nobody's");
+        assert_eq!(backwards, ["web.a", "web.b"], "a virtual IP has no reverse entry");
     }
 
     #[test]

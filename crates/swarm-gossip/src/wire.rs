@@ -1,7 +1,7 @@
-//! What nodes say to each other, and its encoding: MessagePack, structures as arrays, so that fields may be added at
-//! the end of each. Whatever is decoded here has passed [`limits`](crate::limits). Leaves out packets of SWIM, see `packet`.
+//! The gossip messages and their MessagePack encoding. Structs are encoded as arrays, so new fields can be appended.
+//! Decoded values are validated against [`limits`](crate::limits). SWIM packets have their own codec in `packet`.
 //!
-//! A payload begins with the format's version and the kind of what follows: a packet of SWIM or a [`Frame`].
+//! A payload starts with the format version and a type byte, followed by either a SWIM packet or a [`Frame`].
 
 use std::io;
 
@@ -12,18 +12,18 @@ use swarm_types::{EndpointRecord, NetworkId, NetworkPeer, NodeId};
 use crate::identity::{Identity, Life};
 use crate::limits;
 
-/// The format's version; others are refused.
+/// The format version. Payloads with any other version are rejected.
 const VERSION: u8 = 2;
-/// What follows is a packet of SWIM.
+/// The type byte of a SWIM packet.
 const SWIM: u8 = 0;
-/// What follows is a [`Frame`].
+/// The type byte of a [`Frame`].
 const FRAME: u8 = 1;
-/// How many bytes stand before a packet of SWIM.
+/// The size of the payload header (version and type) in bytes.
 pub(crate) const HEAD: usize = 2;
-/// How deep an encoding may be nested; ours are less than half as deep.
+/// The maximum nesting depth when decoding. Our messages use less than half of it.
 const MAX_DEPTH: usize = 32;
 
-/// A node id as 16 bytes in place of 25 digits.
+/// Encodes a node ID as 16 bytes instead of 25 characters.
 mod node_id {
     use serde::{Deserialize, Deserializer, Serializer};
     use swarm_types::NodeId;
@@ -37,7 +37,7 @@ mod node_id {
     }
 }
 
-/// [`Identity`] as it is encoded.
+/// The wire format of an [`Identity`].
 #[derive(Serialize, Deserialize)]
 struct WireIdentity {
     #[serde(with = "node_id")]
@@ -59,68 +59,68 @@ impl<'de> Deserialize<'de> for Identity {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let WireIdentity { id, name, addr, data_path, life } = WireIdentity::deserialize(deserializer)?;
         let identity = Self { peer: NetworkPeer { id, name, addr, data_path }, life };
-        if identity.is_valid() { Ok(identity) } else { Err(serde::de::Error::custom("not a node's identity")) }
+        if identity.is_valid() { Ok(identity) } else { Err(serde::de::Error::custom("invalid node identity")) }
     }
 }
 
-/// One message beside SWIM's.
+/// A message that isn't part of SWIM.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Frame {
-    /// Who speaks.
+    /// The sender.
     pub from: Identity,
-    /// What it says.
+    /// The message.
     pub body: Body,
 }
 
-/// What is said.
+/// The content of a [`Frame`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Body {
-    /// I am here; and this is how you stand with me, if I know you.
+    /// Announces the sender, and reports its view of the receiver if it has one.
     Hello {
-        /// The receiver's identity as the sender knows it.
+        /// The sender's view of the receiver's state.
         you: Option<Standing>,
-        /// Whether an answer is wanted: a hello.
+        /// Whether the receiver should reply with a `Hello`.
         answer: bool,
     },
-    /// I go.
+    /// Announces that the sender is leaving.
     Bye,
-    /// What changed among a node's records.
+    /// Carries changes to one node's records.
     Delta(Delta),
-    /// How much I know of these nodes' records. Who knows more sends it.
+    /// Summarizes the sender's replicas. A receiver that has newer changes sends them.
     Digest {
-        /// At most [`MAX_SUMMARIES`].
+        /// One summary per owner, up to [`MAX_SUMMARIES`].
         summaries: Vec<Summary>,
-        /// A digest of the sender's live members and itself, if it speaks of all of them.
+        /// A hash of the sender and its live members. Only present in a full anti-entropy round.
         members: Option<u64>,
-        /// Whether the receiver shall say of which it knows less.
+        /// Whether the receiver should reply with the summaries for which it is behind.
         answer: bool,
     },
 }
 
-/// How a node stands with another.
+/// One node's view of another node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Standing {
-    /// Which node.
+    /// The node being described.
     #[serde(with = "node_id")]
     pub node: NodeId,
-    /// Its latest known life.
+    /// The node's latest known epoch.
     pub life: Life,
-    /// Its incarnation in SWIM's sense: what a suspect has to exceed.
+    /// The node's SWIM incarnation number. A suspect refutes by exceeding it.
     pub incarnation: u16,
-    /// What it is held to be.
+    /// The node's presumed state.
     pub state: MemberState,
 }
 
-/// What a node is held to be.
+/// A member's SWIM state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum MemberState {
     Alive,
-    /// It will be down unless it objects.
+    /// The member will be declared down unless it refutes.
     Suspect,
     Down,
 }
 
-/// A digest of who lives: equal for nodes that see the same members in the same lives, in whatever order.
+/// Returns an order-independent hash of the members and their epochs.
 pub(crate) fn members_digest<'a>(members: impl Iterator<Item = &'a Identity>) -> u64 {
     members.fold(0, |sum, member| {
         let bits = member.node().bits();
@@ -130,69 +130,70 @@ pub(crate) fn members_digest<'a>(members: impl Iterator<Item = &'a Identity>) ->
     })
 }
 
-/// How much a node knows of one node's records.
+/// A node's progress in replicating one owner's records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Summary {
-    /// Whose records.
+    /// The node that owns the records.
     #[serde(with = "node_id")]
     pub owner: NodeId,
-    /// Of which life.
+    /// The owner's generation.
     pub generation: u64,
     /// All changes up to this version are known.
     pub complete: u64,
-    /// If the owner speaks: removals up to this version are forgotten.
+    /// Tombstones up to this version have been discarded. Only meaningful if the sender is the owner.
     pub floor: u64,
 }
 
-/// The most summaries of one digest: they fit a datagram.
+/// The maximum number of summaries per digest, chosen so that a digest fits in a datagram.
 pub(crate) const MAX_SUMMARIES: usize = 24;
 
-/// Changes of one node's records: every record and removal whose latest version lies above `after` and not above
-/// `through`. Later ones may be among them.
+/// Changes to one node's records. Contains every record and tombstone whose latest version is in `(after, through]`,
+/// and possibly later ones.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Delta {
-    /// Whose records.
+    /// The node that owns the records.
     #[serde(with = "node_id")]
     pub owner: NodeId,
-    /// Of which life.
+    /// The owner's generation.
     pub generation: u64,
-    /// If the owner speaks: removals up to this version are forgotten.
+    /// Tombstones up to this version have been discarded. Only meaningful if the sender is the owner.
     pub floor: u64,
-    /// Below the first change, 0 for all.
+    /// The exclusive start of the version range, or 0 to start from the beginning.
     pub after: u64,
-    /// Not below the last change.
+    /// The inclusive end of the version range.
     pub through: u64,
-    /// All records are listed and no removals: what is older than `through` and not listed is gone. Goes with `after` 0.
+    /// Whether this is a full snapshot. A snapshot has `after` set to 0 and no tombstones; any unlisted record up to
+    /// `through` was removed.
     pub whole: bool,
-    /// How often this shall be passed on to further nodes.
+    /// The number of times that the delta may still be forwarded.
     pub hops: u8,
-    /// The changes in the order of their versions.
+    /// The changes, ordered by version.
     pub entries: Vec<Entry>,
 }
 
-/// The most times a change is passed on.
+/// The maximum number of times that a change is forwarded.
 pub(crate) const MAX_HOPS: u8 = 3;
 
-/// An owner's word on one endpoint.
+/// A versioned update for one endpoint.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Entry {
-    /// When it was said.
+    /// The version that the owner assigned to the update.
     pub version: u64,
-    /// What was said.
+    /// The endpoint's new state.
     pub word: Word,
 }
 
-/// What an owner says of an endpoint.
+/// An endpoint's state, as published by its owner.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Word {
-    /// It is there.
+    /// The endpoint exists and has this record.
     Here(EndpointRecord),
-    /// It is gone.
+    /// The endpoint was removed (a tombstone).
     Gone(NetworkId, String),
 }
 
 impl Word {
-    /// Which endpoint.
+    /// Returns the endpoint's network and ID.
     pub(crate) fn key(&self) -> (NetworkId, String) {
         match self {
             Self::Here(record) => (record.network, record.id.clone()),
@@ -243,21 +244,21 @@ impl Body {
     }
 }
 
-/// A payload that says nothing a node could have said.
+/// The error for a payload that no correct node would send.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("malformed gossip: {0}")]
 pub(crate) struct Malformed(pub(crate) String);
 
-/// A payload, opened.
+/// A decoded payload.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Payload<'a> {
-    /// A packet of SWIM, for foca.
+    /// A SWIM packet, which foca handles.
     Swim(&'a [u8]),
-    /// One of ours.
+    /// One of this crate's own messages.
     Frame(Box<Frame>),
 }
 
-/// A value and how many bytes it took.
+/// Decodes a value, and returns it with the number of bytes consumed.
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), Malformed> {
     let mut rest = bytes;
     let mut deserializer = rmp_serde::Deserializer::new(&mut rest);
@@ -266,38 +267,38 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), Malformed> {
     Ok((value, bytes.len() - rest.len()))
 }
 
-/// Reads a payload.
+/// Decodes and validates a payload.
 pub(crate) fn open(payload: &[u8]) -> Result<Payload<'_>, Malformed> {
     match payload {
         [VERSION, SWIM, packet @ ..] => Ok(Payload::Swim(packet)),
         [VERSION, FRAME, frame @ ..] => {
             let (frame, read) = decode::<Frame>(frame)?;
             if HEAD + read != payload.len() {
-                return Err(Malformed("bytes after the end".into()));
+                return Err(Malformed("trailing bytes after the frame".into()));
             }
             if !frame.body.is_valid() {
-                return Err(Malformed("out of bounds".into()));
+                return Err(Malformed("a field is out of range".into()));
             }
             Ok(Payload::Frame(Box::new(frame)))
         }
-        [version, ..] => Err(Malformed(format!("format {version}"))),
-        [] => Err(Malformed("empty".into())),
+        [version, ..] => Err(Malformed(format!("unsupported format (version {version})"))),
+        [] => Err(Malformed("empty payload".into())),
     }
 }
 
-/// The payload of a packet of SWIM.
+/// Wraps a SWIM packet in a payload.
 pub(crate) fn swim_payload(packet: &[u8]) -> Vec<u8> {
     [&[VERSION, SWIM], packet].concat()
 }
 
-/// The payload of a frame; `None` if a value cannot be encoded, which ours all can.
+/// Encodes a frame as a payload. Returns `None` if encoding fails, which doesn't happen with our types.
 pub(crate) fn frame_payload(frame: &Frame) -> Option<Vec<u8>> {
     let mut payload = vec![VERSION, FRAME];
     rmp_serde::encode::write(&mut payload, frame).ok()?;
     Some(payload)
 }
 
-/// Counts what is written.
+/// A writer that only counts bytes.
 struct Counter(usize);
 
 impl io::Write for Counter {
@@ -311,9 +312,9 @@ impl io::Write for Counter {
     }
 }
 
-/// How many bytes a value takes.
+/// Returns a value's encoded size in bytes.
 pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
     let mut counter = Counter(0);
-    // What cannot be encoded is as good as too long.
+    // Treat a value that can't be encoded as too large.
     rmp_serde::encode::write(&mut counter, value).map_or(usize::MAX / 4, |()| counter.0)
 }

@@ -1,77 +1,79 @@
-//! What a rule consists of: it loads fields of the packet into registers, compares them, and decides. The same that
-//! `nft --debug=netlink` shows. Written for the kernel, and read from it.
+//! Encoding and decoding of nftables expressions, as shown by `nft --debug=netlink`. A rule's expressions load packet
+//! fields into registers, compare them and issue a verdict.
 
 use nix::libc;
 
 use super::value;
 use crate::attributes::{self, Attributes};
 
-/// Numbers of registers: the first of 4 bytes (`NFT_REG32_00`), and the one that decides (`NFT_REG_VERDICT`). Those of 16
-/// bytes begin with 1, and are the same memory.
+/// Register numbers: the first 4-byte register (`NFT_REG32_00`) and the verdict register (`NFT_REG_VERDICT`). The
+/// 16-byte registers are numbered from 1 and alias the 4-byte ones.
 const WORD: u32 = libc::NFT_REG32_00.cast_unsigned();
 const DECISION: u32 = 0;
 const WORDS_IN_LARGE: u32 = 4;
 
-/// A part of a rule. Registers (`from`, `to`) have 4 bytes and are counted from 0; longer values go on in the next ones.
+/// One expression of a rule. Registers (`from`, `to`, `at`) are 4 bytes wide and numbered from 0. Longer values span
+/// consecutive registers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[allow(missing_docs)] // the fields are told above each, or are registers
+#[allow(missing_docs)] // the fields are registers, or are described in the variant's doc
 pub enum Expression {
-    /// Loads what is known of the packet (`NFT_META_*`).
+    /// Loads packet metadata (`NFT_META_*`).
     Meta { key: u32, to: u32 },
-    /// Loads bytes of the packet, counted from one of its heads (`NFT_PAYLOAD_*`).
+    /// Loads packet bytes at an offset from one of its headers (`NFT_PAYLOAD_*`).
     Payload { base: u32, offset: u32, length: u32, to: u32 },
-    /// Loads what is known of its connection (`NFT_CT_*`).
+    /// Loads conntrack data (`NFT_CT_*`).
     Connection { key: u32, to: u32 },
-    /// Loads what kind of address it goes to (`RTN_*`).
+    /// Loads the type of the destination address (`RTN_*`).
     DestinationType { to: u32 },
-    /// Loads a number below `modulus`, drawn at random or the next one (`NFT_NG_*`).
+    /// Loads a random or incrementing number below `modulus` (`NFT_NG_*`).
     Number { kind: u32, modulus: u32, to: u32 },
-    /// Puts a number of 4 bytes into network byte order.
+    /// Converts a 4-byte number to network byte order.
     NetworkOrder { at: u32 },
-    /// Keeps some of the bits.
+    /// Applies a bitwise AND.
     Mask { at: u32, mask: Vec<u8> },
-    /// Goes on if the register holds this, or compares so with it (`NFT_CMP_*`).
+    /// Continues only if the register compares to `value` as `operator` requires (`NFT_CMP_*`).
     Compare { from: u32, operator: u32, value: Vec<u8> },
-    /// Goes on if a set has the registers as a member; loads what it is mapped to. `number`: of a set of the same
-    /// transaction whose name is not known yet.
+    /// Continues only if the key in `from` is in the set. For a map, loads the mapped value into `to`. `number`
+    /// identifies a set that is created in the same transaction and has no name yet.
     Lookup { set: String, number: Option<u32>, from: u32, to: Option<u32> },
-    /// The same, and does what the member is mapped to.
+    /// Looks up the key in a verdict map and applies the verdict.
     Choose { map: String, from: u32 },
-    /// Loads a value.
+    /// Loads a constant.
     Immediate { to: u32, value: Vec<u8> },
-    /// Decides.
+    /// Issues a verdict.
     Decide(Verdict),
-    /// Translates the source or destination (`NFT_NAT_*`) to what registers hold, in this family (`NFPROTO_*`).
+    /// Rewrites the source or destination (`NFT_NAT_*`) to the address and port in the given registers. `family` is an
+    /// `NFPROTO_*` value.
     Translate { kind: u32, family: u32, address: u32, port: Option<u32> },
-    /// Translates the source to the address of the interface that the packet leaves by.
+    /// Rewrites the source to the output interface's address.
     Masquerade,
-    /// Refuses (`NFT_REJECT_*`), by ICMP with this code (`NFT_REJECT_ICMPX_*`).
+    /// Rejects the packet (`NFT_REJECT_*`). `code` is the ICMP code (`NFT_REJECT_ICMPX_*`).
     Reject { kind: u32, code: Option<u8> },
-    /// The packet belongs to no connection.
+    /// Exempts the packet from connection tracking.
     Untracked,
-    /// Anything else, by its name. Read only.
+    /// An unsupported expression, identified by name. Only produced by parsing.
     Other(String),
 }
 
-/// What becomes of a packet.
+/// An nftables verdict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// This chain, and those that led here, are done with it.
+    /// Accepts the packet, skipping the rest of this chain and its callers.
     Accept,
-    /// It is lost.
+    /// Drops the packet.
     Drop,
-    /// The next rule.
+    /// Continues with the next rule.
     Continue,
-    /// Back to the chain that led here.
+    /// Returns to the calling chain.
     Return,
-    /// Through another chain, and back.
+    /// Runs another chain, then continues in this one.
     Jump(String),
-    /// On in another chain.
+    /// Continues in another chain without returning.
     Goto(String),
 }
 
 impl Verdict {
-    /// `enum nft_verdicts`
+    /// Encodes the verdict, using the codes of `enum nft_verdicts`.
     pub(super) fn attributes(&self) -> Attributes {
         let (code, chain) = match self {
             Self::Accept => (libc::NF_ACCEPT, None),
@@ -85,7 +87,7 @@ impl Verdict {
         Attributes::new().list(2, chain.into_iter().fold(list, |list, chain| list.text(2, chain)))
     }
 
-    /// Reads the inside of `NFTA_DATA_VERDICT`.
+    /// Parses the value of an `NFTA_DATA_VERDICT` attribute.
     pub(super) fn read(list: &[u8]) -> Option<Self> {
         let code = attributes::find(list, 1).and_then(attributes::network_number)?.cast_signed();
         let chain = || attributes::find(list, 2).map(attributes::text);
@@ -101,13 +103,13 @@ impl Verdict {
     }
 }
 
-/// A list of numbers in network byte order, counted from 1.
+/// Encodes `values` in network byte order as attributes 1, 2, 3 and so on.
 fn numbers<const N: usize>(values: [u32; N]) -> Attributes {
     (1..).zip(values).fold(Attributes::new(), |list, (number, value)| list.network_number(number, value))
 }
 
 impl Expression {
-    /// `NFTA_EXPR_NAME` and `NFTA_EXPR_DATA`
+    /// Encodes the expression as `NFTA_EXPR_NAME` and `NFTA_EXPR_DATA`.
     pub(super) fn attributes(&self) -> Attributes {
         let (name, list) = self.parts();
         let named = Attributes::new().text(1, name);
@@ -156,7 +158,7 @@ impl Expression {
         }
     }
 
-    /// Reads one. What is not known, or does more than is written here, is [`Expression::Other`].
+    /// Parses an expression. An unknown expression, or one with unsupported options, becomes [`Expression::Other`].
     pub(super) fn read(list: &[u8]) -> Self {
         let name = attributes::find(list, 1).map(attributes::text).unwrap_or_default();
         let inside = attributes::find(list, 2).unwrap_or_default();
@@ -168,7 +170,7 @@ impl Expression {
         let number = |at| find(at).and_then(attributes::network_number);
         let bytes = |at| find(at).and_then(|data| attributes::find(data, 1)).map(<[u8]>::to_vec);
         let register = |at| number(at).and_then(word_of);
-        // where it writes a value to the packet, the register that it loads is missing
+        // Expressions that write to the packet have no destination register, so they fail to parse here.
         Some(match name {
             "meta" => Self::Meta { to: register(1)?, key: number(2)? },
             "payload" => Self::Payload { to: register(1)?, base: number(2)?, offset: number(3)?, length: number(4)? },
@@ -184,7 +186,7 @@ impl Expression {
                 Self::Mask { at: register(1)?, mask: bytes(4)? }
             }
             "cmp" => Self::Compare { from: register(1)?, operator: number(2)?, value: bytes(3)? },
-            // one that asks for packets that are not in the set has a flag
+            // Inverted lookups set a flag in attribute 5 and aren't supported.
             "lookup" if number(5).unwrap_or(0) == 0 => {
                 let (set, from) = (find(1).map(attributes::text)?, register(2)?);
                 match number(3) {
@@ -214,7 +216,8 @@ impl Expression {
 const FIB_TYPE: u32 = 3;
 const FIB_DESTINATION: u32 = 2;
 
-/// Which register of 4 bytes a number means; the kernel names one of 16 bytes where it can.
+/// Converts a kernel register number to the index of a 4-byte register. The kernel reports a 16-byte register where it
+/// can.
 fn word_of(register: u32) -> Option<u32> {
     match register {
         DECISION => None,

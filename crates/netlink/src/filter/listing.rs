@@ -1,4 +1,4 @@
-//! What the packet filter holds: lists of tables, sets, members, chains and rules.
+//! Lists the nftables tables, sets, elements, chains and rules in the kernel.
 
 use nix::libc;
 
@@ -9,70 +9,70 @@ use crate::{Error, Message, Request, Socket};
 /// A table.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
-    /// `NFPROTO_*`
+    /// The table's family (`NFPROTO_*`).
     pub family: u8,
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// What was noted at it.
+    /// The table's comment.
     pub comment: Option<String>,
 }
 
 /// A set or map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Set {
-    /// Its name.
+    /// The set's name.
     pub name: String,
     /// See [`set_flags`](super::set_flags).
     pub flags: u32,
-    /// What its members consist of.
+    /// The key type.
     pub key: Type,
-    /// What they are mapped to.
+    /// The value type, for a map.
     pub value: Option<Type>,
 }
 
-/// A member of a set.
+/// An element of a set or map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Element {
-    /// Its bytes.
+    /// The encoded key.
     pub key: Vec<u8>,
-    /// Of a range: where it ends.
+    /// The end of the range, if the element is a range.
     pub end: Option<Vec<u8>>,
-    /// What it is mapped to.
+    /// The value that the key maps to.
     pub target: super::Target,
 }
 
-/// Where and when the kernel sends packets through a chain.
+/// The type, hook and priority of a base chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hook {
     /// `filter` or `nat`.
     pub kind: String,
     /// The hook's number (`NF_INET_*`).
     pub point: u32,
-    /// The order among the chains of that hook: lower ones first.
+    /// The priority. Chains on the same hook run in ascending order.
     pub priority: i32,
 }
 
 /// A chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chain {
-    /// Its table.
+    /// The name of the chain's table.
     pub table: String,
-    /// Its name.
+    /// The chain's name.
     pub name: String,
-    /// Where packets enter it by themselves.
+    /// The hook, for a base chain.
     pub hook: Option<Hook>,
-    /// Whether packets that no rule decides on are dropped.
+    /// Whether the chain's policy is `drop`.
     pub drops: bool,
 }
 
 /// A rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// Its table.
+    /// The name of the rule's table.
     pub table: String,
-    /// Its chain.
+    /// The name of the rule's chain.
     pub chain: String,
-    /// What it does, in order.
+    /// The rule's expressions, in order.
     pub expressions: Vec<Expression>,
 }
 
@@ -92,7 +92,7 @@ fn number(list: &[u8], number: u16) -> Option<u32> {
 impl Table {
     fn read(message: &Message) -> Option<Self> {
         let (family, list) = list_of(message)?;
-        // notes of libnftnl: type (0: a comment), length, value
+        // libnftnl encodes user data as type, length and value. Type 0 is a comment.
         let comment = attributes::find(list, 6).and_then(|note| match note {
             [0, length, rest @ ..] => rest.get(..usize::from(*length)).map(attributes::text),
             _ => None,
@@ -155,34 +155,34 @@ fn list(kind: i32, family: u8, attributes: Attributes) -> Request {
 }
 
 impl Socket {
-    /// All tables.
+    /// Returns all tables.
     pub fn tables(&self) -> Result<Vec<Table>, Error> {
         let found = self.ask(&list(libc::NFT_MSG_GETTABLE, 0, Attributes::new()))?;
         Ok(found.iter().filter_map(Table::read).collect())
     }
 
-    /// The sets of a table, those within rules too.
+    /// Returns the sets of a table, including anonymous ones.
     pub fn sets(&self, table: &Table) -> Result<Vec<Set>, Error> {
         let of_table = Attributes::new().text(1, &table.name);
         let found = self.ask(&list(libc::NFT_MSG_GETSET, table.family, of_table))?;
         Ok(found.iter().filter_map(Set::read).collect())
     }
 
-    /// The members of a set.
+    /// Returns the elements of a set.
     pub fn members(&self, table: &Table, set: &str) -> Result<Vec<Element>, Error> {
         let of_set = Attributes::new().text(1, &table.name).text(2, set);
         let found = self.ask(&list(libc::NFT_MSG_GETSETELEM, table.family, of_set))?;
         Ok(found.iter().flat_map(Element::read_all).collect())
     }
 
-    /// The chains of a table.
+    /// Returns the chains of a table.
     pub fn chains(&self, table: &Table) -> Result<Vec<Chain>, Error> {
         let found = self.ask(&list(libc::NFT_MSG_GETCHAIN, table.family, Attributes::new()))?;
-        // the kernel lists those of all tables of the family
+        // The kernel returns the chains of every table in the family.
         Ok(found.iter().filter_map(Chain::read).filter(|chain| chain.table == table.name).collect())
     }
 
-    /// The rules of a table, in the order of each chain.
+    /// Returns the rules of a table. The rules of each chain are in order.
     pub fn rules(&self, table: &Table) -> Result<Vec<Rule>, Error> {
         let of_table = Attributes::new().text(1, &table.name);
         let found = self.ask(&list(libc::NFT_MSG_GETRULE, table.family, of_table))?;

@@ -1,6 +1,7 @@
-//! The packet filter (`linux/netfilter/nf_tables.h`): tables with sets, chains and rules, made by transactions, and listed.
+//! The nftables protocol (`linux/netfilter/nf_tables.h`). Creates tables, sets, chains and rules in transactions, and
+//! lists them.
 //!
-//! What a rule consists of is an [`Expression`]. Which sets and rules there are, and what for, is for others to say.
+//! A rule is a list of [`Expression`]s. This module only encodes and decodes; callers decide which rules to create.
 
 mod expression;
 mod listing;
@@ -13,46 +14,46 @@ use nix::libc;
 use crate::attributes::Attributes;
 use crate::{Error, Request, Socket};
 
-/// `NFNL_SUBSYS_NFTABLES`, in the kind of every message.
+/// `NFNL_SUBSYS_NFTABLES`, the high byte of every message type.
 const SUBSYSTEM: u16 = 10;
-/// Tables of this family see IPv4 and IPv6.
+/// The `inet` table family, which covers both IPv4 and IPv6.
 pub const INET: u8 = libc::NFPROTO_INET as u8;
 
-/// nft's datatypes (its `datatype.h`), which say how the bytes of a set's members are to be read.
+/// The data types from nft's `datatype.h`, which say how to interpret the bytes of set elements.
 pub mod datatype {
-    /// A number, in the machine's byte order.
+    /// An integer in native byte order.
     pub const INTEGER: u32 = 4;
     /// An IPv4 address.
     pub const IPV4: u32 = 7;
     /// An IPv6 address.
     pub const IPV6: u32 = 8;
-    /// A link-layer address.
+    /// A MAC address.
     pub const ETHER: u32 = 9;
     /// A transport protocol.
     pub const PROTOCOL: u32 = 12;
     /// A port.
     pub const SERVICE: u32 = 13;
-    /// A packet's mark, in the machine's byte order.
+    /// A packet mark in native byte order.
     pub const MARK: u32 = 19;
-    /// An interface's name, in the machine's byte order as nft sees it: from its first letter on.
+    /// An interface name. nft treats it as native byte order, so it starts with the first character.
     pub const IFNAME: u32 = 41;
-    /// Of a map: what is to be done.
+    /// A verdict, as the value of a map.
     pub const VERDICT: u32 = 0xffff_ff00;
-    /// Bits of one datatype in the number of several: the first field has the highest.
+    /// The number of bits per data type in the type number of a concatenation. The first field takes the highest bits.
     pub const BITS: u32 = 6;
 }
 
 /// Flags of a set (`NFT_SET_*`).
 pub mod set_flags {
-    /// Belongs to a rule.
+    /// The set belongs to a single rule.
     pub const ANONYMOUS: u32 = 1;
-    /// Does not change.
+    /// The set can't be modified.
     pub const CONSTANT: u32 = 2;
-    /// Maps its members to something.
+    /// The set is a map.
     pub const MAP: u32 = 8;
 }
 
-/// `struct nfgenmsg`, which begins every message to the netfilter subsystems.
+/// Encodes `struct nfgenmsg`, the header of every netfilter message.
 pub(crate) fn head(family: u8) -> Vec<u8> {
     vec![family, 0, 0, 0]
 }
@@ -65,55 +66,56 @@ const CREATE: i32 = libc::NLM_F_CREATE;
 const EXCLUSIVE: i32 = libc::NLM_F_EXCL;
 const APPEND: i32 = libc::NLM_F_APPEND;
 
-/// Bytes of a comment: its length has one byte, and a zero ends it.
+/// The maximum length of a comment in bytes. The one-byte length field also counts the terminating NUL.
 const LONGEST_COMMENT: usize = 254;
 
-/// Makes an empty table; refused where there is one of this name. The comment is cut off after 254 bytes.
+/// Creates an empty table, or fails if the name is taken. The comment is truncated to 254 bytes.
 pub fn create_table(name: &str, comment: &str) -> Request {
     let comment = &comment.as_bytes()[..comment.len().min(LONGEST_COMMENT)];
-    // libnftnl's notes have a type (0: a comment), a length and a value
+    // libnftnl encodes user data as type, length and value. Type 0 is a comment.
     let note = [&[0, comment.len() as u8 + 1], comment, &[0]].concat();
     request(libc::NFT_MSG_NEWTABLE, CREATE | EXCLUSIVE, Attributes::new().text(1, name).with(6, &note))
 }
 
-/// Removes a table and all that is in it.
+/// Deletes a table and its contents.
 pub fn delete_table(name: &str) -> Request {
     request(libc::NFT_MSG_DELTABLE, 0, Attributes::new().text(1, name))
 }
 
-/// What a set's members, or what they are mapped to, consist of: nft's datatypes and their bytes.
+/// The data type and size of a set's keys or values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Type {
-    /// One of [`datatype`], or several in one number.
+    /// A [`datatype`] constant, or several packed into one number for a concatenation.
     pub number: u32,
-    /// Bytes.
+    /// The size in bytes.
     pub length: u32,
 }
 
-/// A set or map that is to be made.
+/// A set or map to create.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NewSet<'a> {
-    /// Its table.
+    /// The name of the set's table.
     pub table: &'a str,
-    /// Its name. The kernel puts a number for `%d`.
+    /// The set's name. The kernel replaces `%d` with a number.
     pub name: &'a str,
-    /// By which others of the same transaction find it.
+    /// The ID by which other requests in the same transaction refer to the set.
     pub number: u32,
     /// See [`set_flags`].
     pub flags: u32,
-    /// What its members consist of.
+    /// The key type.
     pub key: Type,
-    /// What they are mapped to.
+    /// The value type, for a map.
     pub value: Option<Type>,
-    /// How many there will be, where that is known: lets the kernel take a plain hash table.
+    /// The number of elements, if known. It lets the kernel use a fixed-size hash table.
     pub size: Option<usize>,
 }
 
-/// Makes a set.
+/// Creates a set.
 pub fn create_set(set: &NewSet<'_>) -> Request {
     let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(3, set.flags);
     let mut list = list.network_number(4, set.key.number).network_number(5, set.key.length);
-    // libnftnl's notes on the byte order of keys (0) and values (1), without which nft lists interfaces without names
+    // libnftnl's user data records the byte order of keys (0) and values (1). Without it, `nft` lists interface names
+    // as empty.
     let host = matches!(set.key.number, datatype::INTEGER | datatype::IFNAME);
     let order = |network: bool| if network { 2_u32 } else { 1 }.to_ne_bytes();
     let mut notes = [&[0, 4], order(!host).as_slice()].concat();
@@ -132,18 +134,18 @@ pub fn create_set(set: &NewSet<'_>) -> Request {
     request(libc::NFT_MSG_NEWSET, CREATE | EXCLUSIVE, list)
 }
 
-/// What a member of a set is mapped to.
+/// The value that a set element maps to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// Nothing.
+    /// No value: an element of a plain set.
     Nothing,
     /// A value.
     Value(Vec<u8>),
-    /// Something to do.
+    /// A verdict.
     Verdict(Verdict),
 }
 
-/// Adds members to a set. All of a message have to fit 65,531 bytes.
+/// Adds elements to a set. The encoded elements must fit in 65,531 bytes.
 pub fn add_members(set: &NewSet<'_>, members: &[(Vec<u8>, Target)]) -> Request {
     let members = members.iter().fold(Attributes::new(), |list, (key, target)| {
         let member = Attributes::new().list(1, value(key));
@@ -163,7 +165,7 @@ fn value(bytes: &[u8]) -> Attributes {
     Attributes::new().with(1, bytes)
 }
 
-/// Makes a chain. Packets come by themselves to one with a [`Hook`]; those that no rule decides on are accepted.
+/// Creates a chain. With a [`Hook`], it is a base chain whose policy is `accept`.
 pub fn create_chain(table: &str, name: &str, hook: Option<&Hook>) -> Request {
     let mut list = Attributes::new().text(1, table).text(3, name);
     if let Some(hook) = hook {
@@ -174,7 +176,7 @@ pub fn create_chain(table: &str, name: &str, hook: Option<&Hook>) -> Request {
     request(libc::NFT_MSG_NEWCHAIN, CREATE, list)
 }
 
-/// Adds a rule at a chain's end.
+/// Appends a rule to a chain.
 pub fn add_rule(table: &str, chain: &str, expressions: &[Expression]) -> Request {
     let expressions = expressions.iter().fold(Attributes::new(), |list, one| list.list(1, one.attributes()));
     let list = Attributes::new().text(1, table).text(2, chain).list(4, expressions);
@@ -182,7 +184,7 @@ pub fn add_rule(table: &str, chain: &str, expressions: &[Expression]) -> Request
 }
 
 impl Socket {
-    /// Does all of it at one moment, or nothing.
+    /// Applies the requests atomically, as one transaction.
     pub fn change_filter(&self, requests: &[Request]) -> Result<(), Error> {
         let frame = |kind: i32| Request::new(kind as u16, 0, [0, 0, 0, SUBSYSTEM as u8], Attributes::new());
         self.tell_all(&frame(libc::NFNL_MSG_BATCH_BEGIN), requests, &frame(libc::NFNL_MSG_BATCH_END))

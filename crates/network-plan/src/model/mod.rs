@@ -1,10 +1,12 @@
-//! A network namespace that exists only here: what the kernel makes of each [`Step`], as far as plans speak of it. For the
-//! simulator and for tests, which hold it against a real kernel (`overlay-network/tests/model.rs`).
+//! An in-memory model of a network namespace that reacts to each [`Step`] as the kernel does. The simulator and tests
+//! use it, and `overlay-network/tests/model.rs` checks it against a real kernel.
 //!
-//! What it follows was looked at on Linux 6.18; where a rule surprises, the kernel's source file is named. It
-//! carries no packets: who asks how one would go looks at the tables ([`ModelNamespace::port_of`] and its siblings). Left
-//! out: the far ends of pairs and the numbers of links, which are between namespaces and so the business of whoever has
-//! several; routes of the kernel's own; what nobody plans.
+//! The behaviour was observed on Linux 6.18. Where it is surprising, a comment names the kernel function responsible.
+//! The model doesn't forward packets; to trace one, query the tables with [`ModelNamespace::port_of`] and related
+//! methods.
+//!
+//! Veth peers and interface indexes aren't modelled, because they span namespaces and so are up to the caller. Neither
+//! are routes that the kernel adds itself, or anything else that plans don't cover.
 
 mod settings;
 
@@ -19,17 +21,17 @@ use crate::{
 };
 use settings::Settings;
 
-/// The largest packet that links begin with.
+/// The default MTU of a new link.
 const ETHERNET: u32 = 1500;
 
-/// What sort of link it is. Plans make no other.
+/// The link types that plans can create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
-    /// A bridge, with its table: behind which port an address is. An address is behind one port.
+    /// A bridge and its FDB, which maps each MAC address to one port.
     Bridge(BTreeMap<Mac, String>),
-    /// An end of a VXLAN, with its table: at which other end an address is.
+    /// A VXLAN link and its FDB, which maps each MAC address to a remote VTEP.
     Vxlan(VxlanPlan, BTreeMap<Mac, IpAddr>),
-    /// `lo`, and either end of a pair.
+    /// `lo`, or either end of a veth pair.
     Other,
 }
 
@@ -38,7 +40,7 @@ struct Link {
     kind: Kind,
     mac: Option<Mac>,
     mtu: u32,
-    /// Of a bridge: its largest packet is the smallest of its ports', as nobody has changed it.
+    /// Whether this is a bridge whose MTU was never set, and so tracks the smallest MTU of its ports.
     follows_ports: bool,
     master: Option<String>,
     port: BridgePort,
@@ -47,17 +49,17 @@ struct Link {
     neighbors: BTreeMap<IpAddr, Mac>,
 }
 
-/// See the module.
+/// An in-memory model of a network namespace.
 #[derive(Debug, Clone)]
 pub struct ModelNamespace {
     links: BTreeMap<String, Link>,
-    /// By destination: a second one takes the place of the first (`NLM_F_REPLACE`).
+    /// Routes by destination. Adding a route replaces any with the same destination (`NLM_F_REPLACE`).
     routes: BTreeMap<Cidr, RoutePlan>,
     settings: Settings,
 }
 
 impl Default for ModelNamespace {
-    /// A new namespace: `lo`, down.
+    /// Creates a namespace that contains only `lo`, which is down.
     fn default() -> Self {
         let mut made = Self { links: BTreeMap::new(), routes: BTreeMap::new(), settings: Settings::default() };
         made.appear("lo", Kind::Other, None, 65536);
@@ -66,7 +68,7 @@ impl Default for ModelNamespace {
 }
 
 impl ModelNamespace {
-    /// What a look at it shows, of what the plan speaks of.
+    /// Returns the parts of the namespace's state that are relevant to `plan`.
     pub fn observe(&self, plan: &NetPlan) -> Observed {
         let link = |link: &Link| ObservedLink {
             mac: link.mac,
@@ -99,7 +101,7 @@ impl ModelNamespace {
         }
     }
 
-    /// Carries out one step. What a kernel would refuse is an error; then nothing has changed.
+    /// Executes one step. A step that the kernel would reject returns an error and changes nothing.
     pub fn execute(&mut self, step: &Step) -> Result<(), String> {
         match step {
             Step::Create(plan) => self.create(plan),
@@ -110,13 +112,14 @@ impl ModelNamespace {
             Step::SetMac(name, mac) => {
                 let link = self.link(name)?;
                 link.mac = Some(*mac);
-                // also the permanent ones (`arp_netdev_event`, `ndisc_netdev_event`: `neigh_changeaddr`)
+                // The kernel flushes permanent entries too (`neigh_changeaddr`, called by `arp_netdev_event` and
+                // `ndisc_netdev_event`).
                 link.neighbors.clear();
                 Ok(())
             }
             Step::SetMtu(name, mtu) => {
                 let link = self.link(name)?;
-                // what it is already is no change (`dev_set_mtu`)
+                // Setting the MTU to its current value is a no-op (`dev_set_mtu`).
                 link.follows_ports &= link.mtu == *mtu;
                 link.mtu = *mtu;
                 if let Some(bridge) = link.master.clone() {
@@ -128,7 +131,7 @@ impl ModelNamespace {
             Step::SetPort(name, port) => {
                 let link = self.link(name)?;
                 if link.master.is_none() {
-                    return Err(format!("{name} is no port of a bridge"));
+                    return Err(format!("{name} is not a bridge port"));
                 }
                 link.port = *port;
                 Ok(())
@@ -163,16 +166,16 @@ impl ModelNamespace {
         }
     }
 
-    /// Brings in a link that another namespace's plan makes: the far end of a pair.
+    /// Adds the peer end of a veth pair that another namespace's plan creates.
     pub fn appear_far_end(&mut self, name: &str, mac: Option<Mac>, mtu: u32) -> Result<(), String> {
         if self.links.contains_key(name) {
-            return Err(format!("there is a link {name} already"));
+            return Err(format!("link {name} already exists"));
         }
         self.appear(name, Kind::Other, mac, mtu);
         Ok(())
     }
 
-    /// Removes a link with all that belongs to it; whether it was there.
+    /// Deletes a link and all of its state. Returns whether it existed.
     pub fn delete_link(&mut self, name: &str) -> bool {
         self.leave_bridge(name);
         for link in self.links.values_mut().filter(|link| link.master.as_deref() == Some(name)) {
@@ -183,49 +186,50 @@ impl ModelNamespace {
         self.links.remove(name).is_some()
     }
 
-    /// Takes a port from its bridge, by hand; whether it was one.
+    /// Detaches a port from its bridge, as an administrator might. Returns whether it was attached.
     pub fn unplug(&mut self, name: &str) -> bool {
         self.leave_bridge(name)
     }
 
-    /// Sets a link down, by hand; whether it was up.
+    /// Brings a link down, as an administrator might. Returns whether it was up.
     pub fn set_down(&mut self, name: &str) -> bool {
         let Some(link) = self.links.get_mut(name).filter(|link| link.up) else { return false };
         link.up = false;
-        // what is permanent too (`neigh_ifdown`); a bridge's and a VXLAN's entries stay when they are
+        // The kernel flushes permanent neighbours too (`neigh_ifdown`), but keeps permanent bridge and VXLAN FDB
+        // entries.
         link.neighbors.clear();
-        // `addrconf_ifdown`, unless `keep_addr_on_down`
+        // The kernel drops IPv6 addresses unless `keep_addr_on_down` is set (`addrconf_ifdown`).
         link.addresses.retain(|cidr| !cidr.is_ipv6());
         self.routes.retain(|_, route| route.dev != name);
         true
     }
 
-    /// The names of its links.
+    /// Returns the names of all links.
     pub fn links(&self) -> impl Iterator<Item = &str> {
         self.links.keys().map(String::as_str)
     }
 
-    /// Whether there is such a link, and packets pass it.
+    /// Returns whether the link exists and is up.
     pub fn is_up(&self, name: &str) -> bool {
         self.links.get(name).is_some_and(|link| link.up)
     }
 
-    /// A link's own link-layer address.
+    /// Returns a link's MAC address.
     pub fn mac_of(&self, name: &str) -> Option<Mac> {
         self.links.get(name)?.mac
     }
 
-    /// A link's addresses.
+    /// Returns a link's IP addresses.
     pub fn addresses_of(&self, name: &str) -> &[Cidr] {
         self.links.get(name).map(|link| link.addresses.as_slice()).unwrap_or_default()
     }
 
-    /// The bridge that a link is a port of.
+    /// Returns the bridge that a link is attached to.
     pub fn master_of(&self, name: &str) -> Option<&str> {
         self.links.get(name)?.master.as_deref()
     }
 
-    /// The parameters of a VXLAN's end.
+    /// Returns the parameters of a VXLAN link.
     pub fn vxlan_of(&self, name: &str) -> Option<VxlanPlan> {
         match &self.links.get(name)?.kind {
             Kind::Vxlan(vxlan, _) => Some(*vxlan),
@@ -233,7 +237,8 @@ impl ModelNamespace {
         }
     }
 
-    /// Out of which port the bridge lets packets to this address; `None`: out of none, as nothing is flooded.
+    /// Returns the port through which `bridge` forwards frames for `mac`. `None` means they are dropped, because
+    /// flooding is off.
     pub fn port_of(&self, bridge: &str, mac: Mac) -> Option<&str> {
         match &self.links.get(bridge)?.kind {
             Kind::Bridge(table) => table.get(&mac).map(String::as_str),
@@ -241,7 +246,7 @@ impl ModelNamespace {
         }
     }
 
-    /// To which other end a VXLAN's end sends packets to this address.
+    /// Returns the remote VTEP to which a VXLAN link sends frames for `mac`.
     pub fn remote_of(&self, vxlan: &str, mac: Mac) -> Option<IpAddr> {
         match &self.links.get(vxlan)?.kind {
             Kind::Vxlan(_, table) => table.get(&mac).copied(),
@@ -249,18 +254,18 @@ impl ModelNamespace {
         }
     }
 
-    /// The link-layer address that a link knows for an address.
+    /// Looks up the MAC address for `ip` in a link's neighbour table.
     pub fn neighbor_of(&self, link: &str, ip: IpAddr) -> Option<Mac> {
         self.links.get(link)?.neighbors.get(&ip).copied()
     }
 
-    /// All permanent neighbours of a link.
+    /// Returns a link's permanent neighbours.
     pub fn neighbors(&self, link: &str) -> BTreeSet<Neighbor> {
         let known = self.links.get(link).into_iter().flat_map(|link| &link.neighbors);
         known.map(|(ip, mac)| Neighbor { ip: *ip, mac: *mac }).collect()
     }
 
-    /// All forwarding entries of a link: in its bridge's table, and in its own.
+    /// Returns a link's forwarding entries, from both its bridge's FDB and its own.
     pub fn forwarding(&self, name: &str) -> BTreeSet<ForwardingEntry> {
         let Some(link) = self.links.get(name) else { return BTreeSet::new() };
         let mut entries = BTreeSet::new();
@@ -275,7 +280,7 @@ impl ModelNamespace {
     }
 
     fn link(&mut self, name: &str) -> Result<&mut Link, String> {
-        self.links.get_mut(name).ok_or_else(|| format!("there is no link {name}"))
+        self.links.get_mut(name).ok_or_else(|| format!("link {name} does not exist"))
     }
 
     fn appear(&mut self, name: &str, kind: Kind, mac: Option<Mac>, mtu: u32) {
@@ -296,10 +301,10 @@ impl ModelNamespace {
 
     fn create(&mut self, plan: &LinkPlan) -> Result<(), String> {
         if self.links.contains_key(&plan.name) {
-            return Err(format!("there is a link {} already", plan.name));
+            return Err(format!("link {} already exists", plan.name));
         }
         let (kind, mtu) = match &plan.kind {
-            // nothing is asked of the kernel
+            // This kind of link needs no request to the kernel.
             LinkKind::Existing => return Ok(()),
             LinkKind::Bridge => (Kind::Bridge(BTreeMap::new()), ETHERNET),
             LinkKind::Veth { .. } => (Kind::Other, plan.mtu.unwrap_or(ETHERNET)),
@@ -309,10 +314,11 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// A port that changes its bridge loses its entries there and its flags; what is the link's own stays with it.
+    /// Attaches a link to a bridge. The link loses its port flags and its entries in the old bridge's FDB, but keeps
+    /// its own state.
     fn set_master(&mut self, name: &str, master: &str) -> Result<(), String> {
         if !matches!(self.link(master)?.kind, Kind::Bridge(_)) {
-            return Err(format!("{master} is no bridge"));
+            return Err(format!("{master} is not a bridge"));
         }
         self.link(name)?;
         self.leave_bridge(name);
@@ -321,7 +327,7 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// `br_mtu_auto_adjust`.
+    /// Adjusts a bridge's MTU to its ports, like `br_mtu_auto_adjust`.
     fn follow_ports(&mut self, bridge: &str) {
         let ports = self.links.values().filter(|link| link.master.as_deref() == Some(bridge));
         let least = ports.map(|link| link.mtu).min().unwrap_or(ETHERNET);
@@ -341,12 +347,12 @@ impl ModelNamespace {
         true
     }
 
-    /// Of IPv6, a link has an address once: the prefix of one that is there is not changed (`inet6_addr_modify`).
+    /// Adds an address. Adding an existing IPv6 address doesn't change its prefix length (`inet6_addr_modify`).
     fn add_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
         let off = self.settings.get(&format!("net/ipv6/conf/{name}/disable_ipv6")) == Some("1");
         let link = self.link(name)?;
         if cidr.is_ipv6() && off {
-            return Err(format!("{name} has no IPv6"));
+            return Err(format!("IPv6 is disabled on {name}"));
         }
         let there = |one: &Cidr| *one == cidr || (cidr.is_ipv6() && one.address == cidr.address);
         if !link.addresses.iter().any(there) {
@@ -355,8 +361,8 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Of IPv4, the first address of a network takes the others of it along, unless they are promoted
-    /// (`__inet_del_ifa`, ip-sysctl: `promote_secondaries`).
+    /// Removes an address. Removing a primary IPv4 address also removes its secondaries, unless the
+    /// `promote_secondaries` sysctl is set (`__inet_del_ifa`).
     fn remove_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
         let on = |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
         let promoted = cidr.is_ipv6() || on("all") || on(name);
@@ -380,12 +386,13 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// An entry that is elsewhere gives way to one that is added, and one that is elsewhere is not removed.
+    /// Adds or removes an FDB entry. Adding replaces any entry for the same MAC address. Removing ignores an entry that
+    /// points elsewhere.
     fn change_forwarding(&mut self, name: &str, entry: &ForwardingEntry, add: bool) -> Result<(), String> {
         match entry.to {
             ForwardTo::Remote(remote) => {
                 let Kind::Vxlan(_, table) = &mut self.link(name)?.kind else {
-                    return Err(format!("{name} is no VXLAN"));
+                    return Err(format!("{name} is not a VXLAN link"));
                 };
                 if add {
                     table.insert(entry.mac, remote);
@@ -394,9 +401,9 @@ impl ModelNamespace {
                 }
             }
             ForwardTo::Port => {
-                let bridge = self.link(name)?.master.clone().ok_or_else(|| format!("{name} is no port of a bridge"))?;
+                let bridge = self.link(name)?.master.clone().ok_or_else(|| format!("{name} is not a bridge port"))?;
                 let Kind::Bridge(table) = &mut self.link(&bridge)?.kind else {
-                    return Err(format!("{bridge} is no bridge"));
+                    return Err(format!("{bridge} is not a bridge"));
                 };
                 if add {
                     table.insert(entry.mac, name.to_owned());

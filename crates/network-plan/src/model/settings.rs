@@ -1,8 +1,8 @@
-//! The kernel's settings of one namespace, as far as plans write them.
+//! A model of the per-namespace sysctls that plans write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Settings that each link has, with what a new namespace begins with.
+/// Per-link sysctls and their defaults in a new namespace.
 const OF_LINKS: [(&str, &str, &str); 7] = [
     ("ipv4", "promote_secondaries", "0"),
     ("ipv4", "route_localnet", "0"),
@@ -12,7 +12,7 @@ const OF_LINKS: [(&str, &str, &str); 7] = [
     ("ipv6", "accept_ra", "1"),
     ("ipv6", "disable_ipv6", "0"),
 ];
-/// The others.
+/// Namespace-wide sysctls and their defaults.
 const OF_ALL: [(&str, &str); 5] = [
     ("net/bridge/bridge-nf-call-ip6tables", "1"),
     ("net/bridge/bridge-nf-call-iptables", "1"),
@@ -24,7 +24,7 @@ const OF_ALL: [(&str, &str); 5] = [
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     values: BTreeMap<String, String>,
-    /// Those of links that were written themselves: they follow the default no more.
+    /// Sysctls that were written explicitly, and so no longer track the default.
     own: BTreeSet<String>,
 }
 
@@ -48,10 +48,10 @@ impl Settings {
     }
 
     pub fn set(&mut self, wanted: &str, value: &str) -> Result<(), String> {
-        let held = self.values.get_mut(wanted).ok_or_else(|| format!("there is no setting {wanted}"))?;
+        let held = self.values.get_mut(wanted).ok_or_else(|| format!("sysctl {wanted} does not exist"))?;
         value.clone_into(held);
         self.own.insert(wanted.to_owned());
-        // IPv4's default goes on to the links that are there (`devinet_copy_dflt_conf`), IPv6's does not
+        // An IPv4 default propagates to existing links (`devinet_copy_dflt_conf`). An IPv6 default doesn't.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
             let of_link = |key: &String| {
                 let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));

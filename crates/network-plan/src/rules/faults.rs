@@ -1,4 +1,5 @@
-//! From [`FaultRule`]s to a table of its own, so that faults come and go without a change to anything else.
+//! Compiles [`FaultRule`]s into a separate nftables table, so that faults can be added and removed without touching
+//! other rules.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -8,10 +9,10 @@ use super::{Direction, FaultRule, Protocol};
 
 /// The table's name.
 pub const TABLE: &str = "swarmlab-fault";
-/// After the translation of destinations, before any filter.
+/// The chain priority: after DNAT and before any filter chain.
 const PRIORITY: i32 = -10;
 
-/// The table for these faults; `None` when there are none.
+/// Returns the table that injects `faults`, or `None` if there are none.
 pub fn table(faults: &[FaultRule]) -> Option<Table> {
     if faults.is_empty() {
         return None;
@@ -27,7 +28,7 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
         }
         Chain::base(name, false, hook, PRIORITY, rules)
     };
-    // a packet that passes through comes from one end and goes to the other, but is only lost once
+    // A forwarded packet is both incoming and outgoing, but each fault must apply to it only once.
     let mut through = chain("forward", Hook::Forward, &[Side::In]);
     let out = faults.iter().filter(|fault| !alike_both_ways(fault)).flat_map(|fault| losing(fault, Side::Out));
     through.rules.extend(out.map(|matches| {
@@ -38,7 +39,7 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
 }
 
-/// Whether a fault says the same of packets that come and that go: it names no peer.
+/// Returns whether a fault treats incoming and outgoing packets identically, which requires that it names no peer.
 fn alike_both_ways(fault: &FaultRule) -> bool {
     match fault {
         FaultRule::Drop { peer, direction, .. } => peer.is_none() && *direction == Direction::Both,
@@ -46,7 +47,7 @@ fn alike_both_ways(fault: &FaultRule) -> bool {
     }
 }
 
-/// What to ask of the packets of one way: any of these is lost.
+/// Returns the match lists for one direction. A packet that satisfies any of them is dropped.
 fn losing(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
     let end = match side {
         Side::In => End::Source,
@@ -57,7 +58,7 @@ fn losing(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
     };
     match fault {
         FaultRule::Loss { peer, percent } => {
-            // a value outside is cut off, and what is no number becomes 0, by the rules of `as`
+            // Out-of-range values are clamped, and `as` converts NaN to 0.
             let chances = (percent.clamp(0.0, 100.0) * f64::from(CHANCES / 100)).round() as u32;
             let drawn = if chances < CHANCES { vec![Match::Chance(chances)] } else { Vec::new() };
             vec![[from(peer), drawn].concat()]

@@ -1,8 +1,8 @@
-//! What a namespace's packet filter is to do, and the tables that this comes to. Leaves out how a table gets into the
-//! kernel.
+//! Firewall rules for a namespace, and the nftables tables that implement them. Loading a table into the kernel is done
+//! elsewhere.
 //!
-//! In two steps: what the rules are for ([`OverlayRules`] and its siblings), and the [`table::Table`] that this comes to,
-//! whose text is what `nft list table` shows. Both are plain data.
+//! There are two levels, both plain data. [`OverlayRules`] and similar types describe the intent. They compile to a
+//! [`table::Table`], whose text form matches the output of `nft list table`.
 
 mod faults;
 mod model;

@@ -1,6 +1,5 @@
-//! What the packet filter of a namespace is to do, in the words of the swarm: services, bridges, published ports,
-//! faults. Plain data; what tables and rules come of it is the business of the modules
-//! beside this one.
+//! Firewall rules in swarm terms: services, bridges, published ports and faults. The sibling modules compile this plain
+//! data into nftables tables.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -10,96 +9,97 @@ use swarm_types::Cidr;
 /// A transport protocol.
 pub use swarm_types::PortProtocol as Protocol;
 
-/// A service as the namespace of one overlay network sees it.
+/// A service as seen from the namespace of one overlay network.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VirtualService {
-    /// The service's name: names its chains, so that a listing can be read.
+    /// The service's name. It appears in chain names to make listings readable.
     pub name: String,
-    /// Its virtual addresses on this network. Whatever TCP, UDP and SCTP comes to them goes to the backends in turn.
+    /// The service's virtual IPs on this network. TCP, UDP and SCTP connections to them are balanced round-robin across
+    /// the backends.
     pub virtual_ips: Vec<IpAddr>,
-    /// The addresses of the tasks that take connections; in any order. None: connections are refused.
+    /// The addresses of the tasks that accept connections, in any order. If there are none, connections are refused.
     pub backends: Vec<IpAddr>,
-    /// On the ingress network: the ports that are published on every node.
+    /// The ports published on every node. Only used on the ingress network.
     pub ports: Vec<ServicePort>,
 }
 
 /// A port that a service publishes through the ingress network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServicePort {
-    /// Which transport.
+    /// The transport protocol.
     pub protocol: Protocol,
-    /// The port on every node.
+    /// The port published on every node.
     pub published: u16,
-    /// The port in the tasks.
+    /// The port that the tasks listen on.
     pub target: u16,
 }
 
-/// The rules of an overlay network's namespace on one node. The default asks for no rules.
+/// The rules for an overlay network's namespace on one node. The default produces no rules.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct OverlayRules {
     /// The network's subnets.
     pub subnets: Vec<Cidr>,
-    /// This node's load balancer addresses there: the source of every connection that is handed to a backend. A
-    /// family without one has no load balancing; its connections are refused.
+    /// This node's load balancer addresses on the network, used as the source of every connection forwarded to a
+    /// backend. Connections of an address family that has no load balancer address are refused.
     pub load_balancer: Vec<IpAddr>,
     /// The services on the network.
     pub services: Vec<VirtualService>,
-    /// On the ingress network: the interface that published ports come in by (`eth1`).
+    /// The interface on which traffic for published ports arrives (`eth1`). Only set on the ingress network.
     pub ingress_interface: Option<String>,
 }
 
-/// What a bridge of the node may do.
+/// The forwarding policy for one of the node's bridges.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct BridgeRules {
     /// The bridge's interface name.
     pub name: String,
-    /// Its networks.
+    /// The bridge's subnets.
     pub subnets: Vec<Cidr>,
-    /// Whether packets that leave by another interface get that interface's address.
+    /// Whether to masquerade packets that leave through another interface.
     pub masquerade: bool,
-    /// Whether nothing may leave or enter it (`docker network create --internal`).
+    /// Whether to block all traffic into and out of the bridge (`docker network create --internal`).
     pub internal: bool,
 }
 
-/// A port of the node that belongs to one container: `docker run -p` and `mode=host`.
+/// A host port that is forwarded to one container, as with `docker run -p` or `mode=host`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PublishedPort {
-    /// Which transport.
+    /// The transport protocol.
     pub protocol: Protocol,
-    /// Only at this address of the node; `None` and the unspecified address: at every one of the family of `to`.
+    /// The host address to publish on. `None` or the unspecified address means every address in the family of `to`.
     pub host_ip: Option<IpAddr>,
     /// The port on the node.
     pub host_port: u16,
     /// The container's address and port.
     pub to: SocketAddr,
-    /// The bridge that the container is at.
+    /// The bridge that the container is attached to.
     pub bridge: String,
 }
 
-/// Where the ports that services publish on every node are handed on to.
+/// Rules that forward the routing mesh's published ports to the ingress namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IngressRules {
-    /// The bridge that leads there (`docker_gwbridge`).
+    /// The bridge that leads to the ingress namespace (`docker_gwbridge`).
     pub bridge: String,
-    /// The ingress namespace's addresses at that bridge: one of each family at most, the first counts.
+    /// The ingress namespace's addresses on that bridge. Only the first address of each family is used.
     pub to: Vec<IpAddr>,
-    /// The ports.
+    /// The published ports.
     pub ports: BTreeSet<(Protocol, u16)>,
 }
 
-/// The rules of a node's own namespace. The default asks for no rules.
+/// The rules for a node's own namespace. The default produces no rules.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NodeRules {
-    /// The bridges of the node's networks, `docker_gwbridge` among them.
+    /// The bridges of the node's networks, including `docker_gwbridge`.
     pub bridges: Vec<BridgeRules>,
-    /// Ports of single containers.
+    /// Ports published by individual containers.
     pub published: Vec<PublishedPort>,
-    /// Ports of services.
+    /// Ports published by services through the routing mesh.
     pub ingress: Option<IngressRules>,
 }
 
 impl NodeRules {
-    /// Whether a port is published for UDP.
+    /// Returns whether any UDP port is published.
     pub fn has_udp_ports(&self) -> bool {
         let udp = |protocol| protocol == Protocol::Udp;
         self.published.iter().any(|port| udp(port.protocol))
@@ -107,45 +107,45 @@ impl NodeRules {
     }
 }
 
-/// Which way the packets of a fault travel, seen from the node.
+/// The direction of the packets that a fault affects, from the node's point of view.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub enum Direction {
-    /// What comes from the peer.
+    /// Packets from the peer.
     In,
-    /// What goes to the peer.
+    /// Packets to the peer.
     Out,
-    /// Either.
+    /// Both directions.
     #[default]
     Both,
 }
 
-/// A fault that a lab puts between this node and others. It spares the node's loopback interface.
+/// A network fault that a lab injects between this node and others. The loopback interface isn't affected.
 ///
-/// A process of the node that sends a UDP packet which is dropped on its way out is told so (`EPERM`), as with any
-/// packet filter on its own machine; TCP takes it for a loss.
+/// As with any local firewall, a process on the node gets `EPERM` when an outgoing UDP packet is dropped. TCP treats a
+/// drop as ordinary packet loss.
 #[derive(Debug, Clone, PartialEq)]
 pub enum FaultRule {
-    /// Packets that fit all of these are lost.
+    /// Drops packets that match all of the given fields.
     Drop {
-        /// The other end's address; `None`: whoever it is.
+        /// The peer's address. `None` matches any peer.
         peer: Option<IpAddr>,
-        /// The transport; with a port and `None` here: TCP, UDP and SCTP.
+        /// The transport protocol. If `port` is set, `None` matches TCP, UDP and SCTP.
         protocol: Option<Protocol>,
-        /// The port, at either end.
+        /// The source or destination port.
         port: Option<u16>,
-        /// Which way they travel.
+        /// The direction of the packets.
         direction: Direction,
     },
-    /// Each packet from and to the peer is lost with this probability.
+    /// Randomly drops a percentage of the packets to and from the peer.
     Loss {
-        /// The other end's address; `None`: whoever it is.
+        /// The peer's address. `None` matches any peer.
         peer: Option<IpAddr>,
-        /// 0 to 100, to a ten-thousandth; what is outside counts as the nearer end, what is no number as 0.
+        /// The loss rate from 0 to 100, with a resolution of 0.0001. Other values are clamped, and NaN counts as 0.
         percent: f64,
     },
 }
 
-/// A subnet's first address, and the length of its prefix.
+/// Returns a subnet's network address and prefix length.
 pub(super) fn network(subnet: Cidr) -> (IpAddr, u8) {
     (subnet.network().address, subnet.prefix)
 }

@@ -1,8 +1,8 @@
-//! From [`NodeRules`] to a table, and the kernel settings that go with it.
+//! Compiles [`NodeRules`] into an nftables table and the sysctls that it needs.
 //!
-//! As Docker's rules, in one table: who may talk to whom (`forward`), which connections to the node go on to a
-//! container or to the ingress network (`published`), and with which address a connection leaves (`postrouting`).
-//! Only the first packet of a connection meets more than one rule.
+//! The table is equivalent to Docker's rules. The `forward` chain filters traffic, `published` does DNAT to containers
+//! and the ingress network, and `postrouting` does SNAT. Only the first packet of a connection traverses more than one
+//! rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -13,7 +13,7 @@ use super::{BridgeRules, NodeRules, Protocol, PublishedPort};
 
 /// The table's name.
 pub const TABLE: &str = "swarmlab";
-/// Where VXLAN listens (IANA), and Docker.
+/// The IANA port for VXLAN, which Docker also uses.
 const VXLAN: u16 = 4789;
 
 const BRIDGES: &str = "bridges";
@@ -21,10 +21,10 @@ const INTERNAL: &str = "internal-bridges";
 const SAME: &str = "same-bridge";
 const INGRESS: &str = "ingress-ports";
 
-/// The table for these rules; `None` when there is nothing to do.
+/// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
-/// Of two containers with one published port, the first in order has it. A port that is published at an address of
-/// another family than the container's cannot be translated and is left out.
+/// If two containers publish the same port, the first in sort order wins. A port published on an address of a different
+/// family than the container's can't be translated, so it is skipped.
 pub fn table(rules: &NodeRules) -> Option<Table> {
     let ingress = rules.ingress.as_ref().filter(|ingress| !ingress.ports.is_empty() && !ingress.to.is_empty());
     if rules.bridges.is_empty() && rules.published.is_empty() && ingress.is_none() {
@@ -76,9 +76,11 @@ pub fn table(rules: &NodeRules) -> Option<Table> {
     Some(Table { name: TABLE.into(), sets, chains })
 }
 
-/// Kernel settings that the rules need (path below /proc/sys, value): packets pass through the node, and may go from
-/// 127.0.0.1 to a container and back; and what stays on a bridge is no business of ours, else a container could not
-/// reach itself by the node's address. One that is not there (of a bridge, of a module) is left out when applied.
+/// Returns the sysctls that the rules need, as (path under `/proc/sys`, value).
+///
+/// They enable IP forwarding and traffic between 127.0.0.1 and containers. They also keep bridged traffic out of
+/// netfilter; otherwise a container couldn't reach itself through the node's address. A sysctl whose bridge or kernel
+/// module is missing is skipped when the list is applied.
 pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     if table(rules).is_none() {
         return Vec::new();
@@ -100,7 +102,7 @@ pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     settings
 }
 
-/// Bridges that connections from elsewhere may lead to.
+/// Returns the bridges that external connections may reach.
 fn open_bridges(rules: &NodeRules) -> BTreeSet<&str> {
     let internal: BTreeSet<&str> =
         rules.bridges.iter().filter(|bridge| bridge.internal).map(|bridge| bridge.name.as_str()).collect();
@@ -119,7 +121,8 @@ fn members<const N: usize>(name: &str, key: [Kind; N], elements: impl IntoIterat
     Set { name: name.into(), key: key.into(), mapped: Mapped::Nothing, elements }
 }
 
-/// The map of the ports that are published at every address, or at one each.
+/// Returns the name of the map of published ports: those bound to one address if `at` is set, otherwise the wildcard
+/// ones.
 fn published_map(family: Family, at: bool) -> &'static str {
     match (family, at) {
         (Family::V4, false) => "published-ports",
@@ -162,8 +165,8 @@ fn published_maps(published: &[PublishedPort]) -> Vec<Set> {
     maps
 }
 
-/// Where connections to the node's own addresses go on to. Those to `::1` stay: from there, the kernel lets no packet
-/// leave the machine, and has no setting for it as it has for 127.0.0.1.
+/// Returns the DNAT rules for connections to the node's own addresses. Connections to `::1` are exempt, because the
+/// kernel never routes them off the loopback interface and IPv6 has no equivalent of `route_localnet`.
 fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     let port = [Field::Protocol, Field::Port(End::Destination)];
@@ -189,9 +192,11 @@ fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     rules
 }
 
-/// `route_localnet` lets packets to and from 127.0.0.0/8 in by any interface: containers, and whoever is next to the
-/// node, would reach what listens on its loopback only. They are dropped here; what we translated ourselves does not
-/// bear such an address yet, or no more. VXLAN needs no connection tracking: its packets answer nothing.
+/// Returns the rules that run before connection tracking.
+///
+/// With `route_localnet`, any interface accepts packets to and from 127.0.0.0/8, so containers and neighbouring hosts
+/// could reach services that listen only on loopback. These rules drop such packets. Our own NAT traffic doesn't have a
+/// loopback address at this hook. VXLAN isn't tracked, because its packets are never replies to each other.
 fn raw_prerouting() -> Vec<Rule> {
     let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
     let foreign = |end| {
@@ -205,8 +210,9 @@ fn untracked() -> Rule {
     Rule::new([Match::Port(Protocol::Udp, End::Destination, VXLAN)], Action::Untracked)
 }
 
-/// Known connections go on; an internal bridge is for itself; new connections come to a container only by a
-/// published port. Docker has the last two as chains of isolation, and as the policy of its `FORWARD`.
+/// Returns the forwarding rules. They accept established connections, isolate internal bridges, and let new connections
+/// reach a container only through a published port. Docker implements the last two with isolation chains and the policy
+/// of its `FORWARD` chain.
 fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let by = |side, set: &str| Match::Member(vec![Field::Interface(side)], set.into());
     let mut rules = vec![Rule::new([Match::Established], Action::Accept)];
@@ -225,8 +231,8 @@ fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     rules
 }
 
-/// From the node's loopback, and from a container back to its own bridge, answers would not come through here to be
-/// translated back: such connections leave with the bridge's address. Others do when the bridge masquerades.
+/// Returns the SNAT rules. Connections from the node's loopback and hairpin connections are always masqueraded, because
+/// their replies would otherwise bypass NAT. Other connections are masqueraded if the bridge has `masquerade` set.
 fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     if has(BRIDGES) {

@@ -1,9 +1,9 @@
-//! From [`OverlayRules`] to a table.
+//! Compiles [`OverlayRules`] into an nftables table.
 //!
-//! Every service has a chain that hands connections to its backends in turn; maps from virtual addresses and from
-//! published ports lead there, so that the number of services does not matter to a packet. Whatever was handed on
-//! leaves with the node's load balancer address, so that the answers come back here and can be translated back. The
-//! chains that translate see only the first packet of a connection; conntrack does the others.
+//! Each service has a chain that balances connections round-robin across its backends. Verdict maps dispatch virtual
+//! IPs and published ports to these chains, so the cost per packet doesn't depend on the number of services. Balanced
+//! connections are SNATed to the node's load balancer address, so that replies return here for reverse translation. NAT
+//! chains see only the first packet of a connection; conntrack handles the rest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -15,14 +15,14 @@ use super::{OverlayRules, Protocol, VirtualService};
 
 /// The table's name.
 pub const TABLE: &str = "swarmlab";
-/// How much of a service's name its chains carry. Docker allows 63 characters.
+/// The maximum length of the service name within a chain name. Docker allows 63 characters.
 const NAME_LIMIT: usize = 63;
 
-/// The table for these rules; `None` when there is nothing to do.
+/// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
-/// Of two services with one virtual address or one published port, one that has backends has it, else the first by name: what
-/// the one has that is gone, and whose last tasks have not ended, may be another's already. A service without a backend of a
-/// family, or on a node without a load balancer address of it, refuses connections.
+/// If two services claim the same virtual IP or published port, one with backends wins, and then the first by name.
+/// This happens when a removed service's address is reassigned before its last tasks have exited. A service refuses
+/// connections of an address family in which it has no backend, or in which the node has no load balancer address.
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
@@ -43,7 +43,8 @@ pub fn table(rules: &OverlayRules) -> Option<Table> {
     if made.sets.is_empty() {
         return None;
     }
-    // chains that translate keep conntrack awake: connections of before live on when the last backend left
+    // Always add the NAT chains. They keep conntrack active, so existing connections survive the removal of the last
+    // backend.
     let interface = rules.ingress_interface.as_deref();
     let mut chains = vec![Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, prerouting(&made, interface))];
     let refused = refused(&made, interface);
@@ -72,7 +73,7 @@ fn refused_set(family: Family) -> &'static str {
     }
 }
 
-/// What has come together so far.
+/// The sets and chains of a table under construction.
 #[derive(Default)]
 struct Made {
     names: BTreeSet<String>,
@@ -83,7 +84,7 @@ struct Made {
 }
 
 impl Made {
-    /// A name for the chains of a service, that no other has.
+    /// Returns a unique, sanitized name for a service's chains.
     fn name(&mut self, service: &str) -> String {
         let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
         let wanted: String = service.chars().take(NAME_LIMIT).map(plain).collect();
@@ -179,7 +180,7 @@ fn port_fields() -> Vec<Field> {
     vec![Field::Protocol, Field::Port(End::Destination)]
 }
 
-/// Which service a connection is for.
+/// Returns the rules that dispatch a connection to its service's chain.
 fn prerouting(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
     let mut rules = Vec::new();
     if let Some(interface) = ingress
@@ -195,8 +196,8 @@ fn prerouting(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
     rules
 }
 
-/// What nobody takes. The kernel would refuse it anyway, as nothing listens in this namespace; said here, so that
-/// it holds whatever may listen, and can be seen.
+/// Returns the rules that reject connections to services without backends. Nothing listens in this namespace, so the
+/// kernel would reject them anyway. Explicit rules are visible in listings, and still apply if something does listen.
 fn refused(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
     let mut asked = Vec::new();
     if let Some(interface) = ingress
@@ -224,7 +225,8 @@ fn refused(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
         .collect()
 }
 
-/// The address that connections are handed on with: of the subnet that they go to, else the family's first.
+/// Returns the SNAT rules. The source is the load balancer address in the destination's subnet, or else the first one
+/// of the same family.
 fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
     let mut found = Vec::new();
     for family in Family::ALL {

@@ -1,21 +1,21 @@
-//! A table of the packet filter as plain data: sets and maps, chains, rules. Two tables that do the same are equal.
+//! An nftables table as plain data: sets, maps, chains and rules. Equivalent tables compare equal.
 //!
-//! Its text is what `nft list table` shows of it, and what `nft -f` would take. Only what the project's rules need is
-//! here; all tables are of family `inet`, which means IPv4 and IPv6 at once.
+//! The text form matches the output of `nft list table` and is valid input for `nft -f`. Only the features that this
+//! project needs are supported. All tables use the `inet` family, which covers both IPv4 and IPv6.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::Protocol;
 
-/// A table with all that is in it.
+/// An nftables table and its contents.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// Its named sets and maps.
+    /// The named sets and maps.
     pub sets: Vec<Set>,
-    /// Its chains.
+    /// The chains.
     pub chains: Vec<Chain>,
 }
 
@@ -29,16 +29,16 @@ pub enum Family {
 }
 
 impl Family {
-    /// Both, in the order that everything is written in.
+    /// Both families, in the order in which rules are generated.
     pub const ALL: [Self; 2] = [Self::V4, Self::V6];
 
-    /// The family of an address.
+    /// Returns the family of an address.
     pub fn of(address: IpAddr) -> Self {
         if address.is_ipv4() { Self::V4 } else { Self::V6 }
     }
 }
 
-/// What kind of thing a field holds.
+/// The data type of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// An address.
@@ -64,208 +64,209 @@ pub enum Datum {
     Interface(String),
 }
 
-/// What a set maps its keys to.
+/// The value type of a set or map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mapped {
-    /// Nothing: it only has members.
+    /// No value: a plain set.
     Nothing,
-    /// The chain to go on in.
+    /// A `goto` verdict that names a chain.
     Chain,
-    /// Values.
+    /// A concatenation of values of these types.
     Values(Vec<Kind>),
 }
 
-/// What one key is mapped to.
+/// The value that one key maps to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Target {
-    /// Nothing.
+    /// No value: an element of a plain set.
     Nothing,
     /// `goto` this chain.
     Chain(String),
-    /// Values.
+    /// A concatenation of values.
     Values(Vec<Datum>),
 }
 
 /// A named set or map.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Set {
-    /// Its name.
+    /// The set's name.
     pub name: String,
-    /// What its keys consist of.
+    /// The types that are concatenated to form a key.
     pub key: Vec<Kind>,
-    /// What they are mapped to.
+    /// The value type.
     pub mapped: Mapped,
-    /// The members.
+    /// The elements.
     pub elements: BTreeMap<Vec<Datum>, Target>,
 }
 
 /// A chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Chain {
-    /// Its name.
+    /// The chain's name.
     pub name: String,
-    /// Where packets enter it; `None`: only from other chains.
+    /// The hook of a base chain. `None` for a regular chain, which is reached only from other chains.
     pub base: Option<Base>,
-    /// Its rules, in order.
+    /// The rules, in order.
     pub rules: Vec<Rule>,
 }
 
-/// Where and when the kernel sends packets through a chain. Those that no rule decides on are accepted.
+/// The type, hook and priority of a base chain. The policy is always `accept`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Base {
-    /// Translate addresses (once for each connection), or filter (every packet).
+    /// Whether this is a NAT chain, which sees only the first packet of a connection. A filter chain sees every packet.
     pub nat: bool,
     /// The hook.
     pub hook: Hook,
-    /// The order among the chains of that hook: lower ones first.
+    /// The priority. Chains on the same hook run in ascending order.
     pub priority: i32,
 }
 
-/// Where on its way a packet is looked at.
+/// A netfilter hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hook {
-    /// Came in by an interface, not routed yet.
+    /// Incoming packets, before routing.
     Prerouting,
-    /// Is for this namespace.
+    /// Packets addressed to this namespace.
     Input,
-    /// Passes through.
+    /// Packets routed through this namespace.
     Forward,
-    /// Was made in this namespace.
+    /// Packets generated in this namespace.
     Output,
-    /// About to leave.
+    /// Outgoing packets, after routing.
     Postrouting,
 }
 
-/// Priority of what comes before connection tracking.
+/// The priority of chains that run before connection tracking.
 pub const RAW: i32 = -300;
-/// Priority of the translation of destinations.
+/// The priority of DNAT chains.
 pub const DSTNAT: i32 = -100;
-/// Priority of filters.
+/// The priority of filter chains.
 pub const FILTER: i32 = 0;
-/// Priority of the translation of sources.
+/// The priority of SNAT chains.
 pub const SRCNAT: i32 = 100;
 
-/// A rule: what it does with the packets that fit everything it asks for.
+/// A rule, which applies an action to packets that satisfy all of its matches.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    /// What it asks for; all of it, in this order.
+    /// The conditions, evaluated in order.
     pub matches: Vec<Match>,
-    /// What it does.
+    /// The action for matching packets.
     pub action: Action,
 }
 
 /// Source or destination of a packet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum End {
-    /// Where it comes from.
+    /// The packet's source.
     Source,
-    /// Where it goes to.
+    /// The packet's destination.
     Destination,
 }
 
-/// Which of a packet's interfaces.
+/// Selects a packet's input or output interface.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// That it came in by.
+    /// The input interface.
     In,
-    /// That it leaves by.
+    /// The output interface.
     Out,
 }
 
 /// A field of a packet, to look up in a set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
-    /// An address. Packets of the other family do not fit.
+    /// An address. Packets of the other family don't match.
     Address(Family, End),
     /// The transport protocol.
     Protocol,
-    /// A port. Only meaningful next to the protocol.
+    /// A port. Only meaningful in combination with the protocol.
     Port(End),
     /// An interface's name.
     Interface(Side),
 }
 
-/// What a rule asks for.
+/// A condition in a rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Match {
-    /// Of this family.
+    /// Matches this address family.
     Family(Family),
-    /// Of one of these transports.
+    /// Matches any of these transport protocols.
     Transport(BTreeSet<Protocol>),
-    /// From or to this port of this transport.
+    /// Matches a transport protocol and a source or destination port.
     Port(Protocol, End, u16),
-    /// From or to an address of this network: its first address, and the length of its prefix.
+    /// Matches a source or destination subnet, given as network address and prefix length.
     Network(End, IpAddr, u8),
-    /// By an interface of this name, or (`false`) by any other.
+    /// Matches the named interface, or every other interface if the flag is `false`.
     Interface(Side, String, bool),
-    /// Fields that are together in a set.
+    /// Matches if the concatenated fields are in the named set.
     Member(Vec<Field>, String),
-    /// Belongs to a connection that is known, or to an error of one.
+    /// Matches established connections and related packets, such as ICMP errors.
     Established,
-    /// Belongs to a connection whose destination was translated.
+    /// Matches connections that were DNATed.
     Translated,
-    /// To an address of this namespace.
+    /// Matches packets addressed to this namespace.
     LocalDestination,
-    /// This many packets in [`CHANCES`], drawn at random.
+    /// Matches at random, on average this many times per [`CHANCES`] packets.
     Chance(u32),
 }
 
-/// What a [`Match::Chance`] counts in.
+/// The denominator of a [`Match::Chance`] probability.
 pub const CHANCES: u32 = 1_000_000;
 
-/// What a rule does.
+/// The action that a rule applies to a packet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// The chain is done with it.
+    /// Accepts the packet.
     Accept,
-    /// It is lost.
+    /// Drops the packet.
     Drop,
-    /// Refused by a TCP reset.
+    /// Rejects the packet with a TCP reset.
     Reset,
-    /// Refused by "port unreachable".
+    /// Rejects the packet with ICMP "port unreachable".
     Unreachable,
-    /// Not followed by connection tracking.
+    /// Exempts the packet from connection tracking.
     Untracked,
-    /// Goes back to where it came from.
+    /// Returns to the calling chain.
     Return,
-    /// Goes through another chain and comes back.
+    /// Runs another chain, then continues in this one.
     Jump(String),
-    /// Goes on in the chain that a map names for it; stays, when it names none.
+    /// Goes to the chain that a verdict map gives for the fields. Does nothing if the map has no entry.
     Choose(Vec<Field>, String),
-    /// Leaves with the address of the interface that it leaves by.
+    /// Rewrites the source to the output interface's address.
     Masquerade,
-    /// Leaves with this address.
+    /// Rewrites the source to this address (SNAT).
     Source(IpAddr),
-    /// Goes to this address.
+    /// Rewrites the destination to this address (DNAT).
     Destination(IpAddr),
-    /// Goes to the address and port that a map names for it; stays, when it names none.
+    /// Rewrites the destination to the address and port that a map gives for the fields. Does nothing if the map has no
+    /// entry.
     Translate(Family, Vec<Field>, String),
-    /// Goes to the next of these addresses (all of one family), and there to the port if one is given. Each new
-    /// connection moves on by one.
+    /// Balances new connections round-robin across these addresses, which must be of one family. Also rewrites the
+    /// destination port if one is given.
     Balance(Vec<IpAddr>, Option<u16>),
 }
 
 impl Chain {
-    /// A chain that other chains send packets to.
+    /// Creates a regular chain, which is reached from other chains.
     pub fn new(name: impl Into<String>, rules: Vec<Rule>) -> Self {
         Self { name: name.into(), base: None, rules }
     }
 
-    /// A chain that the kernel sends packets to.
+    /// Creates a base chain, which is attached to a netfilter hook.
     pub fn base(name: impl Into<String>, nat: bool, hook: Hook, priority: i32, rules: Vec<Rule>) -> Self {
         Self { name: name.into(), base: Some(Base { nat, hook, priority }), rules }
     }
 }
 
 impl Rule {
-    /// A rule.
+    /// Creates a rule.
     pub fn new(matches: impl Into<Vec<Match>>, action: Action) -> Self {
         Self { matches: matches.into(), action }
     }
 }
 
 impl Field {
-    /// What it holds.
+    /// Returns the field's data type.
     pub fn kind(self) -> Kind {
         match self {
             Self::Address(family, _) => Kind::Address(family),

@@ -1,4 +1,4 @@
-//! A table's text: what `nft list table` shows, and `nft -f` takes.
+//! Formats a table in the syntax that `nft list table` prints and `nft -f` accepts.
 
 use std::fmt::{self, Display};
 
@@ -6,7 +6,7 @@ use super::Protocol;
 use super::table::*;
 
 impl Family {
-    /// What the filter calls it in front of an address field.
+    /// Returns the nftables keyword that precedes an address field.
     fn word(self) -> &'static str {
         match self {
             Self::V4 => "ip",
@@ -57,7 +57,7 @@ impl Hook {
     }
 }
 
-/// Values with a separator between them.
+/// Writes `values`, separated by `between`.
 fn joined<T: Display>(f: &mut fmt::Formatter<'_>, values: impl IntoIterator<Item = T>, between: &str) -> fmt::Result {
     for (index, value) in values.into_iter().enumerate() {
         write!(f, "{}{value}", if index == 0 { "" } else { between })?;
@@ -87,7 +87,7 @@ impl Display for Datum {
     }
 }
 
-/// A protocol's name, as the filter and everyone else writes it.
+/// Returns a protocol's name in nftables syntax.
 pub fn word(protocol: Protocol) -> &'static str {
     match protocol {
         Protocol::Tcp => "tcp",

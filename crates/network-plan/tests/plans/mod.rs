@@ -1,6 +1,10 @@
-//! Plans of the kind that drivers make, for tests here and against a real kernel: a name always means the same sort of link, a
-//! port's bridge is in the plan, an address or entry is there once, the largest packet is the same for all links (a bridge
-//! has the least of its ports' by itself), and settings that others depend on (IPv6 on or off, promotion) are always said.
+//! Proptest strategies for realistic plans, shared by the tests here and those that use a real kernel. Like the
+//! drivers' plans, they satisfy these invariants:
+//!
+//! - A name always refers to the same kind of link, and a port's bridge is in the plan.
+//! - No address or table entry appears twice.
+//! - All links have the same MTU, because a bridge automatically takes the smallest MTU of its ports.
+//! - Sysctls that affect other state (`disable_ipv6`, `promote_secondaries`) are always set.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,11 +32,12 @@ pub fn an_address() -> impl Strategy<Value = Cidr> {
     ]
 }
 
-/// What is the same for links of all kinds, and its bridge, if there is one of that number.
+/// Properties common to all kinds of link, including the index of its bridge. An out-of-range index means no bridge.
 type Basics = (Option<Mac>, Vec<Cidr>, bool, bool, usize, BridgePort);
 
 fn basics() -> impl Strategy<Value = Basics> {
-    // Not those of entries: of an address of one of its ports a bridge has an entry of its own.
+    // Keep these distinct from the MAC addresses in FDB entries, because a bridge adds its own entry for each port's
+    // address.
     let mac = (1..6_u8).prop_map(|n| Mac([2, 0x42, 10, 0, 1, n]));
     let port = any::<[bool; 4]>();
     let port =
@@ -74,7 +79,7 @@ pub fn a_plan() -> impl Strategy<Value = NetPlan> {
             let [ipv6, forward] = flags;
             let mut basics = basics.into_iter();
             let mut links = vec![LinkPlan::new("lo", LinkKind::Existing)];
-            // No two of one namespace have one id.
+            // VNIs must be unique within a namespace.
             let id = |name: &str| vni.0 + if name == VXLANS[0] { 0 } else { 10 };
             let vxlan = |name: &str| LinkKind::Vxlan(VxlanPlan { vni: id(name), port: 4789, local: ip(192, vni.1) });
             let cable = |name: &str| LinkKind::Veth {
@@ -113,7 +118,7 @@ pub fn ip(net: u8, n: u8) -> IpAddr {
     Ipv4Addr::new(net, 0, 0, n).into()
 }
 
-/// Tables for all ports and VXLANs, each address once in each bridge and VXLAN.
+/// Fills the tables of all bridge ports and VXLAN links. An address appears at most once per table.
 fn enter_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]) {
     let ports: Vec<(String, String)> =
         plan.links.iter().filter_map(|link| Some((link.name.clone(), link.master.clone()?))).collect();

@@ -1,4 +1,4 @@
-//! Holding back the packets that leave by an interface, by the kernel's queueing discipline `netem`.
+//! Delays an interface's outgoing packets with the kernel's `netem` qdisc.
 
 use std::time::Duration;
 
@@ -7,44 +7,49 @@ use nix::errno::Errno;
 
 use super::{NetError, NetNamespace, netlink};
 
-/// What a machine without `netem` needs.
+/// The advice to show when `netem` isn't available.
 pub const NETEM_REMEDY: &str = "sudo modprobe sch_netem; if that fails, use a kernel built with CONFIG_NET_SCH_NETEM";
 
-/// What to do where no tap device can be made, by what the system said.
+/// Returns the advice to show when creating a TAP device fails with the error `why`.
 pub fn tap_remedy(why: &str) -> &'static str {
     if why.contains("Permission denied") {
-        "sudo chmod 666 /dev/net/tun (udev does that by itself; the device gives power over one's own networks only)"
+        "sudo chmod 666 /dev/net/tun (udev normally does this; the device only lets users control their own networks)"
     } else {
         "sudo modprobe tun; if that fails, use a kernel built with CONFIG_TUN"
     }
 }
 
-/// Packets that may wait. The kernel's default of 1000 would lose packets of any fast transfer over a slow link.
+/// The queue length in packets. With the kernel's default of 1000, any fast transfer over a delayed link would lose
+/// packets.
 pub(super) const QUEUE: u32 = 20_000;
 
-/// How long packets are held back.
+/// A packet delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Delay {
-    /// On the average.
+    /// The average delay.
     pub mean: Duration,
-    /// How much more or less it may be.
+    /// The maximum deviation from the average, in either direction.
     pub jitter: Duration,
 }
 
 impl NetNamespace {
-    /// Holds back every packet that leaves by the interface, or none any more. `false`: this kernel has no `netem`, and
-    /// nothing was changed; see [`insert_delay_line`](Self::insert_delay_line).
+    /// Delays all of an interface's outgoing packets, or removes the delay if `delay` is `None`.
+    ///
+    /// Returns `false` and changes nothing if the kernel has no `netem`. Use
+    /// [`insert_delay_line`](Self::insert_delay_line) in that case.
     pub async fn set_delay(&self, device: &str, delay: Option<Delay>) -> Result<bool, NetError> {
         let what = || format!("delay the packets of {device}");
         let Some(delay) = delay else {
             return match self.tell_of(device, route::delete_delay) {
-                Err(error) if !error.is_not_found() => Err(netlink(format!("no longer {}", what()))(error)),
+                Err(error) if !error.is_not_found() => {
+                    Err(netlink(format!("remove the packet delay from {device}"))(error))
+                }
                 _ => Ok(true),
             };
         };
         match self.tell_of(device, |index| route::set_delay(index, delay.mean, delay.jitter, QUEUE)) {
             Ok(()) => Ok(true),
-            // what the kernel says of a discipline that it neither has nor can load
+            // The kernel returns these errors for a qdisc that it doesn't have and can't load.
             Err(error) if matches!(error.errno, Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(false),
             Err(error) => Err(netlink(what())(error)),
         }

@@ -1,11 +1,12 @@
-//! Holding back packets without `netem`: by a program that stands in the cable.
+//! Delays packets in userspace, for kernels without `netem`.
 //!
-//! A port of a bridge is taken out and put into a small bridge of its own, together with one end (`near`) of the
-//! program's; the other end (`far`) takes its place in the large bridge. What comes from the port waits, what goes to it
-//! passes at once. Both ends are tap devices, for which the kernel cuts large packets up and completes their checksums,
-//! so whole frames of the cable's size is all that the program ever sees.
+//! The bridge port to delay is moved into a small intermediate bridge, together with a TAP device (`near`). A second
+//! TAP device (`far`) takes its place in the original bridge. This process copies frames between the two, delaying
+//! those from the port and passing those to the port immediately. The kernel segments and checksums packets for TAP
+//! devices, so the process only sees complete frames that fit the MTU.
 //!
-//! Much slower than `netem` when packets come by the hundred thousand a second, and exact to a fraction of a millisecond.
+//! The delay is accurate to a fraction of a millisecond, but this is much slower than `netem` at rates of 100,000
+//! packets per second.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -23,45 +24,44 @@ use super::program::{self, put, take};
 use super::{Delay, NetError, NetNamespace, io};
 use crate::plan::{LinkKind, LinkPlan, NetPlan};
 
-/// Longest frame of a cable: the usual MTU with its Ethernet header, and room for a VLAN's tag.
+/// The maximum frame size in bytes, including the Ethernet header and a VLAN tag.
 const FRAME: usize = 9200;
-/// Frames taken from one side before the other has its turn.
+/// The maximum number of frames to read from one device before switching to the other.
 const TURN: usize = 64;
 
-/// The names of what a delay line needs: nobody else may have them in its namespace.
+/// The interface names that a delay line uses. The new ones must be unused in the namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineNames {
-    /// The port that is delayed, already there.
+    /// The existing port whose packets are delayed.
     pub port: String,
-    /// The bridge that it belongs to, already there.
+    /// The existing bridge that the port belongs to.
     pub bridge: String,
-    /// The small bridge.
+    /// The intermediate bridge.
     pub between: String,
-    /// The program's end there.
+    /// The TAP device in the intermediate bridge.
     pub near: String,
-    /// The program's end in the large bridge.
+    /// The TAP device in the original bridge.
     pub far: String,
 }
 
-/// The program's two ends of the cable. Closing them removes them.
+/// The two TAP devices of a delay line. Dropping this value removes them.
 pub struct DelayLine {
     near: File,
     far: File,
 }
 
-/// A frame that waits: when it is due, its number (of those due at the same time the first goes first), and itself.
+/// A queued frame: its due time, a serial number that keeps ties in arrival order, and its bytes.
 type Waiting = Reverse<(Instant, u64, Vec<u8>)>;
 
 impl NetNamespace {
-    /// Puts a delay line between a port and its bridge. From now on the port is cut off, until somebody
-    /// [runs](DelayLine::run) it.
+    /// Inserts a delay line between a port and its bridge. The port is disconnected until [`DelayLine::run`] is called.
     ///
     /// # Errors
-    /// Where there are no tap devices, or the names are taken; the port is in its bridge then, as before.
+    /// Fails if TAP devices aren't available or the names are taken. The port then stays in its bridge.
     pub async fn insert_delay_line(&self, names: &LineNames) -> Result<DelayLine, NetError> {
         let inserted = self.try_insert(names).await;
         if inserted.is_err() {
-            // the first error says more
+            // Ignore cleanup errors, because the original error is more useful.
             let _ = self.remove_delay_line(names).await;
         }
         inserted
@@ -84,7 +84,7 @@ impl NetNamespace {
         Ok(DelayLine { near, far })
     }
 
-    /// Puts the port back into its bridge, and removes what is left of the line; nothing when there is none.
+    /// Moves the port back to its bridge and removes the delay line's interfaces, if there are any.
     pub async fn remove_delay_line(&self, names: &LineNames) -> Result<(), NetError> {
         let mut port = LinkPlan::new(&names.port, LinkKind::Existing);
         port.master = Some(names.bridge.clone());
@@ -100,19 +100,18 @@ fn tap(name: &str) -> Result<File, NetError> {
     program::open(name, netlink::tap)
 }
 
-/// Whether this machine has tap devices: makes one.
+/// Checks that TAP devices are available by creating one.
 pub(crate) fn try_tap() -> Result<(), String> {
     tap("probe4").map(drop).map_err(|error| error.to_string())
 }
 
 impl DelayLine {
-    /// The open files that it consists of, for whoever closes all others.
+    /// Returns the delay line's file descriptors, for callers that close all others.
     pub fn ends(&self) -> [BorrowedFd<'_>; 2] {
         [self.near.as_fd(), self.far.as_fd()]
     }
 
-    /// Carries the frames, until one of the ends is taken away; why it ended. Never returns otherwise. `seed`: of what
-    /// the jitter is drawn from.
+    /// Forwards frames until one of the devices fails or is removed, then returns the error. `seed` seeds the jitter.
     pub fn run(mut self, delay: Delay, seed: u64) -> NetError {
         let mut random = IdSource::from_seed(seed);
         let mut waiting = BinaryHeap::<Waiting>::new();
@@ -158,7 +157,7 @@ impl DelayLine {
         }
     }
 
-    /// Until there is a frame at either end, or the time has come.
+    /// Waits until either device has a frame or the timeout expires.
     fn wait(&self, timeout: Option<Duration>) -> Result<(), NetError> {
         let mut ends = self.ends().map(|end| PollFd::new(end, PollFlags::POLLIN));
         match ppoll(&mut ends, timeout.map(TimeSpec::from_duration), None) {
@@ -167,14 +166,14 @@ impl DelayLine {
         }
         let gone = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
         if ends.iter().any(|end| end.revents().is_some_and(|events| events.intersects(gone))) {
-            return Err(NetError::Invalid("the delay line was cut".into()));
+            return Err(NetError::Invalid("a TAP device of the delay line was removed".into()));
         }
         Ok(())
     }
 }
 
 impl Delay {
-    /// How long one packet is held back: evenly spread over the range, as by `netem`.
+    /// Draws the delay for one packet from a uniform distribution, as `netem` does.
     fn draw(self, random: &mut IdSource) -> Duration {
         let jitter = u64::try_from(self.jitter.as_micros()).unwrap_or(u64::MAX / 4).min(u64::MAX / 4);
         let shift = Duration::from_micros(random.below(2 * jitter + 1));
@@ -195,6 +194,9 @@ mod tests {
         assert!(drawn.iter().all(|one| (millis(80)..=millis(120)).contains(one)));
         assert!(drawn.iter().any(|one| *one < millis(85)) && drawn.iter().any(|one| *one > millis(115)));
         assert_eq!(Delay { mean: millis(5), jitter: Duration::ZERO }.draw(&mut random), millis(5));
-        assert!(Delay { mean: millis(5), jitter: millis(50) }.draw(&mut random) <= millis(55), "never before it came");
+        assert!(
+            Delay { mean: millis(5), jitter: millis(50) }.draw(&mut random) <= millis(55),
+            "a negative delay is clamped to zero"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Neighbours and forwarding entries, many at a time.
+//! Batched changes to neighbour tables and forwarding databases (FDBs).
 
 use netlink::{Socket, route};
 use nix::libc;
@@ -6,8 +6,8 @@ use nix::libc;
 use super::{NetError, netlink};
 use crate::plan::{ForwardTo, ForwardingEntry, Neighbor};
 
-/// Requests in one message to the kernel. It answers all of them before we read the first answer, into a buffer that
-/// holds some 250 by default.
+/// The number of requests per netlink datagram. The kernel queues all acknowledgements before we read any, and the
+/// default receive buffer holds about 250.
 const BATCH: usize = 100;
 
 fn neighbor(index: u32, entry: &Neighbor) -> route::Neighbor {
@@ -23,14 +23,14 @@ fn neighbor(index: u32, entry: &Neighbor) -> route::Neighbor {
 
 fn forwarding(index: u32, entry: &ForwardingEntry) -> route::Neighbor {
     let (state, flags, ip) = match entry.to {
-        // in a bridge's table "permanent" would mean: an address of the port itself
+        // Use `NUD_NOARP` (static), because in a bridge FDB `NUD_PERMANENT` marks the port's own address.
         ForwardTo::Port => (libc::NUD_NOARP, libc::NTF_MASTER, None),
         ForwardTo::Remote(remote) => (libc::NUD_PERMANENT, libc::NTF_SELF, Some(remote)),
     };
     route::Neighbor { family: libc::AF_BRIDGE as u8, index, state, flags, ip, mac: Some(entry.mac.0), bridge: None }
 }
 
-/// Removes and adds permanent neighbours of a link. One that was gone, or there, already is no error.
+/// Removes and adds a link's permanent neighbours. Removing a missing entry or adding an existing one isn't an error.
 pub(super) fn change_neighbors(
     socket: &Socket,
     link: &str,
@@ -41,7 +41,7 @@ pub(super) fn change_neighbors(
     change(socket, link, remove, add, neighbor, word)
 }
 
-/// Removes and adds forwarding entries of a link. One that was gone, or there, already is no error.
+/// Removes and adds a link's FDB entries. Removing a missing entry or adding an existing one isn't an error.
 pub(super) fn change_forwarding(
     socket: &Socket,
     link: &str,
@@ -77,7 +77,7 @@ fn change<T>(
         let results = socket.tell_each(&requests).map_err(netlink(format!("add entries to {link}")))?;
         for (entry, result) in entries.iter().zip(results) {
             let result = match result {
-                // one that the kernel noted by itself (an address learned elsewhere) gives way
+                // Replace an entry that the kernel added itself, such as an address learned on another port.
                 Err(error) if error.is_already_exists() => socket.tell(&describe(index, entry).replace()),
                 result => result,
             };

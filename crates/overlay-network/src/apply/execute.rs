@@ -1,4 +1,4 @@
-//! One step at a time, made by the kernel.
+//! Executes individual plan steps in the kernel.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -25,7 +25,7 @@ impl NetNamespace {
                 self.socket.tell(&request).map_err(netlink(format!("set mtu of {name} to {mtu}")))
             }
             Step::SetMaster(name, master) => {
-                let what = || format!("make {name} a port of {master}");
+                let what = || format!("attach {name} to bridge {master}");
                 let master = self.socket.index_of(master).map_err(netlink(what()))?;
                 self.socket.tell(&route::change_link(name, route::port_of(master))).map_err(netlink(what()))
             }
@@ -33,7 +33,7 @@ impl NetNamespace {
                 let BridgePort { isolated, learning, flooding, hairpin } = *port;
                 let wish = route::BridgePort { hairpin, learning, flooding, isolated };
                 self.tell_of(name, |index| route::change_port(index, wish))
-                    .map_err(netlink(format!("set {name} as a port of its bridge to {port:?}")))
+                    .map_err(netlink(format!("set the bridge port flags of {name} to {port:?}")))
             }
             Step::AddAddress(name, cidr) => self.add_address(name, *cidr),
             Step::RemoveAddress(name, cidr) => {
@@ -54,13 +54,13 @@ impl NetNamespace {
         }
     }
 
-    /// Sends a request that names a link by its index.
+    /// Executes a request that needs the link's index.
     pub(super) fn tell_of(&self, link: &str, request: impl FnOnce(u32) -> Request) -> Result<(), netlink::Error> {
         self.socket.tell(&request(self.socket.index_of(link)?))
     }
 
     fn add_address(&self, name: &str, cidr: Cidr) -> Result<(), NetError> {
-        // a network of one or two addresses has none for all, and IPv6 has no such thing
+        // IPv6 subnets and IPv4 /31 and /32 subnets have no broadcast address.
         let broadcast = Some(cidr.range().1).filter(|last| last.is_ipv4() && cidr.prefix < 31);
         self.tell_of(name, |index| route::set_address(index, cidr.address, cidr.prefix, broadcast))
             .map_err(netlink(format!("add {cidr} to {name}")))
@@ -70,7 +70,9 @@ impl NetNamespace {
         let RoutePlan { destination, via, dev } = route;
         let what = format!("add route {destination} dev {dev}");
         if via.is_some_and(|via| via.is_ipv4() != destination.address.is_ipv4()) {
-            return Err(NetError::Invalid(format!("{what}: the next hop {via:?} is of the other address family")));
+            return Err(NetError::Invalid(format!(
+                "{what}: the next hop {via:?} is in a different address family than the destination"
+            )));
         }
         self.tell_of(dev, |index| route::set_route(destination.address, destination.prefix, *via, index))
             .map_err(netlink(what))
@@ -101,8 +103,8 @@ impl NetNamespace {
         result.map_err(netlink(what))
     }
 
-    /// Asked of the underlay's namespace, so that its packets travel there, for this one, so that it is never seen
-    /// elsewhere: dying half-way leaves nothing behind.
+    /// Creates a VXLAN link directly in this namespace. The request goes to the underlay namespace, so that the link's
+    /// UDP socket lives there. Because the link is never moved, a crash can't leave it behind in the underlay.
     fn create_vxlan(
         &self,
         name: &str,

@@ -1,7 +1,7 @@
-//! Makes a network namespace match a plan, by messages to the kernel.
+//! Applies plans to a network namespace through netlink.
 //!
-//! The kernel works while it is being asked, so nothing here waits. The functions are `async` all the same: who calls them
-//! is, and a kernel that takes long can then be asked elsewhere without touching the callers.
+//! The kernel handles netlink requests synchronously, so these functions rarely yield. They are `async` anyway, so that
+//! slow requests could move to another thread without changing the callers.
 
 use std::fs::File;
 use std::net::IpAddr;
@@ -27,10 +27,11 @@ pub use delay_line::{DelayLine, LineNames};
 
 use crate::plan::{NetPlan, Step, diff};
 
-/// Longest time that [`soon`] waits. The kernel looks after cables at least once a second (`linkwatch_schedule_work`).
+/// The timeout of [`wait_until`]. The kernel processes link state changes at least once a second
+/// (`linkwatch_schedule_work`).
 const BY_ITSELF: Duration = Duration::from_secs(2);
 
-/// Why the kernel's network could not be read or changed.
+/// An error while reading or changing the kernel's network state.
 #[derive(Debug, thiserror::Error)]
 pub enum NetError {
     /// A netlink request failed.
@@ -38,12 +39,12 @@ pub enum NetError {
     Netlink {
         /// The operation that failed.
         what: String,
-        /// The kernel's answer.
+        /// The kernel's error message.
         why: String,
-        /// Its number (`errno`), where it is one of the kernel's.
+        /// The `errno` value, if the error came from the kernel.
         code: Option<i32>,
     },
-    /// A namespace or a setting could not be opened or written.
+    /// A namespace or sysctl couldn't be opened or written.
     #[error("{what}: {source}")]
     Io {
         /// The operation that failed.
@@ -51,10 +52,10 @@ pub enum NetError {
         /// Why it failed.
         source: std::io::Error,
     },
-    /// No address to give.
+    /// An address couldn't be allocated.
     #[error(transparent)]
     Ipam(#[from] crate::plan::IpamError),
-    /// What was asked for contradicts what is there, or itself.
+    /// The request is inconsistent, or conflicts with the current state.
     #[error("{0}")]
     Invalid(String),
 }
@@ -70,35 +71,35 @@ pub(crate) fn netlink(what: impl Into<String>) -> impl FnOnce(netlink::Error) ->
 }
 
 impl NetError {
-    /// Whether the kernel refused because there is such a thing already.
+    /// Returns whether the kernel reported that the object already exists.
     pub fn is_already_exists(&self) -> bool {
         matches!(self, Self::Netlink { code: Some(nix::libc::EEXIST), .. })
     }
 }
 
-/// Open connections to the kernel's networking in one network namespace, which stays alive as long as this value.
+/// A handle to a network namespace and its netlink sockets. It keeps the namespace alive.
 pub struct NetNamespace {
-    /// To links, addresses and routes.
+    /// The rtnetlink socket.
     socket: Socket,
-    /// `None`: the namespace of the calling thread.
+    /// The namespace file, or `None` for the calling thread's namespace.
     file: Option<File>,
-    /// To the packet filter, once it was asked for.
+    /// The netfilter socket, opened on first use.
     filter: OnceLock<Socket>,
 }
 
 impl NetNamespace {
-    /// The caller's own namespace.
+    /// Opens the caller's own namespace.
     pub fn current() -> Result<Self, NetError> {
         let socket = Socket::open(Family::Route).map_err(netlink("open netlink socket"))?;
         Ok(Self { socket, file: None, filter: OnceLock::new() })
     }
 
-    /// The namespace of a process. It stays open, and alive, as long as this value.
+    /// Opens the namespace of a process.
     pub fn of_pid(pid: u32) -> Result<Self, NetError> {
         Self::at(Path::new(&format!("/proc/{pid}/ns/net")))
     }
 
-    /// The namespace that a file names.
+    /// Opens the namespace that a file refers to.
     pub fn at(path: &Path) -> Result<Self, NetError> {
         let what = format!("open network namespace {}", path.display());
         Self::of_file(File::open(path).map_err(io(&what))?, what)
@@ -109,8 +110,8 @@ impl NetNamespace {
         Ok(Self { socket, file: Some(file), filter: OnceLock::new() })
     }
 
-    /// The connection to the packet filter and to what it remembers. It stays open: to close one, the kernel waits until
-    /// what was deleted by anyone is really gone, which takes tens of milliseconds.
+    /// Returns the socket for nftables and conntrack. It is kept open, because closing one waits for all pending
+    /// nftables deletions to finish, which takes tens of milliseconds.
     pub(crate) fn filter(&self) -> Result<&Socket, NetError> {
         if let Some(filter) = self.filter.get() {
             return Ok(filter);
@@ -119,12 +120,12 @@ impl NetNamespace {
         Ok(self.filter.get_or_init(|| filter))
     }
 
-    /// Makes the namespace match; the steps that were needed, none when it matched already.
+    /// Makes the namespace match `plan`. Returns the steps that were executed, which is none if it already matched.
     pub async fn apply(&self, plan: &NetPlan) -> Result<Vec<Step>, NetError> {
         self.apply_over(plan, self).await
     }
 
-    /// The same, where the packets of VXLAN links that it makes travel in another namespace.
+    /// Like [`apply`](Self::apply), but new VXLAN links send their packets through the `underlay` namespace.
     pub async fn apply_over(&self, plan: &NetPlan, underlay: &NetNamespace) -> Result<Vec<Step>, NetError> {
         let steps = diff(&self.observe(plan).await?, plan);
         self.execute_all(&steps, underlay).await?;
@@ -139,7 +140,7 @@ impl NetNamespace {
         Ok(())
     }
 
-    /// Removes a link, with its pair; nothing when it is not there.
+    /// Deletes a link and, for a veth, its peer. Does nothing if the link doesn't exist.
     pub async fn delete_link(&self, name: &str) -> Result<(), NetError> {
         match self.socket.tell(&route::delete_link(name)) {
             Err(error) if !error.is_not_found() => Err(netlink(format!("delete link {name}"))(error)),
@@ -147,7 +148,8 @@ impl NetNamespace {
         }
     }
 
-    /// Removes a bridge and the cables that are plugged into it. Left alone, these go a while after the namespaces at their other ends.
+    /// Deletes a bridge and its ports. The ports would otherwise linger for a while after their peers' namespaces are
+    /// removed.
     pub async fn delete_bridge(&self, name: &str) -> Result<(), NetError> {
         let found = self.observe(&NetPlan::default()).await?;
         for (port, _) in found.links.iter().filter(|(_, link)| link.master.as_deref() == Some(name)) {
@@ -156,19 +158,20 @@ impl NetNamespace {
         self.delete_link(name).await
     }
 
-    /// Sets a link down or up, without a plan: pulling and plugging the cable.
+    /// Brings a link up or down, independently of any plan.
     pub async fn set_up(&self, name: &str, up: bool) -> Result<(), NetError> {
         let what = format!("set {name} {}", if up { "up" } else { "down" });
         self.socket.tell(&route::set_up(name, up)).map_err(netlink(what))
     }
 
-    /// Waits until these links carry packets, and those to these addresses are taken in. After both ends of a cable are
-    /// up, or a link has got an IPv6 address, the kernel draws the consequences a moment later, which is long on a busy
-    /// machine, and drops without a word what comes until then.
+    /// Waits until `links` are operational and `addresses` accept packets.
+    ///
+    /// The kernel reacts asynchronously when both ends of a veth come up or a link gets an IPv6 address, and silently
+    /// drops packets until then. That can take a long time on a busy machine.
     pub(crate) async fn operate(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
             let operates = || self.socket.link(name).map(|link| link.operates);
-            soon(&format!("link {name} carries packets"), operates).await?;
+            soon(&format!("link {name} is operational"), operates).await?;
         }
         for ip in addresses.iter().map(|cidr| cidr.address).filter(IpAddr::is_ipv6) {
             soon(&format!("{ip} receives packets"), || self.socket.receives(ip)).await?;
@@ -176,7 +179,7 @@ impl NetNamespace {
         Ok(())
     }
 
-    /// Moves a link into another namespace. There it is down and has no addresses.
+    /// Moves a link into another namespace, where it arrives down and without addresses.
     pub async fn move_link(&self, name: &str, into: &NetNamespace) -> Result<(), NetError> {
         let what = format!("move {name} into another network namespace");
         let own;
@@ -199,12 +202,13 @@ impl NetNamespace {
     }
 }
 
-/// Waits for what the kernel does by itself in a moment, and not in vain: what it never does must stop nobody.
+/// Polls until the kernel has finished an asynchronous change. On timeout, logs a warning and returns `Ok`, so that the
+/// caller is never blocked for good.
 async fn soon(what: &str, is_so: impl Fn() -> Result<bool, netlink::Error>) -> Result<(), NetError> {
     let deadline = tokio::time::Instant::now() + BY_ITSELF;
-    while !is_so().map_err(netlink(format!("see whether {what}")))? {
+    while !is_so().map_err(netlink(format!("check whether {what}")))? {
         if tokio::time::Instant::now() > deadline {
-            tracing::warn!("not so after {BY_ITSELF:?}: {what}");
+            tracing::warn!("timed out after {BY_ITSELF:?} waiting until {what}");
             break;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;
@@ -212,8 +216,8 @@ async fn soon(what: &str, is_so: impl Fn() -> Result<bool, netlink::Error>) -> R
     Ok(())
 }
 
-/// Runs `f` in a network namespace. What is opened there, and /proc/sys/net, is that of the thread, so a short-lived one
-/// enters it: a failure half-way can then never leave the caller in the wrong namespace.
+/// Runs `f` in a network namespace. New sockets and `/proc/sys/net` follow the thread's namespace, so a short-lived
+/// thread enters it. That way a failure can't leave the caller in the wrong namespace.
 fn within<T: Send>(namespace: &File, f: impl FnOnce() -> T + Send) -> Result<T, NetError> {
     in_thread("enter network namespace", || {
         nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET)
@@ -222,7 +226,7 @@ fn within<T: Send>(namespace: &File, f: impl FnOnce() -> T + Send) -> Result<T, 
     })
 }
 
-/// Runs `f` in a thread of its own, whose namespaces end with it.
+/// Runs `f` on a new thread, so that namespace changes don't affect the caller.
 fn in_thread<T: Send>(what: &str, f: impl FnOnce() -> Result<T, NetError> + Send) -> Result<T, NetError> {
     let panicked = || io(what)(std::io::Error::other("helper thread panicked"));
     std::thread::scope(|scope| scope.spawn(f).join().unwrap_or_else(|_| Err(panicked())))

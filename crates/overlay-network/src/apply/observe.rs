@@ -1,4 +1,4 @@
-//! What the kernel has now, in the words of plans.
+//! Reads a namespace's current state from the kernel, for comparison with a plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,7 +13,7 @@ use crate::plan::{
 };
 
 impl NetNamespace {
-    /// What the kernel has now of the kinds that plans speak of.
+    /// Returns the parts of the namespace's state that are relevant to `plan`.
     pub async fn observe(&self, plan: &NetPlan) -> Result<Observed, NetError> {
         let mut observed = Observed::default();
         let links = self.list(&route::list_links(), route::Link::read, "list links")?;
@@ -42,7 +42,7 @@ impl NetNamespace {
         Ok(observed)
     }
 
-    /// What the kernel lists, read by `read`.
+    /// Sends a dump request and parses each reply with `read`.
     pub(crate) fn list<T>(
         &self,
         request: &netlink::Request,
@@ -58,7 +58,7 @@ impl NetNamespace {
             for link in plan.neighbors.keys() {
                 let Some(index) = observed.links.get(link).map(|link| link.index) else { continue };
                 let known = found.iter().filter(|entry| entry.index == index && entry.state & libc::NUD_PERMANENT != 0);
-                // addresses of groups have permanent entries by themselves
+                // Skip multicast addresses, whose permanent entries the kernel creates itself.
                 let known = known.filter_map(|entry| {
                     Some(Neighbor { ip: entry.ip.filter(|ip| !ip.is_multicast())?, mac: Mac(entry.mac?) })
                 });
@@ -84,7 +84,7 @@ impl NetNamespace {
             let Some(mac) = entry.mac.map(Mac) else { continue };
             match entry.ip {
                 Some(remote) => table.insert(ForwardingEntry { mac, to: ForwardTo::Remote(remote) }),
-                // a permanent entry of a bridge's table is an address of the port itself
+                // Keep only static entries. In a bridge FDB, a permanent entry is the port's own address.
                 None if entry.bridge.is_some() && entry.state == libc::NUD_NOARP => {
                     table.insert(ForwardingEntry { mac, to: ForwardTo::Port })
                 }
@@ -116,7 +116,7 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
         let route::BridgePort { hairpin, learning, flooding, isolated } = port;
         BridgePort { hairpin, learning, flooding, isolated }
     });
-    // one that learns, or does not answer for its neighbours, is none of ours
+    // Our VXLAN links always have learning off and ARP proxying on.
     let vxlan = link.vxlan.filter(|vxlan| vxlan.proxy && !vxlan.learning);
     ObservedLink {
         index: link.index,

@@ -1,7 +1,8 @@
-//! Network namespaces with a name: a file on which the namespace is mounted, so that it lives without a process.
+//! Pinned network namespaces. A pin is a bind mount of the namespace onto a file, which keeps it alive without a
+//! process.
 //!
-//! The mounts are those of the caller's mount namespace, as Docker's in `/var/run/docker/netns`; `nsenter --net=FILE`
-//! enters one.
+//! Pins are created in the caller's mount namespace, like Docker's in `/var/run/docker/netns`. Enter one with `nsenter
+//! --net=FILE`.
 
 use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Read};
@@ -19,14 +20,13 @@ use nix::unistd::{ForkResult, fork, pipe2};
 use super::{NetError, NetNamespace, in_thread, io};
 
 impl NetNamespace {
-    /// Whether a namespace is mounted on that file. A file without one is what a restart of the machine, or a death
-    /// half-way, leaves behind.
+    /// Returns whether a namespace is mounted at `path`. A reboot or a crash can leave the file behind without a mount.
     pub fn is_pinned(path: &Path) -> bool {
         statfs(path).is_ok_and(|found| found.filesystem_type() == NSFS_MAGIC)
     }
 
-    /// The namespace with that name; a new and empty one when there is none. Makes the directory, too. A new one belongs to the
-    /// user namespace whose file `users` is, or to the caller's.
+    /// Opens the namespace pinned at `path`, creating an empty one and the parent directory if needed. A new namespace
+    /// is owned by the user namespace that `users` refers to, or else by the caller's.
     pub fn pinned(path: &Path, users: Option<&Path>) -> Result<Self, NetError> {
         if Self::is_pinned(path) {
             return Self::at(path);
@@ -44,7 +44,7 @@ impl NetNamespace {
         Ok(namespace)
     }
 
-    /// Gives the namespace a name: nothing to do when it has it.
+    /// Pins the namespace at `path`. Does nothing if a namespace is already pinned there.
     pub fn pin(&self, path: &Path) -> Result<(), NetError> {
         let what = format!("pin network namespace at {}", path.display());
         if Self::is_pinned(path) {
@@ -65,10 +65,10 @@ impl NetNamespace {
             .map_err(|errno| io(what)(errno.into()))
     }
 
-    /// Takes the name away: the namespace ends with its last process and last open file. Idempotent.
+    /// Removes a pin. The namespace is destroyed once no process or open file refers to it. Idempotent.
     pub fn unpin(path: &Path) -> Result<(), NetError> {
         let what = format!("remove network namespace {}", path.display());
-        // several may lie on each other; EINVAL: nothing is mounted there (any more)
+        // Mounts can be stacked, so unmount until `EINVAL` reports that none is left.
         loop {
             match umount2(path, MntFlags::MNT_DETACH) {
                 Ok(()) => {}
@@ -83,12 +83,13 @@ impl NetNamespace {
     }
 }
 
-/// A new network namespace that belongs to this user namespace. Only a process without other threads can enter that, so a child
-/// does, and lives until we have the file.
+/// Creates a network namespace owned by the given user namespace. Only a single-threaded process can enter a user
+/// namespace, so a forked child does it and waits until we have opened the namespace file.
 fn owned_by(users: &File) -> Result<File, Error> {
     let (made, made_write) = pipe2(OFlag::O_CLOEXEC)?;
     let (had, had_write) = pipe2(OFlag::O_CLOEXEC)?;
-    // SAFETY: the child of a process with threads may make system calls only, and makes no others.
+    // SAFETY: The child of a multithreaded process may only make async-signal-safe calls, and this one only makes
+    // system calls.
     let child = match unsafe { fork() }? {
         ForkResult::Parent { child } => child,
         ForkResult::Child => unsafe {
@@ -96,7 +97,7 @@ fn owned_by(users: &File) -> Result<File, Error> {
                 libc::setns(users.as_raw_fd(), libc::CLONE_NEWUSER) == 0 && libc::unshare(libc::CLONE_NEWNET) == 0;
             let errno = if entered { 0 } else { *libc::__errno_location() }.to_ne_bytes();
             libc::write(made_write.as_raw_fd(), errno.as_ptr().cast(), errno.len());
-            // ended by the parent, or with it
+            // Block until the parent closes the pipe or exits.
             libc::close(had_write.as_raw_fd());
             libc::read(had.as_raw_fd(), [0u8; 1].as_mut_ptr().cast(), 1);
             libc::_exit(0)

@@ -1,4 +1,5 @@
-//! `docker_gwbridge`: the way out of containers that are on overlays only, and the way in of the ingress network.
+//! The `docker_gwbridge` network. It provides outbound access for containers that are only on overlays, and connects
+//! the node to the ingress network.
 
 use std::net::IpAddr;
 
@@ -8,22 +9,22 @@ use super::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointWish};
 use crate::apply::NetError;
 use crate::plan::AddressPool;
 
-/// Name of the network and of its bridge.
+/// The name of both the network and its bridge.
 pub const GATEWAY_BRIDGE: &str = "docker_gwbridge";
 
-/// The endpoint of the ingress network on it, in Docker's words.
+/// Docker's name for the ingress namespace's endpoint on `docker_gwbridge`.
 pub const INGRESS_ENDPOINT: &str = "ingress-sbox";
 
 impl BridgeNetwork {
-    /// Docker's settings for `docker_gwbridge`: its ports reach the node, not each other.
+    /// Creates `docker_gwbridge` with Docker's settings: containers can reach the node but not each other.
     pub fn gateway(id: impl Into<String>, subnet: Cidr) -> Self {
         Self { icc: false, ..Self::new(id, GATEWAY_BRIDGE, vec![AddressPool::of(subnet, None)]) }
     }
 }
 
 impl BridgeDriver {
-    /// Reserves the ingress network's address: the first address after the gateway, 172.18.0.2 as a rule. Called when the
-    /// bridge is made, before anybody else can have it; idempotent.
+    /// Reserves the ingress namespace's address, which is the first one after the gateway (usually 172.18.0.2). Call
+    /// this right after creating the bridge, before a container can take the address. Idempotent.
     pub fn reserve_ingress(&mut self, network: &str) -> Result<EndpointInfo, NetError> {
         let wish = self.networks().find(|known| known.id == network).map(first_after_gateway).unwrap_or_default();
         self.reserve(network, INGRESS_ENDPOINT, &wish)

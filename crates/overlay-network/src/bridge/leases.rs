@@ -1,7 +1,7 @@
-//! The addresses given out on one network, as a file that survives the daemon.
+//! The address leases of one network, persisted in a file so that they survive a daemon restart.
 //!
-//! A new file takes the place of the old one, so that the death of the daemon leaves either; its first line is a sum
-//! of the rest. It does not wait for the disk: after a power cut no container runs any more.
+//! The file is replaced atomically, so a crash leaves either the old or the new version. Its first line is a checksum
+//! of the rest. It isn't synced to disk, because no container survives a power failure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,7 +14,7 @@ use super::network::{BridgeNetwork, EndpointInfo, EndpointWish};
 use crate::apply::NetError;
 use crate::plan::{Ipam, IpamError, Mac};
 
-/// Who has what on one network.
+/// The address leases of one network.
 #[derive(Debug)]
 pub(super) struct Leases {
     file: PathBuf,
@@ -23,20 +23,20 @@ pub(super) struct Leases {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Held {
-    /// One for each of the network's pools, in their order.
+    /// One allocator per address pool, in the network's order.
     pools: Vec<Ipam>,
-    /// Link-layer addresses that were asked for.
+    /// Explicitly requested MAC addresses, by endpoint.
     macs: BTreeMap<String, Mac>,
 }
 
 impl Leases {
-    /// Reads the leases of an earlier life. Those that do not fit the network any more are dropped, and a damaged file
-    /// counts as empty: the containers' own records rebuild it.
+    /// Loads the leases from a previous run, dropping those that no longer fit the network. A corrupt file counts as
+    /// empty, because the leases can be rebuilt from the containers' metadata.
     pub(super) fn open(dir: &Path, network: &BridgeNetwork) -> Result<Self, NetError> {
         let file = dir.join(format!("{}.leases", network.id));
         let old = match std::fs::read_to_string(&file) {
             Ok(text) => parse(&text).unwrap_or_else(|| {
-                tracing::warn!(file = %file.display(), "address leases are damaged: starting empty");
+                tracing::warn!(file = %file.display(), "the address lease file is corrupt; starting with no leases");
                 Held::default()
             }),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Held::default(),
@@ -51,7 +51,8 @@ impl Leases {
         Ok(Self { file, held })
     }
 
-    /// Gives the endpoint an address of each pool, in place of those that it had if it wants others now.
+    /// Leases one address from each pool to the endpoint. An existing lease is kept unless a different address is
+    /// requested.
     pub(super) fn lease(&mut self, endpoint: &str, wish: &EndpointWish) -> Result<(), NetError> {
         let known = self.held.pools.iter().all(|pool| {
             let has = pool.of(endpoint);
@@ -70,7 +71,7 @@ impl Leases {
             Ok(())
         };
         if let Err(error) = change() {
-            // not one family without the other
+            // Roll back, so that the endpoint doesn't keep an address in only one family.
             self.forget(endpoint);
             return Err(error.into());
         }
@@ -81,7 +82,7 @@ impl Leases {
         self.save()
     }
 
-    /// What the endpoint has.
+    /// Returns the endpoint's addresses.
     pub(super) fn get(&self, endpoint: &str, network: &BridgeNetwork) -> Option<EndpointInfo> {
         let mut addresses = Vec::new();
         let mut gateways = Vec::new();
@@ -96,20 +97,20 @@ impl Leases {
         Some(EndpointInfo { addresses, gateways, mac })
     }
 
-    /// All endpoints.
+    /// Returns the IDs of all endpoints that hold a lease.
     pub(super) fn owners(&self) -> Vec<String> {
         let owners = self.held.pools.first().map(|pool| pool.leases().map(|(owner, _)| owner.to_owned()).collect());
         owners.unwrap_or_default()
     }
 
-    /// Takes the endpoint's addresses back.
+    /// Releases the endpoint's addresses.
     pub(super) fn release(&mut self, endpoint: &str) -> Result<(), NetError> {
         if self.forget(endpoint) { self.save() } else { Ok(()) }
     }
 
     fn forget(&mut self, endpoint: &str) -> bool {
         self.held.macs.remove(endpoint);
-        // all of them, not only up to the first
+        // Use `count` rather than `any`, which would stop after the first pool.
         self.held.pools.iter_mut().filter_map(|pool| pool.release(endpoint).then_some(())).count() > 0
     }
 
@@ -132,12 +133,12 @@ fn parse(text: &str) -> Option<Held> {
     (expected == format!("{:016x}", sum(json.as_bytes()))).then(|| serde_json::from_str(json).ok())?
 }
 
-/// FNV-1a: enough against torn and edited files, which is all that can happen to it here.
+/// Computes the FNV-1a hash of `bytes`. That is enough to detect torn or edited files, the only risks here.
 pub(super) fn sum(bytes: &[u8]) -> u64 {
     bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
-/// An address as its interface has it: with the network's prefix length.
+/// Returns `ip` with the subnet's prefix length, as it is assigned to an interface.
 pub(super) fn on_interface(ip: IpAddr, subnet: Cidr) -> Cidr {
     Cidr { address: ip, prefix: subnet.prefix }
 }

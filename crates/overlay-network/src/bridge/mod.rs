@@ -1,12 +1,12 @@
-//! Local bridge networks of one node: `docker0`, users' `br-...`, `docker_gwbridge`; their addresses, and the cables of
-//! containers to them.
+//! The driver for a node's local bridge networks (`docker0`, `docker_gwbridge` and user-defined `br-*` bridges). It
+//! manages their addresses and the containers' veth pairs.
 //!
-//! Leaves out: what networks there are and what users call them (the engine's registry), masquerading and published
-//! ports (rules; [`BridgeDriver::networks`] says what they need to know), and overlays.
+//! The engine keeps the registry of networks and their names. Masquerading and published ports are firewall rules,
+//! which are built from [`BridgeDriver::networks`].
 //!
-//! Leases are stored before a cable is made and dropped after it is gone, and [`BridgeDriver::reconcile`] drops those
-//! of containers that no longer exist, so a daemon that dies at any moment leaks no address for longer than its next
-//! start.
+//! A lease is stored before its veth pair is created, and dropped after the pair is deleted.
+//! [`BridgeDriver::reconcile`] drops the leases of containers that no longer exist, so an address leaked by a crash is
+//! recovered at the next start.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -29,7 +29,7 @@ pub use ports::{HostPorts, PortAllocator, PortError, protocol_name};
 
 use leases::{Leases, on_interface, sum};
 
-/// The local bridge networks of one node. One value per node; calls are not concurrent (`&mut self`).
+/// The driver for a node's local bridge networks. Use one instance per node.
 pub struct BridgeDriver {
     dir: PathBuf,
     namespace: NetNamespace,
@@ -42,16 +42,15 @@ struct Bridge {
 }
 
 impl BridgeDriver {
-    /// Keeps its leases in `dir`; makes bridges in the caller's namespace. Nothing is made until
-    /// [`ensure`](Self::ensure).
+    /// Opens a driver that stores its leases in `dir` and creates bridges in the caller's namespace. No bridge is
+    /// created until [`ensure`](Self::ensure) is called.
     pub async fn open(dir: &Path) -> Result<Self, NetError> {
         std::fs::create_dir_all(dir)
-            .map_err(|source| NetError::Io { what: format!("make {}", dir.display()), source })?;
+            .map_err(|source| NetError::Io { what: format!("create directory {}", dir.display()), source })?;
         Ok(Self { dir: dir.to_owned(), namespace: NetNamespace::current()?, networks: BTreeMap::new() })
     }
 
-    /// Makes the network's bridge if it is missing, corrects what differs, and reads the leases of an earlier life.
-    /// Idempotent.
+    /// Creates or repairs the network's bridge, and loads its saved leases. Idempotent.
     pub async fn ensure(&mut self, network: &BridgeNetwork) -> Result<(), NetError> {
         let mut link = LinkPlan::new(&network.bridge, LinkKind::Bridge);
         link.mtu = Some(network.mtu);
@@ -73,7 +72,7 @@ impl BridgeDriver {
         Ok(())
     }
 
-    /// Removes the network's bridge, whatever is on it, and its leases. Idempotent.
+    /// Removes the network's bridge and its leases, even if containers are attached. Idempotent.
     pub async fn remove(&mut self, network: &str) -> Result<(), NetError> {
         let Some(known) = self.networks.get(network) else { return Ok(()) };
         self.namespace.delete_link(&known.network.bridge).await?;
@@ -83,14 +82,14 @@ impl BridgeDriver {
         Ok(())
     }
 
-    /// The networks that are there.
+    /// Returns the networks that have been set up.
     pub fn networks(&self) -> impl Iterator<Item = &BridgeNetwork> {
         self.networks.values().map(|known| &known.network)
     }
 
-    /// The addresses that networks and the node itself use: a new network must not have any of them.
+    /// Returns the subnets used by networks or by the node itself. A new network must not overlap them.
     pub async fn occupied(&self) -> Result<Vec<Cidr>, NetError> {
-        // a plan with a route makes the routes part of what is observed
+        // `observe` only lists routes if the plan contains one.
         let plan =
             NetPlan { routes: vec![default_route(IpAddr::V4(Ipv4Addr::UNSPECIFIED), "lo")], ..NetPlan::default() };
         let observed = self.namespace.observe(&plan).await?;
@@ -101,17 +100,17 @@ impl BridgeDriver {
         Ok(occupied)
     }
 
-    /// Whether the node has an interface of this name.
+    /// Returns whether the node has an interface with this name.
     pub async fn has_link(&self, name: &str) -> Result<bool, NetError> {
         Ok(self.namespace.observe(&NetPlan::default()).await?.links.contains_key(name))
     }
 
-    /// A subnet of Docker's default pools that nobody uses; `None` when all are in use.
+    /// Returns an unused subnet from Docker's default pools, or `None` if all are in use.
     pub async fn choose_subnet(&self) -> Result<Option<Cidr>, NetError> {
         Ok(choose_local(&self.occupied().await?))
     }
 
-    /// Drops the leases and cables of endpoints that `lives` (network, endpoint) does not know.
+    /// Removes the leases and veth pairs of endpoints for which `lives(network, endpoint)` returns `false`.
     pub async fn reconcile(&mut self, lives: impl Fn(&str, &str) -> bool) -> Result<(), NetError> {
         let mut dead = Vec::new();
         for (id, known) in &self.networks {
@@ -132,8 +131,10 @@ impl BridgeDriver {
         known.leases.get(endpoint, &known.network).ok_or_else(|| unknown(network))
     }
 
-    /// Gives the container (by a process in its network namespace) an interface on the network. Idempotent.
-    /// The default route is for [`route`](Self::route), since only one of a container's networks has it.
+    /// Attaches a container to the network. `pid` is any process in the container's network namespace. Idempotent.
+    ///
+    /// Only one of a container's networks provides the default route, so set that separately with
+    /// [`route`](Self::route).
     pub async fn attach(
         &mut self,
         network: &str,
@@ -147,7 +148,7 @@ impl BridgeDriver {
         let inside = NetNamespace::of_pid(pid)?;
         let here = cable_name(network, endpoint);
         if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
-            // the near end of a cable whose far end went away with an earlier process
+            // Delete any stale veth whose peer belonged to a previous process of this container.
             self.namespace.delete_link(&here).await?;
         }
         let kind =
@@ -162,7 +163,8 @@ impl BridgeDriver {
         far.mtu = Some(known.network.mtu);
         far.addresses = info.addresses.clone();
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), far];
-        // without an address of IPv6 no IPv6 at all, as Docker has it: nothing answers that no inspection shows
+        // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise it would respond on an address that
+        // `inspect` doesn't show.
         let off = if info.ipv6().is_some() { "0" } else { "1" };
         let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
         inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;
@@ -171,7 +173,7 @@ impl BridgeDriver {
         Ok(info)
     }
 
-    /// Takes the cable and the addresses back. Idempotent.
+    /// Deletes the endpoint's veth pair and releases its addresses. Idempotent.
     pub async fn detach(&mut self, network: &str, endpoint: &str) -> Result<(), NetError> {
         self.namespace.delete_link(&cable_name(network, endpoint)).await?;
         match self.networks.get_mut(network) {
@@ -180,7 +182,7 @@ impl BridgeDriver {
         }
     }
 
-    /// Makes this interface the container's way to everywhere else; nothing when the endpoint has no gateway.
+    /// Sets the container's default routes through this interface. Does nothing if the endpoint has no gateway.
     pub async fn route(pid: u32, interface: &str, info: &EndpointInfo) -> Result<(), NetError> {
         let routes: Vec<RoutePlan> = info.gateways.iter().map(|via| default_route(*via, interface)).collect();
         if !routes.is_empty() {
@@ -189,13 +191,13 @@ impl BridgeDriver {
         Ok(())
     }
 
-    /// The networks that a container has an endpoint on.
+    /// Returns the IDs of the networks on which a container has an endpoint.
     pub fn networks_of(&self, endpoint: &str) -> Vec<String> {
         let has = |known: &&Bridge| known.leases.get(endpoint, &known.network).is_some();
         self.networks.values().filter(has).map(|known| known.network.id.clone()).collect()
     }
 
-    /// The endpoint that a container has on a network, if any.
+    /// Returns a container's endpoint on a network, if it has one.
     pub fn lookup(&self, network: &str, endpoint: &str) -> Option<EndpointInfo> {
         let known = self.networks.get(network)?;
         known.leases.get(endpoint, &known.network)
@@ -212,8 +214,8 @@ fn default_route(via: IpAddr, interface: &str) -> RoutePlan {
     RoutePlan { destination, via: Some(via), dev: interface.into() }
 }
 
-/// `veth` and eleven digits that tell network and endpoint apart from all others: interface names have at most 15
-/// bytes. Derived, not drawn, so that a daemon that died in between finds it again.
+/// Returns the name of an endpoint's veth: `veth` plus 11 hex digits of a hash, to fit the 15-byte limit. The name is
+/// deterministic, so a restarted daemon can find the link again.
 fn cable_name(network: &str, endpoint: &str) -> String {
     format!("veth{:011x}", sum(format!("{network}/{endpoint}").as_bytes()) >> 20)
 }

@@ -1,8 +1,10 @@
-//! Ports of the node that lead to containers: who has which, each held by a socket that is really bound, so that no
-//! other program of the node can take it while its container runs (and none that has it is cut off).
+//! Allocation of host ports for containers.
 //!
-//! Packets reach the container by rules of the kernel; what comes to the sockets all the same (over `::1`, or where the
-//! node has no nftables) is handed on by [`proxy`](super::proxy), as Docker does.
+//! Each allocated port is held by a bound socket. That stops other programs from taking the port while the container
+//! runs, and stops us from hijacking a port that is already in use.
+//!
+//! Traffic normally reaches the container through NAT rules. Anything that arrives at the socket instead (over `::1`,
+//! or on a node without nftables) is relayed by [`proxy`](super::proxy), as in Docker.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,48 +20,49 @@ use swarm_types::PortProtocol;
 
 use super::proxy::{self, Forwarder};
 
-/// Docker's range for ports that the user leaves open, where the kernel names none.
+/// Docker's fallback range for automatically assigned ports, used if the kernel's range can't be read.
 const EPHEMERAL: (u16, u16) = (32768, 60999);
 
-/// Which port of the node is wanted.
+/// The host ports that are acceptable for an allocation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum HostPorts {
-    /// Any: of the kernel's range for such ports, from 32768 upwards as a rule.
+    /// Any port in the kernel's ephemeral range, which usually starts at 32768.
     Any,
-    /// The first free one from the first to the second; both the same for a certain one.
+    /// Any free port in this inclusive range. Use equal bounds to request a specific port.
     Range(u16, u16),
 }
 
-/// Why a port cannot be had. The texts are Docker's.
+/// The reason a port couldn't be allocated. The messages match Docker's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PortError {
-    /// Another container, or the ingress network, has it.
+    /// Another container or the ingress network already has the port.
     #[error("Bind for {0} failed: port is already allocated")]
     Allocated(SocketAddr),
-    /// Another program of the node has it, or the node has no such address.
+    /// Another program is using the port, or the address doesn't belong to the node.
     #[error("failed to bind host port {address}/{protocol}: {why}")]
     Bind {
         /// The address and port.
         address: SocketAddr,
-        /// With what protocol.
+        /// The protocol's name.
         protocol: &'static str,
-        /// The kernel's answer.
+        /// The kernel's error message.
         why: String,
     },
-    /// The whole range is taken.
+    /// Every port in the range is in use.
     #[error("all ports are allocated")]
     Exhausted,
 }
 
-/// The ports of one node. Clones share them. Sockets are opened in the network namespace of the calling thread.
+/// The host port allocator of one node. Clones share state. Sockets are opened in the calling thread's network
+/// namespace.
 #[derive(Clone, Default)]
 pub struct PortAllocator(Arc<Mutex<Ports>>);
 
 #[derive(Default)]
 struct Ports {
     held: Vec<Held>,
-    /// The last port given out of each range: the next search begins after it, so that a port is not given again at
-    /// once while clients may still mean the earlier container.
+    /// The last port allocated from each range. The next search starts after it, so that a port isn't reused while
+    /// clients may still be trying to reach the previous container.
     last: BTreeMap<(u16, u16), u16>,
 }
 
@@ -67,7 +70,7 @@ struct Held {
     owner: String,
     protocol: PortProtocol,
     address: SocketAddr,
-    /// `None` where the kernel has no sockets of that protocol.
+    /// The socket that holds the port. `None` for SCTP, for which no socket is opened.
     socket: Option<OwnedFd>,
     forwarder: Option<Forwarder>,
 }
@@ -78,7 +81,7 @@ impl fmt::Debug for PortAllocator {
     }
 }
 
-/// `tcp`, `udp`, `sctp`.
+/// Returns `tcp`, `udp` or `sctp`.
 pub fn protocol_name(protocol: PortProtocol) -> &'static str {
     match protocol {
         PortProtocol::Tcp => "tcp",
@@ -89,11 +92,11 @@ pub fn protocol_name(protocol: PortProtocol) -> &'static str {
 
 impl PortAllocator {
     fn ports(&self) -> MutexGuard<'_, Ports> {
-        // a panic elsewhere does not make the list wrong: it is changed in one step
+        // Ignore poisoning. The list is always updated in one step, so a panic can't leave it inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The addresses that stand for "all of the node's": `0.0.0.0`, and `::` where the node has IPv6.
+    /// Returns the node's wildcard addresses: `0.0.0.0`, plus `::` if IPv6 is enabled.
     pub fn any_address() -> Vec<IpAddr> {
         let off = std::fs::read_to_string("/proc/sys/net/ipv6/conf/lo/disable_ipv6");
         let mut all = vec![IpAddr::V4(Ipv4Addr::UNSPECIFIED)];
@@ -103,8 +106,8 @@ impl PortAllocator {
         all
     }
 
-    /// Takes one port, the same on all `addresses`, until [`release`](Self::release). `owner`: a container's id, or
-    /// another name for whom it leads to.
+    /// Reserves one port number on all of `addresses` until [`release`](Self::release) is called. `owner` is a
+    /// container ID or another unique name.
     pub fn reserve(
         &self,
         owner: &str,
@@ -133,7 +136,7 @@ impl PortAllocator {
                     return Ok(port);
                 }
                 Err(PortError::Bind { why, address, protocol }) if why != IN_USE => {
-                    // not a matter of the port
+                    // The error isn't specific to this port, so trying others won't help.
                     return Err(PortError::Bind { why, address, protocol });
                 }
                 Err(error) if first == last => refusal = error,
@@ -143,7 +146,7 @@ impl PortAllocator {
         Err(refusal)
     }
 
-    /// Hands on what comes to the owner's sockets of this port to `target`. Within a tokio runtime.
+    /// Starts proxying from the owner's sockets on this port to `target`. Must be called within a tokio runtime.
     pub fn forward(&self, owner: &str, protocol: PortProtocol, port: u16, target: SocketAddr) {
         for held in self.ports().held.iter_mut() {
             if held.owner != owner || held.protocol != protocol || held.address.port() != port {
@@ -152,18 +155,18 @@ impl PortAllocator {
             let copy = held.socket.as_ref().map(|socket| socket.try_clone());
             if let Some(Ok(socket)) = copy {
                 held.forwarder = proxy::start(socket, protocol, target)
-                    .map_err(|error| tracing::warn!(address = %held.address, "handing on to {target}: {error}"))
+                    .map_err(|error| tracing::warn!(address = %held.address, "failed to start the port proxy to {target}: {error}"))
                     .ok();
             }
         }
     }
 
-    /// Gives back all that the owner has.
+    /// Releases all of the owner's ports.
     pub fn release(&self, owner: &str) {
         self.ports().held.retain(|held| held.owner != owner);
     }
 
-    /// Gives back one port of the owner's.
+    /// Releases one of the owner's ports.
     pub fn release_port(&self, owner: &str, protocol: PortProtocol, port: u16) {
         self.ports()
             .held
@@ -171,7 +174,7 @@ impl PortAllocator {
     }
 }
 
-/// What the kernel says of a port that a program has.
+/// The message for `EADDRINUSE`.
 const IN_USE: &str = "address already in use";
 
 impl Ports {
@@ -197,7 +200,8 @@ impl Ports {
     }
 }
 
-/// Whether two sockets would compete: the same port of the same address, or one of all addresses of a family.
+/// Returns whether two addresses conflict: they have the same port and family, and their IPs are equal or one is a
+/// wildcard.
 fn clash(one: SocketAddr, other: SocketAddr) -> bool {
     one.port() == other.port()
         && one.is_ipv4() == other.is_ipv4()
@@ -216,12 +220,12 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
         setsockopt(&fd.as_fd(), sockopt::Ipv6V6Only, &true)?;
     }
     if protocol == PortProtocol::Tcp {
-        // connections of an earlier container that are still winding down do not keep its port
+        // Lingering connections of a previous container must not block the port.
         setsockopt(&fd.as_fd(), sockopt::ReuseAddr, &true)?;
     }
     bind(fd.as_raw_fd(), &SockaddrStorage::from(address))?;
     if protocol == PortProtocol::Tcp {
-        // only a listening socket keeps others from listening too
+        // With `SO_REUSEADDR`, only a listening socket prevents others from listening on the port.
         listen(&fd.as_fd(), Backlog::new(128)?)?;
     }
     Ok(Some(fd))
@@ -244,7 +248,7 @@ mod tests {
     const TCP: PortProtocol = PortProtocol::Tcp;
     const LOCAL: [IpAddr; 1] = [IpAddr::V4(Ipv4Addr::LOCALHOST)];
 
-    /// A port that was free a moment ago.
+    /// Returns a port that was free a moment ago.
     fn free() -> u16 {
         std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap().local_addr().unwrap().port()
     }
@@ -257,10 +261,13 @@ mod tests {
     fn a_port_is_held_by_a_socket_until_its_owner_lets_go() {
         let (ports, port) = (PortAllocator::default(), free());
         assert_eq!(ports.reserve("a", TCP, &LOCAL, one(port)), Ok(port));
-        assert!(std::net::TcpListener::bind(("127.0.0.1", port)).is_err(), "no other program gets it");
+        assert!(
+            std::net::TcpListener::bind(("127.0.0.1", port)).is_err(),
+            "other programs should not be able to bind the port"
+        );
         let refused = ports.reserve("b", TCP, &LOCAL, one(port)).unwrap_err();
         assert_eq!(refused.to_string(), format!("Bind for 127.0.0.1:{port} failed: port is already allocated"));
-        assert!(ports.reserve("b", PortProtocol::Udp, &LOCAL, one(port)).is_ok(), "another protocol's port");
+        assert!(ports.reserve("b", PortProtocol::Udp, &LOCAL, one(port)).is_ok(), "TCP and UDP ports are independent");
         ports.release("a");
         std::net::TcpListener::bind(("127.0.0.1", port)).unwrap();
     }
@@ -325,7 +332,7 @@ mod tests {
         client.read_to_end(&mut answer).await.unwrap();
         assert_eq!((&four, answer.as_slice()), (b"ping", b"pong".as_slice()));
         ports.release("a");
-        std::net::TcpListener::bind(("127.0.0.1", port)).expect("free at once");
+        std::net::TcpListener::bind(("127.0.0.1", port)).expect("the port should be free immediately");
 
         let echo = tokio::net::UdpSocket::bind(("127.0.0.1", 0)).await.unwrap();
         let port = ports.reserve("a", PortProtocol::Udp, &LOCAL, HostPorts::Any).unwrap();
@@ -339,6 +346,6 @@ mod tests {
         assert_eq!((&buffer[..n], from.port()), (b"ping".as_slice(), port));
 
         ports.release("a");
-        std::net::UdpSocket::bind(("127.0.0.1", port)).expect("free at once");
+        std::net::UdpSocket::bind(("127.0.0.1", port)).expect("the port should be free immediately");
     }
 }

@@ -1,5 +1,5 @@
-//! Hands on what reaches a published port's own socket: connections over `::1`, and all of them where the kernel has no
-//! rules for it. The target sees the node's address, as with Docker's proxy.
+//! A userland proxy for traffic that reaches a published port's own socket: connections over `::1`, or all traffic if
+//! there are no NAT rules. As with `docker-proxy`, the target sees the node's address as the source.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -15,20 +15,20 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-/// Connections at a time through one socket; more wait in the kernel's queue.
+/// The maximum number of concurrent connections per listener. Further connections wait in the kernel's backlog.
 const CONNECTIONS: usize = 256;
 
-/// Senders remembered at a time by one UDP socket; datagrams of more are dropped, as an overloaded network would.
+/// The maximum number of clients tracked per UDP socket. Datagrams from further clients are dropped.
 const SENDERS: usize = 256;
 
-/// An answer that takes longer does not find its way back; Docker's figure.
+/// How long a UDP client is remembered without a reply. Docker uses the same value.
 const UDP_PATIENCE: Duration = Duration::from_secs(90);
 
-/// The largest datagram.
+/// The maximum size of a datagram.
 const DATAGRAM: usize = 65535;
 
-/// A socket that its owner can close at once, whatever the task that reads from it is about: a port is free the moment
-/// that it is given back.
+/// A socket that its owner can close synchronously while a task is polling it, so that a released port is free
+/// immediately.
 struct Shared<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> Clone for Shared<T> {
@@ -50,7 +50,7 @@ impl<T> Shared<T> {
         self.lock().take();
     }
 
-    /// Waits for something of the socket; `None` once it is closed.
+    /// Polls the socket until the operation is ready. Returns `None` if the socket has been closed.
     async fn wait<R>(&self, mut poll: impl FnMut(&T, &mut Context<'_>) -> Poll<R>) -> Option<R> {
         poll_fn(|context| match &*self.lock() {
             Some(socket) => poll(socket, context).map(Some),
@@ -60,7 +60,7 @@ impl<T> Shared<T> {
     }
 }
 
-/// Ends the handing on when dropped.
+/// A handle to a running proxy. Dropping it stops the proxy.
 pub(super) struct Forwarder {
     task: JoinHandle<()>,
     close: Box<dyn Fn() + Send>,
@@ -73,7 +73,7 @@ impl Drop for Forwarder {
     }
 }
 
-/// Begins to hand on from a bound (and, for TCP, listening) non-blocking socket.
+/// Starts proxying from `socket`, which must be bound, non-blocking and, for TCP, listening.
 pub(super) fn start(socket: OwnedFd, protocol: PortProtocol, target: SocketAddr) -> std::io::Result<Forwarder> {
     match protocol {
         PortProtocol::Tcp => {
@@ -98,12 +98,12 @@ async fn streams(listener: Shared<TcpListener>, target: SocketAddr) {
         match accepted {
             Ok((mut client, _)) => drop(tokio::spawn(async move {
                 if let Ok(mut server) = TcpStream::connect(target).await {
-                    // the end of either side ends the connection; there is nobody to tell of an error
+                    // An error on either side just ends the connection. There is no caller to report it to.
                     let _ = tokio::io::copy_bidirectional(&mut client, &mut server).await;
                 }
                 drop(permit);
             })),
-            // too many open files, or the client left: neither lasts
+            // Accept errors, such as too many open files or an aborted connection, are transient.
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
@@ -146,7 +146,7 @@ async fn answers(from: Arc<UdpSocket>, to: Shared<UdpSocket>, client: SocketAddr
     let mut buffer = vec![0; DATAGRAM];
     while let Ok(Ok(length)) = tokio::time::timeout(UDP_PATIENCE, from.recv(&mut buffer)).await {
         match &*to.lock() {
-            // one that finds no room is lost, as datagrams are
+            // If the send buffer is full, drop the datagram.
             Some(socket) => drop(socket.try_send_to(&buffer[..length], client)),
             None => return,
         }

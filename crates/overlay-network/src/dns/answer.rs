@@ -1,4 +1,4 @@
-//! From the bytes of a question to the bytes of an answer. Pure; whatever comes in, it gives one of three answers.
+//! Turns a DNS query into a reply, without any I/O. Every possible input yields an [`Answer`].
 
 use std::net::IpAddr;
 
@@ -8,46 +8,46 @@ use hickory_proto::rr::{DNSClass, Name, RecordType};
 use super::names::{Family, Names, Rotation};
 use super::{DnsView, forward};
 
-/// How long an answer may be kept, in seconds: Docker's.
+/// The TTL of answers in seconds. Docker uses the same value.
 const TTL: u32 = 600;
-/// Length of a message's header (RFC 1035, 4.1.1).
+/// The length of a message header (RFC 1035, 4.1.1).
 const HEADER: usize = 12;
-/// Largest reply by UDP without EDNS (RFC 1035, 2.3.4).
+/// The maximum size of a UDP reply without EDNS (RFC 1035, 2.3.4).
 const SMALL_UDP: u16 = 512;
-/// Largest reply by UDP, whatever the asker says that it can take. A longer one goes by TCP.
+/// The maximum size of a UDP reply, even if the client advertises more. Longer replies need TCP.
 const LARGEST_UDP: u16 = 4096;
-/// Longest name, in bytes as it goes over the wire (RFC 1035, 2.3.4).
+/// The maximum length of a name in wire format, in bytes (RFC 1035, 2.3.4).
 const LONGEST_NAME: usize = 255;
-/// Length of an OPT record without options (RFC 6891, 6.1.2).
+/// The length of an OPT record without options (RFC 6891, 6.1.2).
 const OPT: usize = 11;
-/// The name of an answer: a pointer to that of the question, which follows the header (RFC 1035, 4.1.4).
+/// A compression pointer to the question's name, which directly follows the header (RFC 1035, 4.1.4).
 const POINTER_TO_QUESTION: [u8; 2] = [0xc0, HEADER as u8];
-/// Length of what stands before a record's data: name, type, class, time to live, length.
+/// The length of the fields before a record's data: name pointer, type, class, TTL and data length.
 const BEFORE_DATA: usize = 12;
-/// The bit that says that a message is a reply; in the header's third byte.
+/// The flag in the header's third byte that marks a message as a response.
 const QR: u8 = 0x80;
 
-/// How the question came.
+/// The transport over which a query arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Transport {
-    /// In a datagram: the reply must fit what the asker can take, else it says so and is asked for again by TCP.
+    /// UDP. A reply that exceeds the client's limit is truncated, and the client retries over TCP.
     Udp,
-    /// In a stream: up to 65,535 bytes.
+    /// TCP, which allows replies of up to 65,535 bytes.
     Tcp,
 }
 
-/// What to do with a question.
+/// The action to take for a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Answer {
     /// Send this message.
     Reply(Vec<u8>),
-    /// Ask the view's upstream servers. Only given if the view allows it and has one.
+    /// Forward the query upstream. Only returned if the view allows forwarding and has an upstream server.
     Forward,
-    /// Say nothing: these bytes ask nothing (too short for a header, or themselves a reply).
+    /// Send nothing, because the message is shorter than a header or is itself a response.
     Ignore,
 }
 
-/// Answers one message from what the view's networks know.
+/// Answers one query from the names on the view's networks.
 pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport, rotation: &mut Rotation) -> Answer {
     let asked = match parse(query) {
         Ok(asked) => asked,
@@ -64,7 +64,7 @@ pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport,
     }
 }
 
-/// The reply that something went wrong with a question that was well-formed.
+/// Builds an error reply to a well-formed query.
 pub(super) fn failure(query: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     match reply(&parse(query).ok()?, query, code, &[], Transport::Udp) {
         Answer::Reply(bytes) => Some(bytes),
@@ -72,7 +72,7 @@ pub(super) fn failure(query: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     }
 }
 
-/// A query with exactly one question, or what to say to one that is none.
+/// Parses a query that has exactly one question. For anything else, returns the answer to give.
 fn parse(query: &[u8]) -> Result<Message, Answer> {
     let Some(header) = query.first_chunk::<HEADER>() else { return Err(Answer::Ignore) };
     let is_reply = header[2] & QR != 0;
@@ -84,7 +84,7 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
         return Err(Answer::Reply(bare(header, ResponseCode::NotImp)));
     }
     let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
-    // a question has no answers; what else may come along with it is EDNS and a signature
+    // A query has no answer or authority records. It may have two additional records: EDNS and a signature.
     let shape = count(4) == 1 && count(6) == 0 && count(8) == 0 && count(10) <= 2;
     if shape
         && forward::question(query).is_some()
@@ -95,20 +95,21 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
     Err(Answer::Reply(bare(header, ResponseCode::FormErr)))
 }
 
-/// A reply that is only a header, to a message whose rest cannot be trusted.
+/// Builds a header-only reply, for a message whose body can't be trusted.
 fn bare(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
     let mut reply = [0; HEADER];
     reply[..2].copy_from_slice(&header[..2]);
-    // QR set; opcode and RD as they came
+    // Set QR, and copy the opcode and RD from the query.
     reply[2] = QR | (header[2] & 0x79);
     reply[3] = code.low();
     reply.to_vec()
 }
 
-/// What one answer record says: its type, and its data as it goes over the wire.
+/// An answer record's type and its data in wire format.
 struct Data(RecordType, Vec<u8>);
 
-/// The data that answers the question; none when the name is known without such records, `None` when it is not known.
+/// Returns the records that answer the question. The list is empty if the name exists but has no such records, and
+/// `None` means that the name is unknown.
 fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotation) -> Option<Vec<Data>> {
     if !matches!(question.query_class(), DNSClass::IN | DNSClass::ANY) {
         return None;
@@ -133,8 +134,8 @@ fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotat
     Some(addresses.into_iter().map(data).collect())
 }
 
-/// A name as our tables spell it: lower case, no final dot. `None` for one with bytes that no name of ours has; a dot
-/// within a label must not be taken for one between labels.
+/// Normalizes a name for table lookup: lowercase, without a trailing dot. Returns `None` if it can't be one of our
+/// names, for example because a label contains a dot.
 fn text(name: &Name) -> Option<String> {
     let mut text = String::with_capacity(64);
     for label in name.iter() {
@@ -150,13 +151,13 @@ fn text(name: &Name) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// The address that `4.3.2.1.in-addr.arpa` or `....ip6.arpa` stands for, if it is a whole one.
+/// Returns the address that an `in-addr.arpa` or `ip6.arpa` name stands for, if the name is a complete address.
 fn arpa_address(name: &Name) -> Option<IpAddr> {
     let network = name.parse_arpa_name().ok()?;
     (network.prefix_len() == network.max_prefix_len()).then(|| network.addr())
 }
 
-/// A name from our tables for the wire. `None` when a label has no or more than 63 bytes, or all have more than 255.
+/// Encodes a name in wire format. Returns `None` if a label is empty or over 63 bytes, or the name is over 255 bytes.
 fn wire_name(text: &str) -> Option<Vec<u8>> {
     let mut wire = Vec::with_capacity(text.len() + 2);
     for label in text.strip_suffix('.').unwrap_or(text).split('.') {
@@ -167,7 +168,8 @@ fn wire_name(text: &str) -> Option<Vec<u8>> {
     (wire.len() <= LONGEST_NAME).then_some(wire)
 }
 
-/// Writes a reply: header, the question as it was asked, the records that fit, and EDNS if it was asked with EDNS.
+/// Builds a reply from the header, the original question, as many records as fit, and an OPT record if the query had
+/// one.
 fn reply(asked: &Message, query: &[u8], code: ResponseCode, records: &[Data], transport: Transport) -> Answer {
     let Some((name, kind)) = forward::question(query) else { return Answer::Ignore };
     let edns = asked.edns.as_ref();
@@ -191,13 +193,14 @@ fn reply(asked: &Message, query: &[u8], code: ResponseCode, records: &[Data], tr
         reply.extend(u16::from(*kind).to_be_bytes());
         reply.extend(u16::from(DNSClass::IN).to_be_bytes());
         reply.extend(TTL.to_be_bytes());
-        // far below 65,536: it fits the message
+        // The length can't overflow, because the record fits in the message.
         reply.extend(u16::try_from(data.len()).unwrap_or(0).to_be_bytes());
         reply.extend(data);
         written += 1;
     }
     if let Some(edns) = edns {
-        // root name, type, our payload size in place of a class, upper code, version 0, DO as it came, no options
+        // The OPT record: root name, type, our payload size as the class, extended RCODE, version 0, the query's DO bit
+        // and no options.
         reply.push(0);
         reply.extend(u16::from(RecordType::OPT).to_be_bytes());
         reply.extend(LARGEST_UDP.to_be_bytes());

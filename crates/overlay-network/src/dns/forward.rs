@@ -1,5 +1,7 @@
-//! Asking the servers upstream. Each try has a socket of its own, connected to the one server and with a port drawn by
-//! the kernel, and an id drawn anew: what does not come from that server with that id and question is not the answer.
+//! Forwards queries to upstream DNS servers.
+//!
+//! To resist spoofing, each attempt uses a new random ID and its own connected socket with a kernel-assigned port. A
+//! reply is accepted only if it comes from that server and matches the ID and the question.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -13,14 +15,14 @@ use tokio::net::{TcpStream, UdpSocket};
 use super::Transport;
 use super::answer::failure;
 
-/// Longest wait for one server.
+/// The timeout for one server.
 const TRY: Duration = Duration::from_secs(2);
-/// How many servers are tried: as many as resolv.conf(5) can name, and Docker asks.
+/// The maximum number of servers to try. `resolv.conf` and Docker have the same limit.
 const MOST_SERVERS: usize = 3;
 const HEADER: usize = 12;
 
-/// The question of a message, as it stands there: the name's labels, then type and class. `None` unless the message is
-/// long enough and the name is written out (the first name of a message has nothing to point to).
+/// Returns a message's raw question: the encoded name, and then its type and class. Returns `None` if the message is
+/// truncated or the name is compressed, since the first name has nothing to point to.
 pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
     let rest = message.get(HEADER..)?;
     let mut end = 0;
@@ -38,21 +40,22 @@ pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
     Some((name, rest.first_chunk()?))
 }
 
-/// Whether these bytes answer what was asked under this id.
+/// Returns whether `reply` answers `query`, which was sent with this ID.
 fn answers(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
     let (Some(header), Some((asked, kind))) = (reply.first_chunk::<HEADER>(), question(query)) else { return false };
     let is_reply = header[2] & 0x80 != 0;
     let same_question = match question(reply) {
         Some((name, theirs)) => name.eq_ignore_ascii_case(asked) && theirs == kind,
-        // some servers send errors without the question
+        // Some servers omit the question from error replies.
         None => header[4..6] == [0, 0] && header[3] & 0xf != 0,
     };
     header[..2] == id && is_reply && same_question
 }
 
-/// Gives the first usable reply of the servers, with the asker's id; SERVFAIL when there is none. As Docker: SERVFAIL
-/// and REFUSED make for the next server, all other replies (also that there is no such name, or a truncated one, upon
-/// which the asker comes again by TCP) are passed on as they are.
+/// Returns the first usable upstream reply with the client's ID restored, or SERVFAIL if there is none.
+///
+/// As in Docker, SERVFAIL and REFUSED move on to the next server. All other replies are passed through, including
+/// NXDOMAIN and truncated ones, which the client retries over TCP.
 pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[SocketAddr]) -> Option<Vec<u8>> {
     for server in servers.iter().take(MOST_SERVERS) {
         let exchange = async {
@@ -72,14 +75,14 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
                 }
                 return Some(reply);
             }
-            Ok(Err(error)) => tracing::debug!(%server, %error, "upstream name server failed"),
-            Err(_) => tracing::debug!(%server, "upstream name server did not answer"),
+            Ok(Err(error)) => tracing::debug!(%server, %error, "upstream DNS server failed"),
+            Err(_) => tracing::debug!(%server, "upstream DNS server timed out"),
         }
     }
     failure(query, ResponseCode::ServFail)
 }
 
-/// The query under an id of its own.
+/// Returns a copy of the query with a new random ID, and that ID.
 fn under_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
     let id = Message::query().metadata.id.to_be_bytes();
     let mut query = query.to_vec();
@@ -96,7 +99,8 @@ pub(super) async fn by_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(server).await?;
-    // without it only a closed port is told, not that no way leads to the server; what cannot be set costs time at most
+    // Without this option, the kernel reports closed ports but not unreachable hosts. If it can't be set, we just wait
+    // for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -104,7 +108,7 @@ pub(super) async fn by_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u
     let (sent, id) = under_new_id(query);
     socket.send(&sent).await?;
     loop {
-        // that nobody listens there comes as an error, which does not make a socket readable
+        // An ICMP error doesn't make the socket readable, so wait for errors too.
         let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
         match received(&socket) {
             Ok(reply) if answers(&reply, query, id) => return Ok(reply),
@@ -115,7 +119,7 @@ pub(super) async fn by_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u
     }
 }
 
-/// One datagram. The buffer is on the stack and only while reading, so that waiting costs no memory.
+/// Reads one datagram. The buffer is on the stack only during the read, so a waiting task doesn't hold it.
 fn received(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     let mut buffer = [0; 65_535];
     let length = socket.try_recv(&mut buffer)?;
@@ -133,10 +137,10 @@ pub(super) async fn by_tcp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u
     if answers(&reply, query, id) {
         return Ok(reply);
     }
-    Err(io::Error::new(io::ErrorKind::InvalidData, "the reply is not to our question"))
+    Err(io::Error::new(io::ErrorKind::InvalidData, "the DNS reply does not match the query"))
 }
 
-/// A message as it travels in a stream: after its length (RFC 1035, 4.2.2). Longer than a message can be, it is cut.
+/// Prefixes a message with its length for TCP (RFC 1035, 4.2.2). Truncates it to 65,535 bytes.
 pub(super) fn framed(message: &[u8]) -> Vec<u8> {
     let length = u16::try_from(message.len()).unwrap_or(u16::MAX);
     let mut framed = Vec::with_capacity(2 + usize::from(length));
@@ -155,10 +159,10 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let reply = runtime.block_on(async {
             let free = [UdpSocket::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap()];
-            // an A query for "nosuch", written by hand
+            // A raw A query for `nosuch`.
             let query = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x06nosuch\0\0\x01\0\x01";
             let asked = tokio::time::timeout(TRY / 2, forward(query, Transport::Udp, &free));
-            asked.await.expect("no waiting for a server that is not there")
+            asked.await.expect("a closed port should fail before the timeout")
         });
         assert_eq!(reply.unwrap()[3] & 0xf, ResponseCode::ServFail.low());
     }

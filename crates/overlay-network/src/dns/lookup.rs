@@ -1,5 +1,5 @@
-//! Asking one name server one question: what a check of a lab does from inside a container's namespace. For people's
-//! questions, not for a resolver: no cache, no search list.
+//! Sends a single query to a single DNS server, as lab checks do from inside a container's namespace. This is a
+//! diagnostic tool rather than a resolver: it has no cache or search list.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -9,12 +9,12 @@ use hickory_proto::rr::{Name, RData, RecordType};
 
 use super::forward::{by_tcp, by_udp};
 
-/// Longest wait for one server.
+/// The timeout for one attempt.
 const TRY: Duration = Duration::from_secs(2);
-/// How often a server is asked: a datagram may be lost.
+/// The number of attempts, since a datagram may be lost.
 const TRIES: usize = 2;
 
-/// What is asked for.
+/// The record type to query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Wanted {
     /// The IPv4 addresses of a name.
@@ -25,15 +25,17 @@ pub enum Wanted {
     Ptr,
 }
 
-/// Asks the server for `name` (for [`Wanted::Ptr`]: an address as text). The answers as text in the server's order:
-/// none where it knows no such name, which Docker's server tells by SERVFAIL when it has nobody to ask further. The
-/// error says why there is no answer.
+/// Queries `server` for `name`, which for [`Wanted::Ptr`] is an IP address. Returns the answers as text, in the
+/// server's order.
+///
+/// The list is empty if the name doesn't exist. That includes SERVFAIL, which Docker's server returns for unknown names
+/// when it has no upstream. Any other failure is returned as a message.
 pub async fn lookup(server: SocketAddr, name: &str, wanted: Wanted) -> Result<Vec<String>, String> {
     let (name, kind) = match wanted {
         Wanted::A => (absolute(name)?, RecordType::A),
         Wanted::Aaaa => (absolute(name)?, RecordType::AAAA),
         Wanted::Ptr => {
-            let address: IpAddr = name.parse().map_err(|_| format!("{name:?} is no address"))?;
+            let address: IpAddr = name.parse().map_err(|_| format!("{name:?} is not an IP address"))?;
             (Name::from(address), RecordType::PTR)
         }
     };
@@ -42,30 +44,30 @@ pub async fn lookup(server: SocketAddr, name: &str, wanted: Wanted) -> Result<Ve
     query.add_query(Query::query(name, kind));
     let query = query.to_vec().map_err(|error| error.to_string())?;
     let reply = ask(server, &query).await?;
-    let reply = Message::from_vec(&reply).map_err(|error| format!("{server}: its answer cannot be read: {error}"))?;
+    let reply = Message::from_vec(&reply).map_err(|error| format!("{server}: malformed DNS reply: {error}"))?;
     match reply.metadata.response_code {
         ResponseCode::NoError => Ok(reply.answers.iter().filter_map(|record| text(&record.data)).collect()),
         ResponseCode::NXDomain | ResponseCode::ServFail => Ok(Vec::new()),
-        other => Err(format!("{server}: it answers {other}")),
+        other => Err(format!("{server}: the DNS server returned {other}")),
     }
 }
 
 fn absolute(name: &str) -> Result<Name, String> {
-    let mut parsed = Name::from_ascii(name).map_err(|error| format!("{name:?} is no name: {error}"))?;
+    let mut parsed = Name::from_ascii(name).map_err(|error| format!("{name:?} is not a valid DNS name: {error}"))?;
     parsed.set_fqdn(true);
     Ok(parsed)
 }
 
-/// By UDP, and by TCP where the answer was too long for it.
+/// Sends a query over UDP, and retries over TCP if the reply is truncated.
 async fn ask(server: SocketAddr, query: &[u8]) -> Result<Vec<u8>, String> {
     let mut why = String::new();
     for _ in 0..TRIES {
         match tokio::time::timeout(TRY, by_udp(query, server)).await {
-            // the flag TC (RFC 1035, 4.1.1)
+            // Check the TC (truncated) flag (RFC 1035, 4.1.1).
             Ok(Ok(reply)) if reply.get(2).is_some_and(|byte| byte & 0x02 != 0) => {
                 return match tokio::time::timeout(TRY, by_tcp(query, server)).await {
                     Ok(reply) => reply.map_err(|error| format!("{server}: {error}")),
-                    Err(_) => Err(format!("{server}: no answer within {} s by TCP", TRY.as_secs())),
+                    Err(_) => Err(format!("{server}: no answer within {} s over TCP", TRY.as_secs())),
                 };
             }
             Ok(Ok(reply)) => return Ok(reply),
@@ -94,7 +96,7 @@ mod tests {
     use hickory_proto::rr::rdata::A;
     use tokio::net::UdpSocket;
 
-    /// A server that answers one question with these addresses and this code.
+    /// Starts a server that answers one query with this code and these addresses.
     async fn server(code: ResponseCode, addresses: &'static [[u8; 4]]) -> SocketAddr {
         let socket = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let at = socket.local_addr().unwrap();
@@ -126,7 +128,7 @@ mod tests {
             assert!(lookup(at, "nobody", Wanted::A).await.unwrap().is_empty());
             let at = server(ResponseCode::Refused, &[]).await;
             assert!(lookup(at, "web", Wanted::A).await.is_err());
-            assert!(lookup(at, "no address", Wanted::Ptr).await.unwrap_err().contains("no address"));
+            assert!(lookup(at, "no address", Wanted::Ptr).await.unwrap_err().contains("not an IP address"));
         });
     }
 }

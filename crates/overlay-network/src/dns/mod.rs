@@ -1,24 +1,29 @@
-//! Discovery by names: the server that a container on a user-defined network finds at 127.0.0.11.
+//! The embedded DNS server, which containers on user-defined networks reach at 127.0.0.11.
 //!
-//! [`Names`] and [`answer()`] are pure: tables and bytes in, bytes out. [`DnsServers`] is the part with sockets. It keeps
-//! to what Docker's embedded server does (observed, and read from its sources as of 28.x):
+//! [`Names`] and [`answer()`] do no I/O, and [`DnsServers`] owns the sockets. The behaviour follows Docker's embedded
+//! server, as observed and as read from its 28.x sources:
 //!
-//! - A name is sought on the container's networks in their order; the first one that has addresses of the wanted family
-//!   for it answers. `NAME.NETWORK` names a network explicitly. Case does not matter.
-//! - A known name without addresses of the wanted family is answered empty with NOERROR, and never leaves the node.
-//! - Answers live for 600 seconds, hold all addresses, and begin with another one each time. (Docker draws an order at
-//!   random. Here they take turns, so that an even spread can be seen with few questions.)
-//! - What is unknown goes to the upstream servers of the container; on internal networks, and when no server gives a
-//!   usable answer, the reply is SERVFAIL.
+//! - A name is looked up on the container's networks in order. The first network that has addresses of the requested
+//!   family answers. `NAME.NETWORK` selects a network explicitly. Lookups are case-insensitive.
+//! - A known name without addresses of the requested family gets an empty NOERROR reply and is never forwarded.
+//! - Answers have a TTL of 600 seconds and contain all addresses, in a different order each time. Docker shuffles them;
+//!   we rotate them, so that the even distribution is visible after a few queries.
+//! - Unknown names are forwarded to the container's upstream servers. The reply is SERVFAIL on internal networks, or if
+//!   no server gives a usable answer.
 //!
-//! Differences: other types than A, AAAA and PTR for known names are answered empty, where Docker asks upstream for all
-//! but MX; requests with EDNS get replies with EDNS (RFC 6891), Docker's come without; the case of a network's name does
-//! not matter either.
+//! # Differences from Docker
 //!
-//! Leaves out: zone transfers, notifications and updates (NOTIMP), DNSSEC, caching (upstream servers cache), SRV of
-//! services, and `--dns` servers that are reachable only from within the container: all are asked from the node. A
-//! container that itself wants to listen on port 53 of every address cannot: the port of 127.0.0.11 is taken directly,
-//! not by rules that would put connection tracking under every packet.
+//! - For known names, queries of types other than A, AAAA and PTR get an empty reply. Docker forwards all of them
+//!   except MX.
+//! - Queries with EDNS get replies with EDNS (RFC 6891). Docker's replies omit it.
+//! - Network names are case-insensitive too.
+//!
+//! # Limitations
+//!
+//! There is no support for zone transfers, NOTIFY and UPDATE (NOTIMP), DNSSEC, caching (upstream servers cache) or SRV
+//! records for services. Queries are forwarded from the node's namespace, so a `--dns` server must be reachable from
+//! there. A container can't listen on `0.0.0.0:53`, because the server binds `127.0.0.11:53` directly. Redirecting it
+//! with NAT rules would make every packet go through conntrack.
 
 use std::net::SocketAddr;
 
@@ -35,15 +40,15 @@ pub use lookup::{Wanted, lookup};
 pub use names::{NameEntry, Names, Rotation};
 pub use server::{ADDRESS, DnsServers};
 
-/// What one container may know.
+/// The DNS configuration of one container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DnsView {
-    /// Its networks, key (as given to [`Names::set_network`]) and name, in the order in which they are asked. Docker's
-    /// order on a swarm node: overlays, then ingress, then local networks.
+    /// The container's networks in lookup order, as (key passed to [`Names::set_network`], name). On a swarm node,
+    /// Docker's order is overlays, then ingress, then local networks.
     pub networks: Vec<(String, String)>,
-    /// Servers that are asked, from the node's namespace, for what the networks do not know. The first three count, as
-    /// in Docker and in resolv.conf(5).
+    /// The upstream servers for unknown names, queried from the node's namespace. As in Docker and `resolv.conf`, only
+    /// the first three are used.
     pub upstream: Vec<SocketAddr>,
-    /// Whether to ask them at all: false for a container that is on internal networks only.
+    /// Whether to forward unknown names. This is `false` for a container that is only on internal networks.
     pub forward: bool,
 }

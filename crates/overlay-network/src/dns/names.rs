@@ -1,24 +1,24 @@
-//! What names mean on each network, and whose turn it is to be named first. Pure.
+//! The name tables of each network, and the round-robin rotation of answers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::DnsView;
 
-/// Names that lead to addresses, on one network.
+/// A group of names and the addresses that they resolve to on one network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NameEntry {
-    /// The names, in any case. An entry without addresses still makes its names known, so that they are answered
-    /// empty instead of being asked upstream.
+    /// The names, which are case-insensitive. Names without addresses get an empty reply instead of being forwarded
+    /// upstream.
     pub names: Vec<String>,
-    /// Where they lead. Entries that share a name add up, in the order in which they were given.
+    /// The addresses. If several entries share a name, their addresses are concatenated in order.
     pub addresses: Vec<IpAddr>,
-    /// What the addresses are called when asked by PTR, without a final dot: in Docker `<name>.<network name>`. Of
-    /// several entries for one address the first that says something counts.
+    /// The PTR name of the addresses, without a trailing dot. Docker uses `<name>.<network name>`. If several entries
+    /// share an address, the first with a PTR name wins.
     pub reverse: Option<String>,
 }
 
-/// The tables of all networks that a node's containers are on. Shared by all servers of the node.
+/// The name tables of all networks on a node. All of the node's DNS servers share them.
 #[derive(Debug, Default)]
 pub struct Names {
     networks: BTreeMap<String, Table>,
@@ -26,12 +26,12 @@ pub struct Names {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// By lower-case name.
+    /// Addresses by lowercase name.
     addresses: BTreeMap<String, Vec<IpAddr>>,
     reverse: BTreeMap<IpAddr, String>,
 }
 
-/// An address family that a question is about.
+/// The address family that a query asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Family {
     V4,
@@ -45,7 +45,7 @@ impl Family {
 }
 
 impl Names {
-    /// Replaces everything known about a network (`network`: any key, the same as in [`DnsView::networks`]).
+    /// Replaces a network's names. `network` is the key that [`DnsView::networks`] uses.
     pub fn set_network(&mut self, network: &str, entries: Vec<NameEntry>) {
         let mut table = Table::default();
         for entry in entries {
@@ -67,16 +67,16 @@ impl Names {
         self.networks.insert(network.to_owned(), table);
     }
 
-    /// Forgets a network.
+    /// Removes a network's names.
     pub fn remove_network(&mut self, network: &str) {
         self.networks.remove(network);
     }
 
-    /// The addresses of one family that a name stands for; empty when the name is known but has none, `None` when the
-    /// container's networks do not know it. `name` is in lower case and without a final dot.
+    /// Resolves `name`, which must be lowercase and have no trailing dot. Returns an empty list if the name has no
+    /// addresses in this family, and `None` if it is unknown on the container's networks.
     pub(super) fn resolve(&self, view: &DnsView, name: &str, family: Family) -> Option<Vec<IpAddr>> {
         let mut known = false;
-        // `a.b.c` itself on any network, then `a.b` on network `c`, then `a` on network `b.c`
+        // Try `a.b.c` on any network, then `a.b` on network `c`, then `a` on network `b.c`.
         let splits =
             name.rmatch_indices('.').filter_map(|(dot, _)| Some((name.get(..dot)?, Some(name.get(dot + 1..)?))));
         for (host, network_name) in std::iter::once((name, None)).chain(splits) {
@@ -100,23 +100,25 @@ impl Names {
         None
     }
 
-    /// Whether the container's networks know the name (lower case, no final dot) at all.
+    /// Returns whether the name (lowercase, no trailing dot) exists on any of the container's networks.
     pub(super) fn knows(&self, view: &DnsView, name: &str) -> bool {
         self.resolve(view, name, Family::V4).is_some()
     }
 
-    /// What an address is called on the first of the container's networks that has it.
+    /// Returns the PTR name of an address, from the first of the container's networks that has one.
     pub(super) fn reverse(&self, view: &DnsView, address: IpAddr) -> Option<&str> {
         let tables = view.networks.iter().filter_map(|(key, _)| self.networks.get(key));
         tables.filter_map(|table| table.reverse.get(&address)).map(String::as_str).next()
     }
 }
 
-/// Most names whose turns one server remembers.
+/// The maximum number of rotation counters per server.
 const MOST_TURNS: usize = 256;
 
-/// Whose turn it is, for each name with several addresses that one container asks for. Counted for each name and family
-/// apart: clients ask for A and AAAA in pairs, and with one counter for both every second address would never be first.
+/// One container's round-robin counters for names that have several addresses.
+///
+/// Each name has a counter per address family. Clients send A and AAAA queries in pairs, so a shared counter would skip
+/// every second address.
 #[derive(Debug, Default)]
 pub struct Rotation {
     start: usize,
@@ -124,8 +126,8 @@ pub struct Rotation {
 }
 
 impl Rotation {
-    /// Names begin with the address at `start` (modulo their number). Different starts for different containers spread
-    /// those that ask only once.
+    /// Creates counters that begin at index `start`, modulo the number of addresses. Giving each container a different
+    /// start spreads the load from clients that resolve only once.
     pub fn new(start: usize) -> Self {
         Self { start, turns: BTreeMap::new() }
     }
@@ -135,7 +137,7 @@ impl Rotation {
         self.turns.len()
     }
 
-    /// Puts the address first whose turn it is. With fewer than two there is nothing to remember.
+    /// Rotates `addresses` and advances the name's counter. Lists of fewer than two addresses don't need a counter.
     pub(super) fn turn(&mut self, name: &str, family: Family, addresses: &mut [IpAddr]) {
         if addresses.len() < 2 {
             return;

@@ -1,5 +1,5 @@
-//! The servers of one node: for each container a UDP and a TCP socket at 127.0.0.11:53 in its namespace, both served by
-//! one task of the node's own event loop. A container that asks nothing costs two sockets and that task.
+//! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11:53 in its namespace, and one task on
+//! the daemon's runtime serves both. An idle server costs only those two sockets and the task.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,23 +21,23 @@ use super::forward::{forward, framed};
 use super::names::{Names, Rotation};
 use crate::apply::{NetError, NetNamespace};
 
-/// Where the server is, in each container: what `nameserver` in its /etc/resolv.conf says.
+/// The server's address in each container, which is the `nameserver` in its `/etc/resolv.conf`.
 pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 const PORT: u16 = 53;
-/// Questions that one container may have waiting upstream; a further one is refused.
+/// The maximum number of pending upstream queries per container. Further queries are refused.
 const MOST_OUTSTANDING: usize = 64;
-/// TCP connections that one container may have; a further one is closed.
+/// The maximum number of TCP connections per container. Further connections are closed.
 const MOST_CONNECTIONS: usize = 16;
-/// Longest question that is read. A name has at most 255 bytes; the rest is room for options.
+/// The maximum length of a query. A name takes at most 255 bytes, and the rest leaves room for options.
 const LONGEST_QUERY: usize = 4096;
-/// Datagrams that are answered before others get a turn.
+/// The number of datagrams to answer before yielding to other tasks.
 const BATCH: usize = 32;
-/// How long a TCP connection may stay silent between questions.
+/// How long a TCP connection may be idle between queries.
 const IDLE: Duration = Duration::from_secs(8);
-/// How long one message may take on a TCP connection.
+/// The timeout for reading or writing one message over TCP.
 const TRANSFER: Duration = Duration::from_secs(2);
 
-/// All name servers of a node. Clones are handles to the same servers; with the last one they end.
+/// A handle to all of a node's DNS servers. The servers stop when the last clone is dropped.
 #[derive(Clone)]
 pub struct DnsServers {
     shared: Arc<Shared>,
@@ -46,7 +46,7 @@ pub struct DnsServers {
 struct Shared {
     names: Arc<Mutex<Names>>,
     servers: Mutex<BTreeMap<String, Server>>,
-    /// Tasks that were told to end, and hold their sockets until the event loop gets to them.
+    /// Aborted tasks, which hold their sockets until the runtime drops them.
     ending: Mutex<Vec<(String, JoinHandle<()>)>>,
     started: AtomicUsize,
 }
@@ -56,7 +56,7 @@ struct Server {
     task: JoinHandle<()>,
 }
 
-/// What the tasks of one container's server work with.
+/// The state shared by the tasks of one container's server.
 struct Desk {
     names: Arc<Mutex<Names>>,
     view: Mutex<Arc<DnsView>>,
@@ -64,7 +64,7 @@ struct Desk {
     outstanding: Semaphore,
 }
 
-/// Nothing here is left half-changed by a panic, so a poisoned lock is as good as any.
+/// Locks a mutex and ignores poisoning, since a panic can't leave this state inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -76,7 +76,7 @@ impl Default for DnsServers {
 }
 
 impl DnsServers {
-    /// No servers, no names.
+    /// Creates an instance with no servers and no names.
     pub fn new() -> Self {
         let start = usize::from(Message::query().metadata.id);
         Self {
@@ -89,23 +89,25 @@ impl DnsServers {
         }
     }
 
-    /// Changes what names mean; the next question is answered by it.
+    /// Modifies the name tables. The change applies from the next query on.
     pub fn update(&self, f: impl FnOnce(&mut Names)) {
         f(&mut lock(&self.shared.names));
     }
 
-    /// Starts the server of a container, by a process in its network namespace, and brings up the loopback there.
-    /// A server that this container had before is ended first; one of an earlier daemon ended with it, so a running
-    /// container can be taken over. Until [`stop`](Self::stop) the sockets keep the namespace alive.
+    /// Starts a container's server and brings up its loopback interface. `pid` is any process in the container's
+    /// network namespace.
     ///
-    /// Must be called in the tokio runtime that is to serve.
+    /// Any existing server for the container is stopped first. Servers exit with their daemon, so a new daemon can take
+    /// over a running container. The sockets keep the namespace alive until [`stop`](Self::stop) is called.
+    ///
+    /// Must be called within the tokio runtime that will run the server.
     ///
     /// # Errors
-    /// When the process is gone, or something in the container listens on port 53 already.
+    /// Fails if the process no longer exists, or if something in the container already listens on port 53.
     pub async fn start(&self, container: &str, pid: u32, view: DnsView) -> Result<(), NetError> {
         self.stop(container);
         for task in self.take_ending(container) {
-            // cancelled: that is what was asked for
+            // The task was aborted, so a cancellation error is expected.
             let _ = task.await;
         }
         let namespace = NetNamespace::of_pid(pid)?;
@@ -126,14 +128,14 @@ impl DnsServers {
         Ok(())
     }
 
-    /// Gives the container other networks or upstream servers. Nothing when it has no server.
+    /// Replaces a container's networks and upstream servers. Does nothing if it has no server.
     pub fn change(&self, container: &str, view: DnsView) {
         if let Some(server) = lock(&self.shared.servers).get(container) {
             *lock(&server.desk.view) = Arc::new(view);
         }
     }
 
-    /// Ends the server of a container, with everything that it waits for. Nothing when it has none.
+    /// Stops a container's server and cancels its pending queries. Does nothing if it has no server.
     pub fn stop(&self, container: &str) {
         let Some(server) = lock(&self.shared.servers).remove(container) else { return };
         server.task.abort();
@@ -158,8 +160,8 @@ impl Drop for Shared {
     }
 }
 
-/// Runs inside the container's namespace. The standard library sets SO_REUSEADDR on the listener: connections of an
-/// earlier daemon's server linger there.
+/// Binds the sockets. Must run in the container's namespace. We rely on std setting `SO_REUSEADDR` on the listener,
+/// because connections to a previous daemon's server may linger.
 fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
     let udp = std::net::UdpSocket::bind((ADDRESS, PORT))?;
     let tcp = std::net::TcpListener::bind((ADDRESS, PORT))?;
@@ -184,7 +186,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, desk: &Arc<Desk>) {
                 for _ in 0..BATCH {
                     let Ok((query, from)) = received(&socket) else { break };
                     match desk.answer(&query, Transport::Udp) {
-                        // a reply that finds no room is lost, as datagrams are; the asker asks again
+                        // If the send buffer is full, drop the reply. The client will retry.
                         Answer::Reply(reply) => drop(socket.try_send_to(&reply, from)),
                         Answer::Ignore => {}
                         Answer::Forward if forwards.len() >= MOST_OUTSTANDING => {
@@ -208,7 +210,7 @@ async fn serve_udp(socket: Arc<UdpSocket>, desk: &Arc<Desk>) {
     }
 }
 
-/// One datagram, read by way of the stack: a server that waits holds no buffer.
+/// Reads one datagram into a stack buffer, so that an idle server holds no buffer.
 fn received(socket: &UdpSocket) -> io::Result<(Vec<u8>, SocketAddr)> {
     let mut buffer = [0; LONGEST_QUERY];
     let (length, from) = socket.try_recv_from(&mut buffer)?;
@@ -226,8 +228,9 @@ async fn serve_tcp(listener: &TcpListener, desk: &Arc<Desk>) {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    // out of file descriptors, most likely, and the connection is still waiting: not at once again
-                    tracing::warn!(%error, "a connection to a container's name server was not accepted");
+                    // We are probably out of file descriptors. The connection is still pending, so back off instead of
+                    // spinning.
+                    tracing::warn!(%error, "failed to accept a connection to a container's DNS server");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
@@ -235,7 +238,7 @@ async fn serve_tcp(listener: &TcpListener, desk: &Arc<Desk>) {
     }
 }
 
-/// Answers one question after the other, until the asker closes, says nothing for a while, or says nonsense.
+/// Answers queries in sequence until the client closes the connection, goes idle or sends an invalid message.
 async fn serve_connection(mut stream: TcpStream, desk: Arc<Desk>) {
     let mut length = [0; 2];
     while let Ok(Ok(_)) = timeout(IDLE, stream.read_exact(&mut length)).await {

@@ -1,3 +1,4 @@
+//! Tests of name resolution and reply encoding, without sockets.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ fn entry(names: &[&str], addresses: &[&str], reverse: Option<&str>) -> NameEntry
     }
 }
 
-/// Two networks, `back` before `front`, and one that the container is not on.
+/// Returns tables for the container's networks, `back` and `front`, and for a third that it isn't on.
 fn names() -> Names {
     let mut names = Names::default();
     names.set_network(
@@ -60,7 +61,7 @@ fn ask_message(message: &Message, transport: Transport, rotation: &mut Rotation)
     answer(&names(), &view(), &message.to_vec().unwrap(), transport, rotation)
 }
 
-/// What a question gives, in words: `NoError 10.0.1.2`, or `Forward`.
+/// Returns the outcome of a query as text, such as `NoError 10.0.1.2` or `Forward`.
 fn ask_as(view: &DnsView, name: &str, kind: RecordType) -> String {
     match answer(&names(), view, &question(name, kind).to_vec().unwrap(), Transport::Udp, &mut Rotation::new(0)) {
         Answer::Reply(bytes) => words(&Message::from_vec(&bytes).unwrap()),
@@ -145,7 +146,7 @@ fn addresses_have_names() {
     assert_eq!(ask("9.2.0.10.IN-ADDR.arpa.", PTR), "NoError api.v1.front.");
     let v6 = format!("3.{}1.0.0.0.0.0.d.f.ip6.arpa.", "0.".repeat(23));
     assert_eq!(ask(&v6, PTR), "NoError web.1.abc.back.");
-    // a virtual address has no name, a part of one neither
+    // Neither a virtual IP nor a partial address has a PTR record.
     assert_eq!(ask("2.1.0.10.in-addr.arpa.", PTR), "Forward");
     assert_eq!(ask("1.0.10.in-addr.arpa.", PTR), "Forward");
     assert_eq!(ask("web.", PTR), "Forward");
@@ -191,14 +192,14 @@ fn a_rotation_forgets_rather_than_grows() {
     assert!(rotation.remembered() <= 256);
 }
 
-/// The whole message, as it goes over the wire.
+/// Checks the exact wire format of a reply.
 #[test]
 fn an_answer_is_these_bytes() {
     let Answer::Reply(bytes) = ask_message(&question("Web.", A), Transport::Udp, &mut Rotation::new(0)) else {
         panic!("not a reply");
     };
     let mut expected = vec![0x12, 0x34, 0x81, 0x80, 0, 1, 0, 1, 0, 0, 0, 0];
-    expected.extend(b"\x03Web\0\0\x01\0\x01"); // the question, its name in the asker's spelling
+    expected.extend(b"\x03Web\0\0\x01\0\x01"); // the question, with the client's capitalization
     expected.extend(b"\xc0\x0c\0\x01\0\x01\0\0\x02\x58\0\x04\x0a\0\x01\x02"); // A, IN, 600 s, 10.0.1.2
     assert_eq!(bytes, expected);
 }
@@ -218,14 +219,18 @@ fn a_long_answer_is_cut_to_what_the_asker_takes() {
         match answer(&names, &view(), &query.to_vec().unwrap(), transport, &mut Rotation::new(0)) {
             Answer::Reply(bytes) => {
                 let reply = Message::from_vec(&bytes).unwrap();
-                assert_eq!(reply.edns.is_some(), payload.is_some(), "EDNS is answered by EDNS, and only then");
+                assert_eq!(
+                    reply.edns.is_some(),
+                    payload.is_some(),
+                    "the reply should use EDNS exactly if the query does"
+                );
                 (bytes.len(), reply.answers.len(), reply.metadata.truncation)
             }
             other => panic!("{other:?}"),
         }
     };
     assert_eq!(ask(None, Transport::Udp), (502, 30, true));
-    assert_eq!(ask(Some(100), Transport::Udp), (497, 29, true), "less than 512 is not believed");
+    assert_eq!(ask(Some(100), Transport::Udp), (497, 29, true), "a payload size below 512 is treated as 512");
     assert_eq!(ask(Some(1232), Transport::Udp), (1217, 74, true));
     assert_eq!(ask(Some(65_000), Transport::Udp), (4081, 253, true));
     assert_eq!(ask(None, Transport::Tcp), (65_526, 4094, true), "a message cannot be longer than 65,535 bytes");
@@ -254,7 +259,7 @@ fn an_unknown_version_of_edns_is_refused_as_rfc_6891_says() {
         panic!("not a reply")
     };
     let reply = Message::from_vec(&bytes).unwrap();
-    // extended code 16 lies in the OPT record's upper half and the header's lower
+    // Extended code 16 is split: its upper bits are in the OPT record and its lower bits in the header.
     assert_eq!(u16::from(reply.metadata.response_code), 16);
     assert_eq!(reply.edns.unwrap().version(), 0);
 }
@@ -290,16 +295,16 @@ fn what_is_no_question_is_refused_or_ignored() {
     };
     assert_eq!(code(&[]), "Ignore");
     assert_eq!(code(&good[..11]), "Ignore");
-    assert_eq!(code(&with(2, 0x81)), "Ignore", "a reply is not replied to, else two servers would never stop");
+    assert_eq!(code(&with(2, 0x81)), "Ignore", "answering a response could make two servers loop forever");
     assert_eq!(code(&with(2, 0x21)), "NotImp", "NOTIFY");
     assert_eq!(code(&with(2, 0x29)), "NotImp", "UPDATE");
     assert_eq!(code(&good[..12]), "FormErr");
     assert_eq!(code(&good[..good.len() - 1]), "FormErr");
     assert_eq!(code(&with(5, 0)), "FormErr", "no question");
     assert_eq!(code(&with(5, 2)), "FormErr", "two questions");
-    assert_eq!(code(&with(7, 1)), "FormErr", "an answer in a question");
-    assert_eq!(code(&with(11, 1)), "FormErr", "a record that is not there");
-    assert_eq!(code(&with(12, 0xc0)), "FormErr", "a name that points");
+    assert_eq!(code(&with(7, 1)), "FormErr", "a query with an answer record");
+    assert_eq!(code(&with(11, 1)), "FormErr", "a missing additional record");
+    assert_eq!(code(&with(12, 0xc0)), "FormErr", "a compressed question name");
     assert_eq!(code(&with(12, 64)), "FormErr", "a label of an unknown kind");
     let mut two_opt = question("web.", A);
     two_opt.edns = Some(Edns::new());

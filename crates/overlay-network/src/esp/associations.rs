@@ -1,13 +1,13 @@
-//! Which key seals a packet to a node, and which opens one from it.
+//! Security associations, which hold the keys for ESP packets to and from each node.
 //!
-//! All nodes share the managers' secrets. Of these each sender derives keys of its own: for each receiver, each start of its daemon
-//! and each secret another one, told apart by the SPI, which is drawn at random. The receiver derives the same from the SPI and the two
-//! addresses that it sees, so nothing is agreed upon beforehand, and a node that starts anew is understood at once. An IV counts on
-//! from a random number: even if two starts drew the same SPI, no nonce would serve twice but for a chance of one in 2^60 or so.
+//! All nodes share the secrets that the managers distribute. A sender derives a separate key for each receiver, daemon
+//! start and secret, identified by a random SPI. The receiver derives the same key from the SPI and the two addresses,
+//! so no handshake is needed and a restarted node is understood immediately. IVs count up from a random value, so even
+//! if two starts pick the same SPI, the chance of reusing a nonce is about 1 in 2^60.
 //!
-//! All known secrets open, the first one seals, so a rotation loses no packet. Every packet is taken once. What was sent before the
-//! receiver's own restart can be played back once more while its secret lives; to the containers that looks like a network which
-//! delivers a packet twice.
+//! The first secret encrypts and all secrets decrypt, so key rotation loses no packets. Replayed packets are rejected,
+//! with one exception: after the receiver restarts, an old packet can be replayed once while its secret is valid. To
+//! containers, that looks like a duplicated packet.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -19,24 +19,25 @@ use swarm_types::SecretBytes;
 
 use super::packet::{Association, KEY, RESERVED_SPIS, SALT, Window, names};
 
-/// The most associations from one node that are remembered: it needs one, and another for each of its restarts between two rotations.
+/// The maximum number of incoming associations kept per node. A node needs one, plus one for each restart between key
+/// rotations.
 const MOST: usize = 64;
 
-/// See the module.
+/// The security associations between this node and all others.
 pub(super) struct Associations {
     /// This node's address.
     own: IpAddr,
-    /// The first one seals.
+    /// The shared secrets. The first is used for encryption.
     secrets: Vec<SecretBytes>,
     random: SystemRandom,
     to: BTreeMap<IpAddr, Outgoing>,
-    /// By node, the newest first.
+    /// Incoming associations by node, newest first.
     from: BTreeMap<IpAddr, VecDeque<Incoming>>,
 }
 
 struct Outgoing {
     association: Association,
-    /// The last packet's.
+    /// The sequence number of the last packet sent.
     sequence: u32,
     iv: u64,
 }
@@ -52,7 +53,7 @@ impl Associations {
         Self { own, secrets, random: SystemRandom::new(), to: BTreeMap::new(), from: BTreeMap::new() }
     }
 
-    /// Takes others in the place of all secrets. What is sealed with one that is gone is not opened any more.
+    /// Replaces the secrets. Packets encrypted with a removed secret are rejected from then on.
     pub fn rotate(&mut self, secrets: Vec<SecretBytes>) {
         if secrets.first() != self.secrets.first() {
             self.to.clear();
@@ -64,7 +65,8 @@ impl Associations {
         self.secrets = secrets;
     }
 
-    /// Makes a packet to a node of the payload that lies there in the buffer, see [`Association::seal`]; `None` also without a secret.
+    /// Encrypts the payload in `buffer` into a packet for node `to`; see [`Association::seal`]. Also returns `None` if
+    /// there is no secret.
     pub fn seal(&mut self, to: IpAddr, protocol: u8, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
         let used_up = self.to.get(&to).is_none_or(|one| one.sequence == u32::MAX);
         if used_up {
@@ -91,8 +93,8 @@ impl Associations {
         Some(Outgoing { association, sequence: 0, iv: u64::from_be_bytes(*drawn.last_chunk()?) })
     }
 
-    /// The protocol of a packet's payload, and where it lies now, see [`Association::open`]. `None` also for a packet that was there
-    /// before.
+    /// Decrypts a packet in place, and returns the payload's protocol and position; see [`Association::open`]. Also
+    /// returns `None` for a replayed packet.
     pub fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let (spi, sequence) = names(packet)?;
         let known = self.from.get_mut(&from).into_iter().flatten().find(|one| one.association.spi() == spi);
@@ -105,7 +107,8 @@ impl Associations {
         if !window.is_new(sequence) {
             return None;
         }
-        // A node that has started anew, or seals by another secret: which one, only trying tells. A packet is spoilt by a wrong key.
+        // An unknown SPI means that the sender restarted or switched secrets, so try each secret. Decrypt a copy,
+        // because a wrong key destroys the data.
         let (opened, incoming, right) = self.secrets.iter().find_map(|secret| {
             let association = derive(secret, from, self.own, spi)?;
             let mut tried = packet.to_vec();
@@ -130,7 +133,7 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// The association of this SPI on the way from one node to another.
+/// Derives the association for an SPI and a direction between two nodes.
 fn derive(secret: &SecretBytes, from: IpAddr, to: IpAddr, spi: u32) -> Option<Association> {
     let octets = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
@@ -178,30 +181,30 @@ mod tests {
     fn a_packet_opens_once_and_only_where_it_was_sent_to() {
         let (mut one, mut two, mut three) = (node(1, &[1]), node(2, &[1]), node(3, &[1]));
         let packet = seal(&mut one, 2);
-        assert!(!opens(&mut three, 1, &packet), "it is for another node");
-        assert!(!opens(&mut two, 3, &packet), "it does not come from there");
-        assert!(!opens(&mut node(2, &[2]), 1, &packet), "another swarm's");
+        assert!(!opens(&mut three, 1, &packet), "the packet is for another node");
+        assert!(!opens(&mut two, 3, &packet), "the packet is from another sender");
+        assert!(!opens(&mut node(2, &[2]), 1, &packet), "the packet uses another swarm's secret");
         assert!(opens(&mut two, 1, &packet));
-        assert!(!opens(&mut two, 1, &packet), "played back");
+        assert!(!opens(&mut two, 1, &packet), "the packet is a replay");
         let later = [seal(&mut one, 2), seal(&mut one, 2)];
-        assert!(opens(&mut two, 1, &later[1]) && opens(&mut two, 1, &later[0]), "in any order");
+        assert!(opens(&mut two, 1, &later[1]) && opens(&mut two, 1, &later[0]), "reordered packets should be accepted");
     }
 
     #[test]
     fn a_rotation_loses_no_packet_whoever_hears_of_it_first() {
-        // the newest secret is not used yet, the second seals: so the managers have it
+        // As in the managers' key ring, the second-newest secret encrypts and the newest isn't used yet.
         let (before, after) = ([2, 3, 1], [3, 4, 2]);
         let (mut one, mut two) = (node(1, &before), node(2, &before));
         let early = seal(&mut one, 2);
         two.rotate(secrets(&after));
         assert!(opens(&mut two, 1, &early), "sent before, received after");
-        assert!(opens(&mut two, 1, &seal(&mut one, 2)), "the sender has not heard of it");
+        assert!(opens(&mut two, 1, &seal(&mut one, 2)), "the sender has not rotated yet");
         let by_new = seal(&mut two, 1);
-        assert!(opens(&mut one, 2, &by_new), "the receiver has not heard of it");
+        assert!(opens(&mut one, 2, &by_new), "the receiver has not rotated yet");
         one.rotate(secrets(&after));
         assert!(opens(&mut one, 2, &seal(&mut two, 1)) && opens(&mut two, 1, &seal(&mut one, 2)));
         two.rotate(secrets(&[5, 6, 4]));
-        assert!(!opens(&mut two, 1, &seal(&mut one, 2)), "its secret is gone");
+        assert!(!opens(&mut two, 1, &seal(&mut one, 2)), "the packet's secret has been removed");
     }
 
     #[test]
@@ -209,7 +212,10 @@ mod tests {
         let heads: BTreeSet<Vec<u8>> = (0..100).map(|_| seal(&mut node(1, &[1]), 2)[..HEAD].to_vec()).collect();
         assert_eq!(heads.len(), 100);
         let mut two = node(2, &[1]);
-        assert!((0..100).all(|_| opens(&mut two, 1, &seal(&mut node(1, &[1]), 2))), "and each is understood at once");
+        assert!(
+            (0..100).all(|_| opens(&mut two, 1, &seal(&mut node(1, &[1]), 2))),
+            "every restarted sender should be accepted immediately"
+        );
         assert_eq!(two.from[&ip(1)].len(), MOST);
     }
 

@@ -1,4 +1,4 @@
-//! ESP packets by the dozen in one system call, since each call costs as much as sealing a packet does.
+//! Sends and receives ESP packets in batches, because one system call costs as much as encrypting a packet.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -9,17 +9,17 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{SockaddrLike, SockaddrStorage};
 
-/// The most packets in one call.
+/// The maximum number of packets per system call.
 const MOST: usize = 64;
-/// The longest packet.
+/// The maximum size of a packet.
 const LONGEST: usize = 65536;
 
-/// From one packet that has come to the next. Were it a round number, all of them would share the same few lines of the processor's cache.
+/// The stride between receive slots. A power of two would map all slots to the same few CPU cache sets.
 const SLOT: usize = LONGEST + 2048 + 64;
 
-/// One call's packet: where its bytes are, and whose address that is.
+/// Builds the `mmsghdr` for one packet from its buffer and peer address.
 fn message(part: &mut libc::iovec, name: *mut libc::c_void, length: libc::socklen_t) -> libc::mmsghdr {
-    // SAFETY: a structure of numbers and pointers, for which zeros are valid.
+    // SAFETY: `mmsghdr` holds only integers and pointers, for which all zeros is valid.
     let mut message: libc::mmsghdr = unsafe { std::mem::zeroed() };
     message.msg_hdr.msg_iov = part;
     message.msg_hdr.msg_iovlen = 1;
@@ -28,7 +28,7 @@ fn message(part: &mut libc::iovec, name: *mut libc::c_void, length: libc::sockle
     message
 }
 
-/// Packets that are to leave.
+/// A batch of outgoing packets.
 pub(super) struct Leaving {
     bytes: Vec<u8>,
     filled: usize,
@@ -40,7 +40,8 @@ impl Leaving {
         Self { bytes: vec![0; 4 * LONGEST], filled: 0, packets: Vec::with_capacity(MOST) }
     }
 
-    /// Adds a packet that `make` writes into so much room, unless it says that there is none. Sends the others before where they are many.
+    /// Gives `make` a buffer of `room` bytes to write a packet into, and queues the packet unless it returns `None`.
+    /// Flushes the batch first if it is full.
     pub fn add(
         &mut self,
         cable: &UdpSocket,
@@ -59,7 +60,7 @@ impl Leaving {
         }
     }
 
-    /// Sends all. What cannot be sent is lost, as on any cable.
+    /// Sends all queued packets. Packets that can't be sent are dropped.
     pub fn send(&mut self, cable: &UdpSocket) {
         let mut parts: Vec<libc::iovec> = Vec::with_capacity(self.packets.len());
         for (range, _) in &self.packets {
@@ -71,10 +72,11 @@ impl Leaving {
             parts.iter_mut().zip(names).map(|(part, (name, len))| message(part, name, len)).collect();
         let mut rest = messages.as_mut_slice();
         while !rest.is_empty() {
-            // SAFETY: the messages point at parts, addresses and bytes that live through the call, and nothing is written but their lengths.
+            // SAFETY: The messages point to iovecs, addresses and bytes that outlive the call. The kernel only writes
+            // each `msg_len`.
             let sent = unsafe { libc::sendmmsg(cable.as_raw_fd(), rest.as_mut_ptr(), rest.len() as u32, 0) };
             let done = Errno::result(sent).unwrap_or_else(|error| {
-                tracing::debug!(%error, "sending ESP");
+                tracing::debug!(%error, "failed to send an ESP packet");
                 1
             });
             rest = rest.get_mut(done.max(1) as usize..).unwrap_or_default();
@@ -84,9 +86,9 @@ impl Leaving {
     }
 }
 
-/// Packets that have come.
+/// A batch of received packets.
 pub(super) struct Arrived {
-    /// A slot for each, of which the kernel gives memory as far as it is written to.
+    /// One slot per packet. The kernel only allocates the pages that are written to.
     bytes: Vec<u8>,
     names: Vec<libc::sockaddr_in6>,
     parts: Vec<libc::iovec>,
@@ -96,7 +98,7 @@ pub(super) struct Arrived {
 impl Arrived {
     pub fn new() -> Self {
         let mut bytes = vec![0; MOST * SLOT];
-        // SAFETY: a structure of numbers, for which zeros are valid.
+        // SAFETY: `sockaddr_in6` is plain data, for which all zeros is valid.
         let mut names: Vec<libc::sockaddr_in6> = vec![unsafe { std::mem::zeroed() }; MOST];
         let slots = bytes.chunks_exact_mut(SLOT);
         let mut parts: Vec<_> =
@@ -106,24 +108,25 @@ impl Arrived {
         Self { bytes, names, parts, messages }
     }
 
-    /// Takes what has come, and says how many that are; an error where there is none.
+    /// Receives the waiting packets and returns their number. Fails with `WouldBlock` if there are none.
     pub fn receive(&mut self, cable: &UdpSocket) -> io::Result<usize> {
         for message in &mut self.messages {
             message.msg_hdr.msg_namelen = size_of::<libc::sockaddr_in6>() as u32;
         }
-        let (messages, flags) = (self.messages.as_mut_ptr(), libc::MSG_DONTWAIT as _); // C libraries differ in its type
+        let (messages, flags) = (self.messages.as_mut_ptr(), libc::MSG_DONTWAIT as _); // the flags' type differs between C libraries
         debug_assert_eq!(self.parts.len(), MOST);
-        // SAFETY: the messages point at parts, addresses and slots of this value, all of the lengths that they say; no timeout is given.
+        // SAFETY: The messages point to iovecs, addresses and slots that `self` owns, with the stated lengths. The
+        // timeout is null.
         let count = unsafe { libc::recvmmsg(cable.as_raw_fd(), messages, MOST as u32, flags, std::ptr::null_mut()) };
         Ok(Errno::result(count)?.unsigned_abs() as usize)
     }
 
-    /// One of them, and whom it is from.
+    /// Returns the sender and bytes of the packet at index `number`.
     pub fn packet(&mut self, number: usize) -> Option<(IpAddr, &mut [u8])> {
         let (name, length) = (self.names.get(number)?, self.messages.get(number)?.msg_len as usize);
         let from = match libc::c_int::from(name.sin6_family) {
             libc::AF_INET6 => IpAddr::from(Ipv6Addr::from(name.sin6_addr.s6_addr)),
-            // an IPv4 address stands where the other kind has its flow's number
+            // The address in `sockaddr_in` is at the same offset as `sin6_flowinfo` in `sockaddr_in6`.
             _ => IpAddr::from(name.sin6_flowinfo.to_ne_bytes()),
         };
         let slot = self.bytes.chunks_exact_mut(SLOT).nth(number)?;

@@ -1,4 +1,5 @@
-//! The thread that carries packets between VXLAN, in a namespace without a cable, and the node's cable: sealed there, open here.
+//! The worker thread that moves packets between the isolated VXLAN namespace and the node's network. It encrypts
+//! outgoing packets and decrypts incoming ones.
 
 use std::fs::File;
 use std::io::ErrorKind;
@@ -20,16 +21,16 @@ use super::sealed::DEVICE;
 use super::segments::{Joined, Left, NOTE, UNFINISHED, cut};
 use crate::apply::{NetError, io, program};
 
-/// The longest packet of the device, with the note before it.
+/// The maximum size of a packet from the TUN device, including its virtio-net header.
 const LONGEST: usize = NOTE + 65535;
-/// Packets taken from VXLAN before the cable's have their turn.
+/// The maximum number of packets to read from the TUN device before servicing the ESP socket.
 const TURN: usize = 16;
 
-/// What is to be added to the offset of UDP's header in a note on joined segments. Linux 6.17 and some after it want room for an
-/// Ethernet header that tun devices do not have, later ones the truth.
+/// Candidate corrections to the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and some
+/// later versions count an Ethernet header that TUN devices don't have. Newer versions expect the true offset.
 const OFFSETS: [usize; 2] = [0, 14];
 
-/// What the thread owns.
+/// The state of the worker thread.
 pub(super) struct Carrier {
     own: IpAddr,
     tun: File,
@@ -38,13 +39,13 @@ pub(super) struct Carrier {
     news: Receiver<Vec<SecretBytes>>,
     woken: Arc<EventFd>,
     joined: Joined,
-    /// Those of [`OFFSETS`] that the kernel has not refused.
+    /// The entries of [`OFFSETS`] that the kernel hasn't rejected.
     offsets: &'static [usize],
 }
 
 impl Carrier {
-    /// Between VXLAN behind the tun device and the cable at this address. The first secret seals, all open; `news` brings others, of
-    /// which `woken` tells.
+    /// Creates a worker between the TUN device and the ESP socket bound to `own`. The first secret encrypts and all
+    /// secrets decrypt. New secrets arrive on `rotations`, and `woken` signals their arrival.
     pub fn new(
         own: IpAddr,
         tun: File,
@@ -53,13 +54,13 @@ impl Carrier {
         news: Receiver<Vec<SecretBytes>>,
         woken: Arc<EventFd>,
     ) -> Self {
-        // VXLAN has to have its own sum by IPv6
+        // Offload is IPv4-only, because VXLAN over IPv6 must have a UDP checksum.
         let many = own.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
         let associations = Associations::new(own, secrets);
         Self { own, tun, cable, associations, news, woken, joined: Joined::new(NOTE + ROOM, many), offsets: &OFFSETS }
     }
 
-    /// Carries packets until nobody holds the other end of `news`. An error: the device is gone.
+    /// Forwards packets until the sender of `rotations` is dropped. Fails if the TUN device is removed.
     pub fn run(mut self) -> Result<(), NetError> {
         let (mut taken, mut leaving, mut arrived) = (vec![0; LONGEST], Leaving::new(), Arrived::new());
         loop {
@@ -90,13 +91,13 @@ impl Carrier {
                     self.hand_over()?;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // what a router has said of an earlier packet
-                Err(error) => tracing::debug!(%error, "receiving ESP"),
+                // This is an ICMP error about an earlier packet.
+                Err(error) => tracing::debug!(%error, "failed to receive ESP packets"),
             }
         }
     }
 
-    /// Waits until VXLAN has packets, or the cable: which.
+    /// Waits for packets. Returns whether the TUN device and the ESP socket are readable, in that order.
     fn wait(&self) -> Result<[bool; 2], NetError> {
         let ends = [self.tun.as_fd(), self.cable.as_fd(), self.woken.as_fd()];
         let mut ends = ends.map(|end| PollFd::new(end, PollFlags::POLLIN));
@@ -106,7 +107,7 @@ impl Carrier {
         }
         let gone = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
         if ends[0].revents().is_some_and(|events| events.intersects(gone)) {
-            return Err(NetError::Invalid(format!("the device {DEVICE} is gone")));
+            return Err(NetError::Invalid(format!("the tun device {DEVICE} was removed")));
         }
         if ends[2].any() == Some(true) {
             let _ = self.woken.read();
@@ -114,7 +115,7 @@ impl Carrier {
         Ok([0, 1].map(|end| ends[end].any() == Some(true)))
     }
 
-    /// Seals a packet of VXLAN's, or what it is cut into.
+    /// Segments a VXLAN packet if necessary, then encrypts and queues the segments.
     fn seal(&mut self, taken: &mut [u8], leaving: &mut Leaving) {
         let Some((note, packet)) = taken.split_at_mut_checked(NOTE) else { return };
         let Some((to, range)) = datagram::read(packet) else { return };
@@ -130,7 +131,8 @@ impl Carrier {
         });
     }
 
-    /// Opens a packet from the cable. Its content goes to VXLAN with what comes behind it. Others are dropped.
+    /// Decrypts an ESP packet and coalesces it with adjacent segments for delivery to VXLAN. Invalid packets are
+    /// dropped.
     fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Result<(), NetError> {
         let Some(packet) = datagram::received(from, packet).and_then(|start| packet.get_mut(start..)) else {
             return Ok(());
@@ -143,7 +145,7 @@ impl Carrier {
         Ok(())
     }
 
-    /// Gives VXLAN what has been put together.
+    /// Writes the pending, possibly coalesced, packet to the TUN device.
     fn hand_over(&mut self) -> Result<(), NetError> {
         let Some((from, length, left)) = self.joined.finish() else { return Ok(()) };
         let start = NOTE + ROOM;
@@ -158,7 +160,7 @@ impl Carrier {
             }
             self.offsets = &self.offsets[1..];
         }
-        // lost, as on any cable; its sender tries again
+        // The kernel rejected every offset. Drop the packet, which TCP will retransmit, and stop coalescing.
         self.offsets = &OFFSETS[..1];
         self.joined.stop_growing();
         Ok(())

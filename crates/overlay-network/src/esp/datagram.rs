@@ -1,19 +1,20 @@
-//! The IP header of what VXLAN sends and receives: taken off before a packet is sealed, put before it again once it is opened.
-//! Transport mode leaves the rest as it is, so only addresses and length matter. Pure.
+//! Strips the outer IP header of a VXLAN packet before encryption, and rebuilds it after decryption. ESP transport mode
+//! preserves everything else, so only the addresses and the length matter.
 
 use std::net::IpAddr;
 use std::ops::Range;
 
-/// The longest header that is put before a packet.
+/// The headroom needed for the largest IP header that we prepend.
 pub(super) const ROOM: usize = V6;
 const V4: usize = 20;
 const V6: usize = 40;
-/// As the kernel begins with.
+/// The kernel's default TTL.
 const TIME_TO_LIVE: u8 = 64;
-/// UDP's number.
+/// The IP protocol number of UDP.
 pub(super) const UDP: u8 = 17;
 
-/// To whom a UDP packet goes, and where in it that begins which the header is for. `None`: something else, a fragment, or no packet.
+/// Returns the destination of a UDP packet and the position of its IP payload. Returns `None` for other protocols,
+/// fragments and malformed packets.
 pub(super) fn read(packet: &[u8]) -> Option<(IpAddr, Range<usize>)> {
     let number = |at: usize| Some(usize::from(u16::from_be_bytes(*packet.get(at..)?.first_chunk()?)));
     let (to, start, end) = match packet.first()? >> 4 {
@@ -33,7 +34,8 @@ pub(super) fn read(packet: &[u8]) -> Option<(IpAddr, Range<usize>)> {
     (start >= V4 && start <= end && end <= packet.len()).then_some((to, start..end))
 }
 
-/// Where the payload of a raw socket's packet begins: of IPv4 it shows the header as well.
+/// Returns the payload offset in a packet from a raw socket. IPv4 raw sockets include the IP header, and IPv6 ones
+/// don't.
 pub(super) fn received(from: IpAddr, packet: &[u8]) -> Option<usize> {
     match from {
         IpAddr::V4(_) => Some(usize::from(packet.first()? & 15) * 4),
@@ -41,8 +43,8 @@ pub(super) fn received(from: IpAddr, packet: &[u8]) -> Option<usize> {
     }
 }
 
-/// Writes a header before the payload that lies there in the buffer, and says where the whole packet lies; `None` without room, or
-/// for addresses of two families.
+/// Prepends an IP header to the payload in `buffer`, and returns the packet's position. Returns `None` if there is no
+/// headroom or the address families differ.
 pub(super) fn write(from: IpAddr, to: IpAddr, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
     match (from, to) {
         (IpAddr::V4(from), IpAddr::V4(to)) => {
@@ -73,7 +75,7 @@ pub(super) fn write(from: IpAddr, to: IpAddr, buffer: &mut [u8], payload: Range<
     }
 }
 
-/// RFC 1071: the complement of the sum of all 16-bit words, in one's complement.
+/// Computes the Internet checksum (RFC 1071).
 fn checksum(header: &[u8; V4]) -> u16 {
     let words = header.chunks_exact(2).map(|word| u32::from(word[0]) << 8 | u32::from(word[1]));
     let sum: u32 = words.sum();
@@ -103,7 +105,7 @@ mod tests {
 
     #[test]
     fn a_header_sums_up_to_nothing() {
-        // the example of Wikipedia's "Internet checksum"
+        // The example from Wikipedia's "Internet checksum" article.
         let header = [0x45, 0, 0, 0x73, 0, 0, 0x40, 0, 0x40, 0x11, 0, 0, 0xc0, 0xa8, 0, 1, 0xc0, 0xa8, 0, 0xc7];
         assert_eq!(checksum(&header), 0xb861);
     }

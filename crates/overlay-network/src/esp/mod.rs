@@ -1,11 +1,14 @@
-//! Encrypted overlay networks: what VXLAN sends between nodes travels in ESP packets (RFC 4303, IP protocol 50), sealed by AES-GCM
-//! (RFC 4106), as genuine Docker has the kernel do it. Many kernels have no ESP, and nobody can load it without root, so a thread
-//! of the daemon does.
+//! Encrypted overlay networks. VXLAN traffic between nodes travels in ESP packets (RFC 4303, IP protocol 50), encrypted
+//! with AES-GCM (RFC 4106).
 //!
-//! [`packet`] is the format, [`associations`] says which key seals a packet to a node and opens one from it, both without IO;
-//! [`sealed`] has the network namespace that encrypted networks send into, [`carrier`] the thread that carries packets between it and the
-//! cable. What makes it fast is that neither side hands over single packets: [`segments`] cuts up the kernel's large ones of TCP and puts
-//! them together again, [`batch`] sends and receives many in one call.
+//! Docker Engine uses the kernel's ESP implementation. Many kernels don't include it, and loading it requires root, so
+//! we implement ESP on a thread in the daemon.
+//!
+//! - `packet` is the packet format, and `associations` manages the keys. Neither does I/O.
+//! - `tunnel` sets up the network namespace that encrypted networks send into.
+//! - `worker` is the thread that moves packets between that namespace and the node's network.
+//! - `segments` splits and coalesces large TCP packets, and `batch` sends and receives many packets per system call.
+//!   Together they keep the per-packet cost low.
 
 mod associations;
 mod batch;

@@ -1,36 +1,36 @@
-//! An ESP packet in transport mode (RFC 4303) with AES-128-GCM (RFC 4106):
+//! The ESP packet format in transport mode (RFC 4303) with AES-128-GCM (RFC 4106):
 //!
 //! ```text
-//! SPI (4) | sequence number (4) | IV (8) | payload | padding | its length (1) | the payload's protocol (1) | ICV (16)
-//!                                          '---------------------- sealed ----------------------'
+//! SPI (4) | sequence number (4) | IV (8) | payload | padding | pad length (1) | next header (1) | ICV (16)
+//!                                         '-------------------- encrypted ---------------------'
 //! ```
 //!
-//! Sealed and opened where it lies, so nothing is copied. Leaves out whose the keys are.
+//! Packets are encrypted and decrypted in place. Key management is in `associations`.
 
 use std::ops::Range;
 
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
-/// Bytes before the payload.
+/// The size of the ESP header before the payload, including the IV.
 pub(super) const HEAD: usize = AUTHENTICATED + IV;
-/// The most bytes behind it.
+/// The maximum number of bytes that ESP appends to the payload.
 pub(super) const TAIL: usize = ALIGNMENT - 1 + TRAILER + ICV;
 
-/// SPI and sequence number: readable, and proved genuine with the rest.
+/// The size of the SPI and sequence number, which are authenticated but not encrypted.
 const AUTHENTICATED: usize = 8;
 const IV: usize = 8;
 const TRAILER: usize = 2;
 const ICV: usize = 16;
 const ALIGNMENT: usize = 4;
 
-/// SPIs up to here mean something else (RFC 4303, 2.1).
+/// SPIs up to this value are reserved (RFC 4303, 2.1).
 pub(super) const RESERVED_SPIS: u32 = 255;
 
-/// Length of a key, and of the part of the nonce that no packet shows.
+/// The sizes of the key and of the salt, which is the part of the nonce that isn't transmitted.
 pub(super) const KEY: usize = 16;
 pub(super) const SALT: usize = 4;
 
-/// One way between two nodes, for a while: what its packets are sealed with.
+/// A security association: the key for one direction between two nodes.
 pub(super) struct Association {
     spi: u32,
     salt: [u8; SALT],
@@ -38,7 +38,7 @@ pub(super) struct Association {
 }
 
 impl Association {
-    /// `None`: never, for keys of this length.
+    /// Creates an association. Never returns `None` in practice, because the key length is fixed.
     pub fn new(spi: u32, key: &[u8; KEY], salt: [u8; SALT]) -> Option<Self> {
         Some(Self { spi, salt, key: LessSafeKey::new(UnboundKey::new(&AES_128_GCM, key).ok()?) })
     }
@@ -54,10 +54,11 @@ impl Association {
         Nonce::assume_unique_for_key(nonce)
     }
 
-    /// Makes a packet of the payload that lies there in the buffer, and says where the packet lies. It needs [`HEAD`] bytes of room
-    /// before the payload and [`TAIL`] behind; without them `None`.
+    /// Encrypts the payload in `buffer` in place, and returns the packet's position. Returns `None` unless there are
+    /// [`HEADER_SIZE`] bytes of room before the payload and [`MAX_TRAILER_SIZE`] after it.
     ///
-    /// No two packets of an association may have the same `iv`: whoever sees two such could read both, and forge others.
+    /// Never reuse an `iv` within an association. An attacker who sees two such packets could decrypt both and forge
+    /// others.
     pub fn seal(
         &self,
         sequence: u32,
@@ -85,8 +86,8 @@ impl Association {
         Some(range)
     }
 
-    /// The payload's protocol, and where it lies in the packet now. `None`: it was not sealed so, or has been changed; its content
-    /// is of no use then.
+    /// Decrypts a packet in place, and returns the payload's protocol and position. Returns `None` if authentication
+    /// fails, in which case the packet's contents are garbage.
     pub fn open(&self, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let (head, sealed) = packet.split_at_mut_checked(HEAD)?;
         let iv = head.last_chunk::<IV>()?;
@@ -97,22 +98,22 @@ impl Association {
     }
 }
 
-/// SPI and sequence number, as they stand in a packet that nobody has checked.
+/// Returns a packet's SPI and sequence number, without authenticating them.
 pub(super) fn names(packet: &[u8]) -> Option<(u32, u32)> {
     let (spi, rest) = packet.split_first_chunk::<4>()?;
     Some((u32::from_be_bytes(*spi), u32::from_be_bytes(*rest.first_chunk()?)))
 }
 
-/// Which sequence numbers have been seen: no packet is taken twice (RFC 4303, 3.4.3).
+/// The anti-replay window, which tracks the sequence numbers that have been seen (RFC 4303, 3.4.3).
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Window {
     newest: u32,
-    /// Of `newest` and those before it, the newest in the lowest bit.
+    /// A bitmap of received sequence numbers. Bit `n` stands for `newest - n`.
     seen: u64,
 }
 
 impl Window {
-    /// Whether the number is new; one that is too old to tell is not.
+    /// Returns whether the sequence number is unseen. Numbers older than the window count as seen.
     pub fn is_new(self, sequence: u32) -> bool {
         match self.newest.checked_sub(sequence) {
             _ if sequence == 0 => false,
@@ -121,7 +122,7 @@ impl Window {
         }
     }
 
-    /// Notes a number that [is new](Self::is_new), once its packet has proved genuine.
+    /// Marks a [new](Self::is_new) sequence number as seen. Only call this after authenticating the packet.
     pub fn note(&mut self, sequence: u32) {
         match self.newest.checked_sub(sequence) {
             Some(back) => self.seen |= 1u64.checked_shl(back).unwrap_or(0),
@@ -145,7 +146,8 @@ mod tests {
         digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
     }
 
-    /// "Test Cases for the use of GCM in ESP" (draft-mcgrew-gcm-test-01), the one with a 32-bit sequence number and AES-128.
+    /// The AES-128 vector with a 32-bit sequence number from "Test Cases for the use of GCM in ESP"
+    /// (draft-mcgrew-gcm-test-01).
     #[test]
     fn packets_are_those_of_the_published_test_vector() {
         let key = *bytes("feffe992 8665731c 6d6a8f94 67308308").first_chunk().unwrap();
@@ -178,9 +180,9 @@ mod tests {
             }
             new
         };
-        assert!(!take(0), "the first packet has the number 1");
+        assert!(!take(0), "sequence numbers start at 1");
         assert!(take(1) && !take(1) && take(3) && take(2) && !take(2) && !take(3));
-        assert!(take(66) && take(4) && !take(3), "old ones are only known so far back");
+        assert!(take(66) && take(4) && !take(3), "numbers older than the window are rejected");
         assert!(take(u32::MAX) && !take(u32::MAX) && take(u32::MAX - 63) && !take(u32::MAX - 64));
     }
 
@@ -200,7 +202,7 @@ mod tests {
             let (protocol, range) = association.open(&mut same).unwrap();
             prop_assert_eq!((protocol, &same[range]), (17, &payload[..]));
             let mut damaged = packet.clone();
-            // of the SPI, the association is found by it
+            // Corrupt any byte. That includes the SPI, which normally selects the association.
             damaged[at.index(packet.len())] ^= by;
             prop_assert!(association.open(&mut damaged).is_none());
             prop_assert!(association.open(&mut packet[..at.index(packet.len())].to_vec()).is_none());

@@ -1,9 +1,9 @@
-//! Where the VXLAN packets of encrypted networks travel in clear: a network namespace that has no cable. All that leaves it goes by a
-//! tun device to a thread, which seals it and sends it over the node's network, and gives back what it receives and can open.
+//! The isolated network namespace in which encrypted networks send their plaintext VXLAN packets. Its only exit is a
+//! TUN device that leads to the worker thread, which exchanges ESP packets with other nodes.
 //!
-//! So nothing of such a network can leave in clear, whatever fails, and a packet that arrives in clear at the node's own VXLAN port
-//! finds no such network there. The namespace outlives the daemon by its pin, as networks' do; while no daemon runs, their packets
-//! between nodes are lost. One thread serves all encrypted networks of a node.
+//! This fails closed: no failure can leak plaintext, and a plaintext packet sent to the node's own VXLAN port doesn't
+//! reach an encrypted network. The namespace is pinned, so it outlives the daemon, but encrypted traffic between nodes
+//! is lost while no daemon runs. One thread serves all of a node's encrypted networks.
 
 use std::fs::File;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -24,27 +24,27 @@ use crate::apply::{NetError, NetNamespace, io, program, tap_remedy};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
 
-/// File name of the namespace's pin, beside those of networks.
+/// The file name of the namespace's pin, in the same directory as the networks' pins.
 pub const PIN: &str = "ipsec";
-/// The tun device.
+/// The name of the TUN device.
 pub(super) const DEVICE: &str = "esp0";
-/// The longest IP packet. VXLAN's are as long as the containers' interfaces allow; this limits nothing.
+/// The TUN device's MTU. It is the maximum, so that only the containers' MTU limits packet sizes.
 const LONGEST: u32 = 65535;
-/// Room for packets while the thread does something else.
+/// The size of the socket's receive buffer, which holds packets while the thread is busy.
 const BUFFER: usize = 4 << 20;
 
-/// The namespace and its thread, which ends with this value.
+/// The isolated namespace and its worker thread. Dropping this value stops the thread.
 pub(crate) struct Sealed {
     namespace: Arc<NetNamespace>,
     pin: PathBuf,
     own: IpAddr,
-    /// `None` only while this value ends.
+    /// Sends new secrets to the thread. Only `None` during `drop`.
     secrets: Option<Sender<Vec<SecretBytes>>>,
     wake: Arc<EventFd>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Whether this machine can encrypt networks; the error says what to do.
+/// Checks that this machine supports encrypted networks. The error explains how to fix it.
 pub fn can_encrypt() -> Result<(), NetError> {
     let found = File::options().read(true).write(true).open("/dev/net/tun").map(drop);
     found.map_err(io("open /dev/net/tun")).map_err(refusal)
@@ -53,11 +53,12 @@ pub fn can_encrypt() -> Result<(), NetError> {
 fn refusal(error: NetError) -> NetError {
     let why = error.to_string();
     let remedy = tap_remedy(&why);
-    NetError::Invalid(format!("this machine cannot encrypt networks, which takes a tun device ({why}): {remedy}"))
+    NetError::Invalid(format!("this machine cannot encrypt networks, which requires a tun device ({why}): {remedy}"))
 }
 
 impl Sealed {
-    /// Makes the namespace, or takes the one of an earlier daemon, and starts the thread. The first secret seals, all open.
+    /// Creates the namespace, or reuses a previous daemon's, and starts the thread. The first secret encrypts and all
+    /// secrets decrypt.
     pub async fn start(
         config: &OverlayConfig,
         node: &NetNamespace,
@@ -67,7 +68,7 @@ impl Sealed {
         let was_there = NetNamespace::is_pinned(&pin);
         let started = Self::try_start(config.data_path, &pin, node, secrets).await;
         if started.is_err() && !was_there {
-            // the first error says more
+            // Ignore cleanup errors, because the original error is more useful.
             let _ = NetNamespace::unpin(&pin);
         }
         started
@@ -79,17 +80,18 @@ impl Sealed {
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
     ) -> Result<Self, NetError> {
-        // the daemon's alone: whoever is root on the node may enter the networks' namespaces, and has no business here
+        // The daemon's user namespace owns this one. The node's root user may enter the networks' namespaces, but must
+        // not enter this.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(refusal)?;
         let cable = node.within(|| esp_socket(own))?.map_err(io(format!("open a socket for ESP at {own}")))?;
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
-        let wake = Arc::new(wake.map_err(|errno| io("make an event file")(errno.into()))?);
+        let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
         let (sender, news) = channel();
         let carrier = Carrier::new(own, tun, cable, secrets, news, Arc::clone(&wake));
         let run = || {
             if let Err(error) = carrier.run() {
-                tracing::warn!("encrypted networks stand still: {error}");
+                tracing::warn!("traffic on encrypted networks has stopped: {error}");
             }
         };
         let thread = std::thread::Builder::new().name("esp".into()).spawn(run).map_err(io("start a thread"))?;
@@ -98,7 +100,7 @@ impl Sealed {
         Ok(sealed)
     }
 
-    /// Makes the namespace as it should be: this node's address, and every way leads to the thread.
+    /// Configures the namespace with this node's address and a default route through the TUN device.
     pub async fn settle(&self) -> Result<(), NetError> {
         let mut device = LinkPlan::new(DEVICE, LinkKind::Existing);
         device.addresses = vec![Cidr::host(self.own)];
@@ -109,24 +111,24 @@ impl Sealed {
         self.namespace.apply(&NetPlan { links, routes, ..NetPlan::default() }).await.map(drop)
     }
 
-    /// Whether packets are carried: somebody may have removed the device.
+    /// Returns whether the worker thread is running. It exits if the TUN device is removed.
     pub fn is_running(&self) -> bool {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// The namespace that VXLAN links of encrypted networks send into.
+    /// Returns the underlay namespace for the VXLAN links of encrypted networks.
     pub fn namespace(&self) -> Arc<NetNamespace> {
         Arc::clone(&self.namespace)
     }
 
-    /// Takes other secrets: the first one seals, all open.
+    /// Replaces the secrets. The first one encrypts and all of them decrypt.
     pub fn rotate(&self, secrets: Vec<SecretBytes>) {
-        // a thread that has ended is started anew with them
+        // Ignore errors. If the thread has exited, its replacement starts with the new secrets.
         let _ = self.secrets.as_ref().map(|sender| sender.send(secrets));
         let _ = self.wake.write(1);
     }
 
-    /// Ends, and gives up the namespace.
+    /// Stops the thread and unpins the namespace.
     pub fn remove(self) -> Result<(), NetError> {
         let pin = self.pin.clone();
         drop(self);
@@ -142,27 +144,27 @@ impl Drop for Sealed {
     }
 }
 
-/// A raw socket that sends and receives ESP packets (IP protocol 50) at this address.
+/// Opens a raw socket for ESP packets (IP protocol 50), bound to `own`.
 fn esp_socket(own: IpAddr) -> std::io::Result<UdpSocket> {
     let family = if own.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_RAW | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
-    // SAFETY: no memory is involved.
+    // SAFETY: The call takes no pointers.
     let file = Errno::result(unsafe { libc::socket(family, kind, libc::IPPROTO_ESP) })?;
-    // SAFETY: just made, and nobody else's.
+    // SAFETY: The descriptor was just created, and nothing else owns it.
     let file = unsafe { OwnedFd::from_raw_fd(file) };
-    // As VXLAN's own packets: one that is too long for the cable is cut up, not refused.
+    // As with plain VXLAN, fragment packets that exceed the MTU instead of rejecting them.
     let (level, option, never) = match own {
         IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DONT),
         IpAddr::V6(_) => (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER, libc::IPV6_PMTUDISC_DONT),
     };
-    // SAFETY: the value is an int of the length given, and lives through the call.
+    // SAFETY: The value is an int of the given length, and it outlives the call.
     let set = unsafe {
         libc::setsockopt(file.as_raw_fd(), level, option, (&raw const never).cast(), size_of_val(&never) as u32)
     };
     Errno::result(set)?;
-    // refused without privileges; then the system's default has to do
+    // Forcing the size requires privileges. Without them, settle for the system's limit.
     let _ = setsockopt(&file, sockopt::RcvBufForce, &BUFFER).or_else(|_| setsockopt(&file, sockopt::RcvBuf, &BUFFER));
     nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(own, 0)))?;
-    // not UDP, but sent and received by the same calls
+    // This isn't a UDP socket, but it uses the same send and receive calls.
     Ok(UdpSocket::from(file))
 }

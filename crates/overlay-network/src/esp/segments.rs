@@ -1,35 +1,38 @@
-//! TCP by the dozen: the kernel hands over up to 64 KiB of a stream as one packet of VXLAN's and takes as many back. Here it is cut into
-//! what a cable takes, and put together again. Pure.
+//! TCP segmentation and coalescing (GSO and GRO) in userspace. The kernel passes up to 64 KiB of a TCP stream as one
+//! VXLAN packet, in both directions. This module splits such packets to fit the MTU, and merges received segments
+//! again. It does no I/O.
 //!
-//! Only headers are written. The sums over what containers send are left to be made, for whoever still wants them at the end: ESP proves
-//! every byte on the way. So is VXLAN's own sum, whose field says meanwhile which sum is missing.
+//! Only headers are rewritten. ESP authenticates every byte in transit, so inner checksums are left for the receiving
+//! kernel to complete if it needs them. The outer UDP checksum isn't computed either; its field records which inner
+//! checksum is pending.
 //!
-//! All positions are those in a datagram, which begins with UDP's header: UDP (8) | VXLAN (8) | Ethernet (14) | IP | TCP | payload.
+//! All offsets are relative to the outer UDP header: `UDP (8) | VXLAN (8) | Ethernet (14) | IP | TCP | payload`.
 
 use std::net::IpAddr;
 
 use super::datagram::UDP;
 
-/// Says in an ESP packet that the datagram lacks a sum; a number that is free for use of one's own (RFC 3692).
+/// The ESP next-header value for a datagram with a pending checksum. RFC 3692 reserves this number for experiments.
 pub(super) const UNFINISHED: u8 = 253;
-/// Length of the kernel's note before each packet (`struct virtio_net_hdr_v1_hash_tunnel`).
+/// The size of the virtio-net header before each packet (`struct virtio_net_hdr_v1_hash_tunnel`).
 pub(super) const NOTE: usize = 24;
-/// The longest datagram in an IP packet.
+/// The maximum size of a datagram in an IP packet.
 pub(super) const LONGEST: usize = 65535 - 40;
 
-/// Where UDP's length and sum stand.
+/// The offsets of the UDP length and checksum fields.
 const LENGTH: usize = 4;
 const SUM: usize = 6;
-/// Where the containers' IP header begins, behind its number.
+/// The offset of the inner IP header, which follows the EtherType.
 const IP: usize = 30;
-/// Where TCP's sum stands in its header, its flags, and some of these.
+/// The offsets of the checksum and flags within the TCP header, and some flag bits.
 const TCP_SUM: usize = 16;
 const FLAGS: usize = 13;
 const FIN: u8 = 1;
 const PUSH: u8 = 8;
 const WINDOW_REDUCED: u8 = 128;
 
-/// The kernel's words for a missing sum, and for TCP by IPv4, by IPv6, in a tunnel by IPv4.
+/// Values in the virtio-net header: the flag for a pending checksum, and the GSO types for TCPv4, TCPv6 and an IPv4 UDP
+/// tunnel.
 const NEEDS_SUM: u8 = 1;
 const TCP_4: u8 = 1;
 const TCP_6: u8 = 4;
@@ -45,17 +48,17 @@ fn put(bytes: &mut [u8], at: usize, number: u16) {
     }
 }
 
-/// What is left to do for a datagram.
+/// The offload work that is pending for a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Left {
-    /// A sum: where that begins of which it is made, and where in this it stands.
+    /// A pending checksum: the offset where the summed data starts, and the checksum field's offset from there.
     pub sum: Option<(usize, usize)>,
-    /// To be cut into packets with so much of TCP's payload; 0: it is one.
+    /// The TCP payload size per segment, or 0 if the datagram needs no segmentation.
     pub segment: usize,
 }
 
 impl Left {
-    /// From the kernel's note on a packet in which the datagram begins there.
+    /// Parses a virtio-net header. `start` is the datagram's offset within the packet.
     pub fn read(note: &[u8], start: usize) -> Option<Self> {
         let word = |at: usize| Some(usize::from(u16::from_ne_bytes(*note.get(at..)?.first_chunk()?)));
         let sum = match note.first()? & NEEDS_SUM {
@@ -65,7 +68,7 @@ impl Left {
         Some(Self { sum, segment: if *note.get(1)? == 0 { 0 } else { word(4)? } })
     }
 
-    /// The kernel's note on such a packet. `more` is added to where it says that UDP begins.
+    /// Builds the virtio-net header for a datagram at offset `start`. `more` is added to the outer UDP offset.
     pub fn note(self, start: usize, more: usize, datagram: &[u8]) -> [u8; NOTE] {
         let mut note = [0; NOTE];
         let mut word = |at: usize, value: usize| note[at..at + 2].copy_from_slice(&(value as u16).to_ne_bytes());
@@ -85,7 +88,7 @@ impl Left {
     }
 }
 
-/// The headers of a segment.
+/// The layout of a segment's headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Head {
     six: bool,
@@ -94,7 +97,7 @@ struct Head {
 }
 
 impl Head {
-    /// `None`: no TCP by IP.
+    /// Parses the headers. Returns `None` unless they are valid TCP over IPv4 or IPv6.
     fn read(datagram: &[u8], tcp: usize) -> Option<Self> {
         let (six, shortest) = match number(datagram, IP - 2)? {
             0x0800 => (false, 20),
@@ -105,18 +108,18 @@ impl Head {
         (tcp >= IP + shortest && end >= tcp + 20 && end <= datagram.len()).then_some(Self { six, tcp, end })
     }
 
-    /// Has all headers speak of so much payload.
+    /// Updates the lengths and checksums in the headers for a payload of `payload` bytes.
     fn fit(self, head: &mut [u8], payload: usize) {
         let whole = self.end + payload;
         put(head, LENGTH, whole as u16);
         let (at, length) = if self.six { (IP + 4, whole - IP - 40) } else { (IP + 2, whole - IP) };
         let before = self.change(head, at, length as u16);
-        // TCP's length, which its sum begins with, changes by as much
+        // The TCP pseudo-header sum includes the length, so adjust it by the same amount.
         let sum = number(head, self.tcp + TCP_SUM).unwrap_or(0);
         put(head, self.tcp + TCP_SUM, exchange(sum, before, length as u16));
     }
 
-    /// Changes a number of the IP header, and says what it was.
+    /// Replaces a 16-bit field of the IP header and updates the IPv4 checksum. Returns the old value.
     fn change(self, head: &mut [u8], at: usize, new: u16) -> u16 {
         let before = number(head, at).unwrap_or(0);
         put(head, at, new);
@@ -131,7 +134,7 @@ impl Head {
         head.get(self.tcp + 4..).and_then(|rest| rest.first_chunk()).map_or(0, |bytes| u32::from_be_bytes(*bytes))
     }
 
-    /// Without what differs between segments of one packet.
+    /// Returns the headers with the per-segment fields zeroed, for comparison.
     fn in_common(self, head: &[u8]) -> Vec<u8> {
         let mut head = head.to_vec();
         let lengths = if self.six { IP + 4..IP + 6 } else { IP + 2..IP + 6 };
@@ -145,17 +148,18 @@ impl Head {
     }
 }
 
-/// A sum in one's complement in which one number takes another's place (RFC 1624).
+/// Updates a one's complement sum after a 16-bit word changes from `old` to `new` (RFC 1624).
 fn exchange(sum: u16, old: u16, new: u16) -> u16 {
     let sum = u32::from(sum) + u32::from(!old) + u32::from(new);
     let sum = (sum & 0xffff) + (sum >> 16);
     ((sum & 0xffff) + (sum >> 16)) as u16
 }
 
-/// Cuts a datagram up. `each` gets the protocol that ESP names, and the two parts that a packet consists of.
+/// Splits a datagram into segments. Calls `each` with the ESP next-header value, the headers and the payload of each
+/// one.
 pub(super) fn cut(datagram: &mut [u8], left: Left, mut each: impl FnMut(u8, &[u8], &[u8])) {
     let Some((at, offset)) = left.sum else { return each(UDP, datagram, &[]) };
-    // VXLAN's own is needless here
+    // An offset of 0 means the outer UDP checksum, which ESP makes unnecessary.
     let missing = if at == 0 { Some(0) } else { u16::try_from(at << 6 | offset & 63).ok() };
     let Some(missing) = missing else { return };
     put(datagram, SUM, missing);
@@ -181,29 +185,29 @@ pub(super) fn cut(datagram: &mut [u8], left: Left, mut each: impl FnMut(u8, &[u8
     }
 }
 
-/// A datagram on its way back to the kernel, which grows while segments come that belong behind it.
+/// A datagram on its way to the kernel, to which consecutive TCP segments are appended.
 pub(super) struct Joined {
-    /// With room before the datagram.
+    /// The headroom, followed by the datagram.
     pub buffer: Vec<u8>,
     room: usize,
-    /// 0: there is none.
+    /// The datagram's length, or 0 if there is none.
     length: usize,
     from: Option<IpAddr>,
     left: Left,
-    /// While it may grow: its headers, what all its segments have in common, and the next one's number.
+    /// While segments can be appended: the header layout, the fields that must match, and the next TCP sequence number.
     open: Option<(Head, Vec<u8>, u32)>,
-    /// Whether the kernel takes more than one at a time.
+    /// Whether the kernel accepts coalesced packets.
     grows: bool,
 }
 
 impl Joined {
-    /// None yet. `room` bytes are left free before each datagram.
+    /// Creates an empty coalescer that leaves `room` bytes of headroom before each datagram.
     pub fn new(room: usize, grows: bool) -> Self {
         let buffer = vec![0; room + LONGEST];
         Self { buffer, room, length: 0, from: None, left: Left::default(), open: None, grows }
     }
 
-    /// Takes a datagram as ESP brings it, if it belongs behind what is there, or nothing is.
+    /// Starts a new datagram or appends to the pending one. Returns `false` if the pending one must be flushed first.
     pub fn take(&mut self, from: IpAddr, protocol: u8, datagram: &[u8]) -> bool {
         let sum = match (protocol, number(datagram, SUM)) {
             (UNFINISHED, Some(missing)) => Some((usize::from(missing >> 6), usize::from(missing & 63))),
@@ -260,12 +264,13 @@ impl Joined {
         }
     }
 
-    /// From now on the kernel gets single segments.
+    /// Disables coalescing, so that the kernel receives single segments.
     pub fn stop_growing(&mut self) {
         self.grows = false;
     }
 
-    /// What there is, from whom, and what is left to do for it: it lies behind the room in the buffer. Then there is none.
+    /// Takes the pending datagram, and returns its sender, length and pending offloads. Its bytes are in `buffer`,
+    /// after the headroom.
     pub fn finish(&mut self) -> Option<(IpAddr, usize, Left)> {
         self.close();
         let length = std::mem::take(&mut self.length);
@@ -287,7 +292,7 @@ mod tests {
         words.chunks(2).fold(0, |sum, word| exchange(sum, 0xffff, u16::from_be_bytes([word[0], word[1]])))
     }
 
-    /// A datagram of VXLAN's as the kernel writes it: TCP's sum has only what comes before its header.
+    /// Builds a VXLAN datagram as the kernel would. The TCP checksum covers only the pseudo-header.
     fn datagram(six: bool, options: usize, payload: &[u8], flags: u8) -> (Vec<u8>, Left) {
         let tcp_length = 20 + options * 4 + payload.len();
         let mut ip = match six {
@@ -341,7 +346,8 @@ mod tests {
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
             for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
-                // the same as if the kernel had made it, but for number, id and the mark of a missing sum
+                // The segment must equal a kernel-built one, apart from the sequence number, the IP ID and the
+                // pending-checksum marker.
                 let (mut own, _) = datagram(six, options, part, if index + 1 < count { 0x10 } else { flags });
                 let tcp = left.sum.unwrap().0;
                 let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);
@@ -393,10 +399,10 @@ mod tests {
             joined.take(FROM, UNFINISHED, &pieces[0]) && joined.take(FROM, UNFINISHED, &next)
         };
         assert!(after(&|_| {}));
-        assert!(!after(&|next| next[0] ^= 1), "another stream by VXLAN's port");
-        assert!(!after(&|next| next[51] ^= 1), "by its own");
-        assert!(!after(&|next| *next = pieces[2].clone()), "one is missing");
-        assert!(!after(&|next| next.push(1)), "longer than the first");
+        assert!(!after(&|next| next[0] ^= 1), "the outer UDP port differs");
+        assert!(!after(&|next| next[51] ^= 1), "the TCP port differs");
+        assert!(!after(&|next| *next = pieces[2].clone()), "a segment is missing");
+        assert!(!after(&|next| next.push(1)), "the segment is longer than the first");
         let mut joined = Joined::new(0, true);
         assert!(joined.take(FROM, UNFINISHED, &pieces[0]) && !joined.take(FROM, UDP, &pieces[1]));
         let mut single = Joined::new(0, false);

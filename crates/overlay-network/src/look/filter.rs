@@ -1,5 +1,5 @@
-//! The packet filter's tables as `nft list ruleset` shows them. A rule of another program that says something in another
-//! way than ours do is told by what it consists of.
+//! Reads the nftables tables and formats them like `nft list ruleset`. A rule that we can't decode, because another
+//! program created it, is shown as a list of its expression types.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, Ipv6Addr};
@@ -81,7 +81,7 @@ fn base(hook: &Hook, drops: bool) -> String {
     format!("type {} hook {point} priority {priority}; policy {policy};", hook.kind)
 }
 
-/// A rule in nft's words.
+/// Formats a rule in nft syntax.
 fn rule(expressions: &[Expression], within: &Within) -> String {
     match raise::rule(expressions, within) {
         Some(rule) => rule.to_string(),
@@ -92,7 +92,7 @@ fn rule(expressions: &[Expression], within: &Within) -> String {
     }
 }
 
-/// What kind of expression it is: its name, or the beginning of how it describes itself.
+/// Returns an expression's type: its kernel name if it is unsupported, otherwise its lowercase variant name.
 fn kind(expression: &Expression) -> String {
     if let Expression::Other(name) = expression {
         return name.clone();
@@ -139,7 +139,7 @@ fn verdict_word(verdict: &Verdict) -> String {
     }
 }
 
-/// The datatypes that a number stands for: a key of several fields has the first in the highest bits.
+/// Unpacks a type number into data types. In a concatenation, the first field takes the highest bits.
 fn types(number: u32) -> Vec<u32> {
     let mut types = Vec::new();
     let mut rest = number;
@@ -166,7 +166,7 @@ fn words(types: &[u32]) -> String {
     types.iter().map(word).collect::<Vec<_>>().join(" . ")
 }
 
-/// Bytes of one field; none for a type that is as long as what is there.
+/// Returns the size of a field in bytes, or `None` if it takes up the remaining data.
 fn length(kind: u32) -> Option<usize> {
     match kind {
         INTEGER | IPV4 | MARK => Some(4),
@@ -178,7 +178,7 @@ fn length(kind: u32) -> Option<usize> {
     }
 }
 
-/// A key or value; each of several fields fills whole words of 32 bits.
+/// Formats a key or value. Each field of a concatenation is padded to a multiple of 4 bytes.
 fn datum(bytes: &[u8], types: &[u32]) -> String {
     let mut rest = bytes;
     let mut fields = Vec::new();
@@ -232,7 +232,7 @@ mod tests {
         assert_eq!(words(&kinds), "ipv4_addr . inet_proto . inet_service");
         let bytes = [10, 0, 1, 2, 6, 0, 0, 0, 0x1f, 0x90, 0, 0];
         assert_eq!(datum(&bytes, &kinds), "10.0.1.2 . tcp . 8080");
-        assert_eq!(datum(&bytes[..6], &kinds), "0x0a0001020600", "cut off");
+        assert_eq!(datum(&bytes[..6], &kinds), "0x0a0001020600", "a truncated key is shown as hex");
         assert_eq!(datum(b"eth1\0\0\0\0\0\0\0\0\0\0\0\0", &[IFNAME]), "\"eth1\"");
         assert_eq!(datum(&[1, 2], &[60]), "0x0102");
     }

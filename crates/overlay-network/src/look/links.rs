@@ -1,4 +1,4 @@
-//! Interfaces, routes and forwarding tables.
+//! Reads a namespace's interfaces, routes and forwarding databases.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -53,7 +53,7 @@ impl NetNamespace {
         let mut all = BTreeSet::new();
         for entry in found.iter().filter(|entry| tables(entry.index) || entry.bridge.is_some_and(tables)) {
             let (Some(mac), remote) = (entry.mac, entry.ip) else { continue };
-            // addresses of groups, and those of the ports themselves, which the kernel calls permanent
+            // Skip multicast addresses and the ports' own addresses, which the kernel marks as permanent.
             let permanent = entry.state & libc::NUD_PERMANENT != 0;
             let own = remote.is_none() && permanent;
             let group = mac[0] & 1 == 1;
@@ -86,7 +86,7 @@ fn link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -> Link {
     }
 }
 
-/// In `ip`'s words; none of an entry that only says that there is nothing to resolve.
+/// Returns the name that `ip neighbour` uses for a state, or `None` for entries that need no resolution.
 pub(super) fn neighbor_state(state: u16) -> Option<&'static str> {
     Some(match state {
         libc::NUD_PERMANENT => "permanent",

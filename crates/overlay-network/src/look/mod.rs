@@ -1,5 +1,5 @@
-//! What a network namespace holds, read from the kernel for people: the same that `ip`, `bridge` and `nft` list, on a
-//! machine that has none of them. Reads and never changes; nothing is decided by it.
+//! Read-only inspection of a network namespace. It provides what `ip`, `bridge` and `nft` would list, on machines that
+//! lack those tools. The results are only for display.
 
 mod filter;
 mod links;
@@ -13,67 +13,67 @@ use serde::Serialize;
 use crate::apply::{NetError, NetNamespace};
 use crate::plan::Mac;
 
-/// A namespace as it is.
+/// A snapshot of a network namespace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct View {
-    /// `ip -d link`, `ip address`
+    /// The interfaces, as in `ip -d link` and `ip address`.
     pub links: Vec<Link>,
-    /// `ip route`: the main tables of both families, without what IPv6 gives every link by itself.
+    /// The main routing tables, as in `ip route`, without IPv6's automatic link-local and multicast routes.
     pub routes: Vec<Route>,
-    /// `ip neighbour`
+    /// The neighbour table, as in `ip neighbour`.
     pub neighbors: Vec<NeighborEntry>,
-    /// `bridge fdb`, without the links' own addresses and groups.
+    /// The FDB entries, as in `bridge fdb`, without multicast addresses and the links' own addresses.
     pub forwarding: Vec<Forwarding>,
-    /// `nft list ruleset`
+    /// The nftables tables, as in `nft list ruleset`.
     pub tables: Vec<Table>,
 }
 
 /// An interface.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Link {
-    /// Its number in the namespace.
+    /// The interface index.
     pub index: u32,
-    /// Its name.
+    /// The interface name.
     pub name: String,
-    /// `bridge`, `veth`, `vxlan`, `loopback` ...
+    /// The link type, such as `bridge`, `veth`, `vxlan` or `loopback`.
     pub kind: String,
-    /// Switched on.
+    /// Whether the link is administratively up.
     pub up: bool,
-    /// Something is plugged in at the other end.
+    /// Whether the link has a carrier.
     pub carrier: bool,
-    /// Link-layer address.
+    /// The MAC address.
     pub mac: Option<String>,
-    /// Largest packet.
+    /// The MTU.
     pub mtu: u32,
-    /// The bridge that it is a port of.
+    /// The bridge that the link is attached to.
     pub master: Option<String>,
-    /// Of a pair: the other end's number, in whatever namespace that is.
+    /// For a veth, the peer's index in the peer's namespace.
     pub peer: Option<u32>,
-    /// Addresses with prefix.
+    /// The addresses in CIDR notation.
     pub addresses: Vec<String>,
-    /// Of a VXLAN link.
+    /// The VXLAN parameters, if this is a VXLAN link.
     pub vxlan: Option<Vxlan>,
 }
 
-/// How a VXLAN link wraps frames.
+/// The parameters of a VXLAN link.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Vxlan {
-    /// The number of its network.
+    /// The VXLAN network identifier.
     pub vni: u32,
     /// The UDP port.
     pub port: u16,
-    /// The address that it sends from.
+    /// The source address of the encapsulated packets.
     pub local: Option<IpAddr>,
-    /// Whether it learns which address is where from what it receives.
+    /// Whether the link learns FDB entries from received packets.
     pub learning: bool,
-    /// Whether it answers questions for neighbours itself.
+    /// Whether the link answers ARP requests and neighbour solicitations itself.
     pub proxy: bool,
 }
 
 /// A route.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Route {
-    /// `default`, or a network.
+    /// The destination subnet, or `default`.
     pub destination: String,
     /// The next hop.
     pub via: Option<IpAddr>,
@@ -81,73 +81,74 @@ pub struct Route {
     pub dev: String,
 }
 
-/// Which link-layer address an address has.
+/// A neighbour table entry, which maps an IP address to a MAC address.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct NeighborEntry {
     /// The interface.
     pub dev: String,
     /// The address.
     pub ip: IpAddr,
-    /// Its link-layer address, if it is known.
+    /// The MAC address, if it has been resolved.
     pub mac: Option<String>,
-    /// `permanent`, `reachable`, `stale` ...
+    /// The entry's state, such as `permanent`, `reachable` or `stale`.
     pub state: &'static str,
 }
 
-/// Where frames for an address go.
+/// A forwarding database (FDB) entry.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Forwarding {
-    /// The port, or the VXLAN link.
+    /// The bridge port or VXLAN link.
     pub dev: String,
-    /// The bridge whose table it stands in; none for the VXLAN link's own table, which says at which node.
+    /// The bridge whose FDB holds the entry. `None` for a VXLAN link's own FDB, which maps MAC addresses to nodes.
     pub bridge: Option<String>,
-    /// The link-layer address.
+    /// The destination MAC address.
     pub mac: String,
-    /// The node that it is at, for a VXLAN link.
+    /// For a VXLAN entry, the address of the remote node.
     pub remote: Option<IpAddr>,
-    /// Whether it was written there (`static`) or learned.
+    /// Either `static` or `learned`.
     pub state: &'static str,
 }
 
-/// A table of the packet filter.
+/// An nftables table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Table {
-    /// `inet`, `ip`, `ip6` ...
+    /// The table's family, such as `inet`, `ip` or `ip6`.
     pub family: String,
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// Its named sets and maps.
+    /// The named sets and maps.
     pub sets: Vec<Set>,
-    /// Its chains.
+    /// The chains.
     pub chains: Vec<Chain>,
 }
 
 /// A named set or map.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Set {
-    /// Its name.
+    /// The set's name.
     pub name: String,
-    /// Whether it maps its members to something.
+    /// Whether this is a map.
     pub map: bool,
-    /// What it holds: `ipv4_addr . inet_service : verdict`.
+    /// The key and value types, such as `ipv4_addr . inet_service : verdict`.
     pub holds: String,
-    /// Its members: `10.0.1.2 . 80 : goto web`.
+    /// The elements, such as `10.0.1.2 . 80 : goto web`.
     pub elements: Vec<String>,
 }
 
 /// A chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Chain {
-    /// Its name.
+    /// The chain's name.
     pub name: String,
-    /// Of one that packets come to by themselves: `type nat hook prerouting priority dstnat; policy accept;`.
+    /// The declaration of a base chain, such as `type nat hook prerouting priority dstnat; policy accept;`.
     pub base: Option<String>,
-    /// Its rules.
+    /// The rules in nft syntax.
     pub rules: Vec<String>,
 }
 
 impl NetNamespace {
-    /// Reads all of it. Several questions to the kernel: what changes in between may be seen half.
+    /// Returns a snapshot of the namespace. It takes several requests, so concurrent changes may be only partly
+    /// visible.
     pub async fn look(&self) -> Result<View, NetError> {
         let links = self.look_at_links()?;
         let name = |index: u32| links.iter().find(|link| link.index == index).map(|link| link.name.clone());

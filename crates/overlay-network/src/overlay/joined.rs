@@ -1,5 +1,4 @@
-//! One overlay network on this node: its namespace, and what is wished for it. What that comes to is
-//! [`OverlayWish`]'s business.
+//! Applies one overlay network's desired state to its namespace on this node. [`OverlayWish`] computes the plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,27 +13,27 @@ use crate::plan::{NetPlan, Observed, OverlayWish, diff};
 use crate::rules::conntrack::only_adds_backends;
 use crate::rules::{OverlayRules, Protocol};
 
-/// See the module.
+/// An overlay network that this node has joined.
 pub(super) struct Joined {
     pub wish: OverlayWish,
     pub namespace: NetNamespace,
-    /// Where its packets between nodes travel: the node's own namespace, or the one whose packets are sealed.
+    /// The namespace that carries the VXLAN packets: the node's own, or the ESP tunnel's if the network is encrypted.
     pub underlay: Arc<NetNamespace>,
     pin: PathBuf,
-    /// By endpoint, which namespace the process of a container was in: when it has gone, its number may be another's.
+    /// Each endpoint's namespace when it was attached. It detects that a container has exited and its PID was reused.
     inside: BTreeMap<String, NamespaceId>,
-    /// The backends that may have connections: those that serve, and those that stopped while they had some and aren't gone yet.
+    /// The backends that may have connections: those that are serving, and those that are draining and still exist.
     backends: BTreeSet<IpAddr>,
-    /// The rules in the kernel, if conntrack is known to agree with them.
+    /// The rules in the kernel, if conntrack is known to be consistent with them.
     applied: Option<OverlayRules>,
 }
 
-/// Device and file number of a namespace.
+/// The device and inode numbers that identify a namespace.
 type NamespaceId = (u64, u64);
 
 fn namespace_id(pid: u32) -> Result<NamespaceId, NetError> {
     let path = format!("/proc/{pid}/ns/net");
-    let found = std::fs::metadata(&path).map_err(io(format!("look at network namespace {path}")))?;
+    let found = std::fs::metadata(&path).map_err(io(format!("stat network namespace {path}")))?;
     Ok((found.dev(), found.ino()))
 }
 
@@ -44,28 +43,29 @@ impl Joined {
         Self { wish, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new(), applied: None }
     }
 
-    /// What the namespace should look like, with its containers' cables.
+    /// Returns the plan for the namespace, including the containers' veth pairs.
     pub fn plan(&self, config: &OverlayConfig) -> NetPlan {
         self.wish.plan(config.underlay())
     }
 
-    /// Makes the namespace so, but for cables that are missing: their containers may be gone.
+    /// Applies the plan, except for missing veth pairs, whose containers may have exited.
     pub async fn settle(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.plan(config);
         let observed = self.namespace.observe(&plan).await.map_err(self.named())?;
         self.make(plan, &observed).await
     }
 
-    /// The same where only tables and addresses change. The kernel's settings are left to [`Self::settle`], which
-    /// precedes it whenever a node hears something new: to read them takes a thread, and so a turn of its own on a
-    /// busy machine, while whoever asks for the new task waits.
+    /// Like [`Self::settle`], but only updates tables and addresses.
+    ///
+    /// Reading sysctls needs a new thread, which on a busy machine would delay traffic to a new task. [`Self::settle`]
+    /// handles them, and runs first whenever the network's configuration changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.wish.tables(config.underlay());
         let observed = self.namespace.observe(&plan).await.map_err(self.named())?;
         if OverlayWish::has_its_links(&observed) {
             self.make(plan, &observed).await
         } else {
-            // somebody took them: what is made anew needs its settings
+            // The links were deleted externally. Recreating them requires the sysctls too.
             self.settle(config).await
         }
     }
@@ -75,7 +75,8 @@ impl Joined {
         self.namespace.execute_all(&diff(observed, &plan), &self.underlay).await.map_err(self.named())
     }
 
-    /// The rest: rules, and cables that are missing or carry nothing.
+    /// Repairs what [`Self::settle`] leaves out: the firewall rules, and veth pairs that are missing or have no
+    /// carrier.
     pub async fn repair(&mut self, config: &OverlayConfig, node: &NetNamespace) -> Result<(), NetError> {
         self.apply_rules().await?;
         if self.wish.ingress.is_some() {
@@ -87,9 +88,9 @@ impl Joined {
         let alive = |port: &&OverlayPort| namespace_id(port.pid).ok().as_ref() == self.inside.get(&port.endpoint);
         let broken: Vec<OverlayPort> = broken.filter(alive).cloned().collect();
         for port in broken {
-            // one container's trouble is not the network's
+            // A failure in one container must not fail the whole network.
             if let Err(error) = self.attach(config, &port).await {
-                tracing::warn!(endpoint = port.endpoint, "repairing a container's interface: {error}");
+                tracing::warn!(endpoint = port.endpoint, "failed to repair a container's interface: {error}");
             }
         }
         Ok(())
@@ -109,8 +110,8 @@ impl Joined {
         Ok(())
     }
 
-    /// Ends the connections to backends that are gone: whoever is connected gets a reset for the next packet, and not
-    /// silence. One that only serves no more keeps its connections until it goes.
+    /// Deletes the conntrack entries of backends that no longer exist, so that clients get a reset instead of a
+    /// timeout. A backend that has only stopped serving keeps its connections until it is removed.
     pub async fn forget_gone(&mut self) -> Result<(), NetError> {
         let serving: BTreeSet<IpAddr> =
             self.wish.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
@@ -135,11 +136,11 @@ impl Joined {
             if far.links.contains_key(&port.interface) {
                 let (interface, pid) = (&port.interface, port.pid);
                 return Err(NetError::Invalid(format!(
-                    "network {}: the container of process {pid} has another interface {interface} already",
+                    "network {}: the container of process {pid} already has another interface named {interface}",
                     self.wish.network.id
                 )));
             }
-            // the near end of a cable whose far end is elsewhere: of an earlier process, or renamed
+            // Delete any stale veth whose peer was renamed or belonged to a previous process.
             self.namespace.delete_link(&name).await?;
         }
         self.namespace.apply(&overlay::cable(&self.wish.network, port)).await.map_err(self.named())?;
@@ -173,7 +174,7 @@ impl Joined {
         let far = self.namespace.observe(&NetPlan::default()).await?;
         if !is_pair(&near, &name, &far, INGRESS) {
             node.delete_link(&name).await?;
-            // the whole namespace is ours
+            // We own the whole namespace, so it is safe to delete whichever link has this name.
             self.namespace.delete_link(INGRESS).await?;
         }
         node.apply(&overlay::ingress_cable(&self.wish.network, ingress, &self.pin)).await.map_err(self.named())?;
@@ -182,7 +183,7 @@ impl Joined {
         node.operate(&[&name, &ingress.bridge], &[]).await.map_err(self.named())
     }
 
-    /// Says of which network an error speaks.
+    /// Returns a function that adds the network's ID to an error.
     fn named(&self) -> impl Fn(NetError) -> NetError {
         let network = self.wish.network.id.clone();
         move |error| match error {
@@ -195,7 +196,7 @@ impl Joined {
     }
 }
 
-/// Whether two links are the two ends of one cable.
+/// Returns whether two links are the ends of the same veth pair.
 fn is_pair(near: &Observed, near_name: &str, far: &Observed, far_name: &str) -> bool {
     match (near.links.get(near_name), far.links.get(far_name)) {
         (Some(near), Some(far)) => near.peer == Some(far.index) && far.peer == Some(near.index),
@@ -206,13 +207,15 @@ fn is_pair(near: &Observed, near_name: &str, far: &Observed, far_name: &str) -> 
 fn check(port: &OverlayPort) -> Result<(), String> {
     let name = &port.interface;
     if name.is_empty() || name.len() > 15 || name.contains(|c: char| c == '/' || c == ':' || c.is_whitespace()) {
-        return Err(format!("{name:?} is not a name for an interface: 1 to 15 bytes, without space, '/' and ':'"));
+        return Err(format!(
+            "{name:?} is not a valid interface name: use 1 to 15 bytes without whitespace, '/' or ':'"
+        ));
     }
     if !port.endpoint.contains(|c: char| c.is_ascii_alphanumeric()) {
-        return Err(format!("{:?} is not the id of an endpoint", port.endpoint));
+        return Err(format!("{:?} is not a valid endpoint ID", port.endpoint));
     }
     if port.mac.0[0] & 1 == 1 || port.mac.0 == [0; 6] {
-        return Err(format!("{} is not the address of one interface", port.mac));
+        return Err(format!("{} is not a unicast MAC address", port.mac));
     }
     Ok(())
 }

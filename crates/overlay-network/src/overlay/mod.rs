@@ -1,10 +1,11 @@
-//! The overlay networks of one node: a namespace for each, with a bridge, one end of a VXLAN, and the near ends of its
-//! containers' cables.
+//! The driver for a node's overlay networks. Each network has its own namespace, with a bridge, a VXLAN link and the
+//! containers' veth pairs.
 //!
-//! What a namespace should look like is [`plan::overlay`](crate::plan::overlay)'s business; here it is applied, and
-//! the wishes are remembered as long as the daemon lives. Every call is a wish: made twice it changes nothing the second
-//! time, made after a failure or after somebody else's changes it repairs. A namespace outlives the daemon by its pin,
-//! and a new daemon finds it: what nobody has wished for yet (peers, services) stays as the old one left it.
+//! [`plan::overlay`](crate::plan::overlay) computes the plans. This module applies them and keeps the desired state in
+//! memory. Every call is declarative and idempotent, so repeating it repairs earlier failures and external changes.
+//!
+//! Namespaces are pinned, so they outlive the daemon and the next daemon adopts them. Peers and services stay as the
+//! old daemon left them until they are set again.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -26,35 +27,38 @@ use joined::Joined;
 
 pub use crate::plan::overlay::{IngressLink, OverlayNetwork, OverlayPort, RemotePort, Subnet};
 
-/// The kernel takes namespaces apart in the background; so long we wait for a VXLAN id of one to be free again.
+/// How long to wait for a VXLAN ID to become free. The kernel destroys namespaces asynchronously.
 const RELEASE: Duration = Duration::from_secs(2);
 
-/// All overlay networks of one node. One value per node; calls are not concurrent (`&mut self`).
+/// The driver for a node's overlay networks. Use one instance per node.
 pub struct OverlayDriver {
     config: OverlayConfig,
     node: Arc<NetNamespace>,
     joined: BTreeMap<String, Joined>,
-    /// What packets of encrypted networks are sealed with: the first one seals, all open.
+    /// The secrets for encrypted networks. The first one encrypts and all of them decrypt.
     secrets: Vec<SecretBytes>,
-    /// Where they travel, while this node has such a network.
+    /// The ESP tunnel, which exists while this node has an encrypted network.
     sealed: Option<Sealed>,
 }
 
 impl OverlayDriver {
-    /// Opens the node's namespace, which is the caller's. Namespaces of an earlier life are found by their pins when
-    /// [`ensure`](Self::ensure) asks for them, and go when [`retain`](Self::retain) does not.
+    /// Opens a driver in the caller's namespace. Namespaces left by a previous daemon are adopted by
+    /// [`ensure`](Self::ensure) or removed by [`retain`](Self::retain).
     pub async fn open(config: OverlayConfig) -> Result<Self, NetError> {
         let ip = config.data_path;
         if ip.is_unspecified() || ip.is_multicast() || config.port == 0 {
             let port = config.port;
-            return Err(NetError::Invalid(format!("{ip} port {port} is no place to receive VXLAN packets at")));
+            return Err(NetError::Invalid(format!(
+                "cannot receive VXLAN packets on {ip} port {port}: a unicast address and a non-zero port are required"
+            )));
         }
-        // by its file, so that it is the same one whoever asks
+        // Open the namespace by its file, so that it is the same one on every thread.
         let node = Arc::new(NetNamespace::at(Path::new("/proc/thread-self/ns/net"))?);
         Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), sealed: None })
     }
 
-    /// What encrypted networks are sealed with from now on: the first secret seals, all open. Without one there are no such networks.
+    /// Sets the secrets for encrypted networks. The first one encrypts and all of them decrypt. Encrypted networks
+    /// can't be set up without a secret.
     pub fn set_secrets(&mut self, secrets: Vec<SecretBytes>) {
         if self.secrets == secrets {
             return;
@@ -65,26 +69,27 @@ impl OverlayDriver {
         self.secrets = secrets;
     }
 
-    /// The namespace in which a network's packets between nodes travel.
+    /// Returns the namespace that carries a network's VXLAN packets, starting the ESP tunnel if needed.
     async fn underlay(&mut self, network: &OverlayNetwork) -> Result<Arc<NetNamespace>, NetError> {
         if !network.encrypted {
             return Ok(Arc::clone(&self.node));
         }
         if self.secrets.is_empty() {
-            let why = "it is encrypted, and this node has no key yet; managers send one when they have a leader";
+            let why =
+                "the network is encrypted and this node has no key yet; the managers send one once they have a leader";
             return Err(NetError::Invalid(why.into()));
         }
         if let Some(sealed) = self.sealed.as_ref().filter(|sealed| sealed.is_running()) {
             sealed.settle().await?;
             return Ok(sealed.namespace());
         }
-        // the device must be gone before there is another of its name
+        // Drop the old tunnel first, because its TUN device has the same name as the new one.
         self.sealed = None;
         let sealed = Sealed::start(&self.config, &self.node, self.secrets.clone()).await?;
         Ok(self.sealed.insert(sealed).namespace())
     }
 
-    /// Ends what only encrypted networks need, after the last one.
+    /// Removes the ESP tunnel if no encrypted network is left.
     fn end_sealing(&mut self) -> Result<(), NetError> {
         if self.joined.values().any(|joined| joined.wish.network.encrypted) {
             return Ok(());
@@ -95,15 +100,15 @@ impl OverlayDriver {
         }
     }
 
-    /// Makes the network's namespace, its bridge and its end of the VXLAN as they should be, with everything that was
-    /// wished for the network before: also applies changes, and repairs what others changed.
+    /// Creates or updates the network's namespace, bridge and VXLAN link. Also reapplies the rest of its desired state,
+    /// which repairs external changes.
     pub async fn ensure(&mut self, network: &OverlayNetwork) -> Result<(), NetError> {
         network.check().map_err(NetError::Invalid)?;
         let underlay = self.underlay(network).await?;
         let pin = self.pin(&network.id);
         let mut joined = match self.joined.remove(&network.id) {
             Some(mut joined) => {
-                // its name may have been taken from it; through us it lives on
+                // The pin may have been removed externally. Our handle kept the namespace alive, so pin it again.
                 joined.namespace.pin(&pin)?;
                 joined.wish.network = network.clone();
                 joined.underlay = underlay;
@@ -131,45 +136,47 @@ impl OverlayDriver {
         result.map_err(|error| match error.is_already_exists() {
             true => NetError::Invalid(format!(
                 "{error}: another network namespace has a VXLAN with id {} and port {} on this node; find it with \
-                 `lsns -t net` and end its processes, or remove its link",
+                 `lsns -t net` and stop its processes, or remove its link",
                 network.vni, self.config.port
             )),
             false => error,
         })
     }
 
-    /// Gives a container its interface on the network.
+    /// Attaches a container to the network.
     pub async fn attach(&mut self, network: &str, port: &OverlayPort) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.attach(config, port).await
     }
 
-    /// Takes it back; nothing when there is none.
+    /// Detaches a container from the network. Does nothing if it isn't attached.
     pub async fn detach(&mut self, network: &str, endpoint: &str) -> Result<(), NetError> {
         let Ok((joined, config, _)) = self.joined(network) else { return Ok(()) };
         joined.detach(config, endpoint).await
     }
 
-    /// Says where the endpoints on other nodes are: all of them, others are forgotten.
+    /// Replaces the network's set of endpoints on other nodes.
     pub async fn set_peers(&mut self, network: &str, peers: &BTreeSet<RemotePort>) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.wish.peers = Some(peers.clone());
         joined.settle_tables(config).await
     }
 
-    /// Says which services the network has: their virtual addresses are this node's bridge's, and what comes to them
-    /// is handed on. All of them, others are forgotten. Connections to a backend that was one of theirs and that is no
-    /// endpoint of the network any more are reset at their next packet: say first who is there.
+    /// Replaces the network's services. Their virtual IPs are assigned to the bridge, and connections to them are
+    /// load-balanced.
+    ///
+    /// Connections to a former backend that is no longer an endpoint of the network are reset on their next packet, so
+    /// call [`set_peers`](Self::set_peers) first.
     pub async fn set_services(&mut self, network: &str, services: &[VirtualService]) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.wish.services = Some(services.to_vec());
-        // first who answers, then the address that is asked for
+        // Install the rules before the virtual IPs, so that a connection to a new IP already has backends.
         joined.apply_rules().await?;
         joined.settle_tables(config).await?;
         joined.forget_gone().await
     }
 
-    /// Joins the ingress network's namespace to the node's bridge for outside traffic.
+    /// Connects the ingress network's namespace to the node's bridge, so that it receives external traffic.
     pub async fn connect_ingress(&mut self, network: &str, link: &IngressLink) -> Result<(), NetError> {
         let (joined, _, node) = self.joined(network)?;
         if !joined.wish.network.ingress {
@@ -180,7 +187,7 @@ impl OverlayDriver {
         joined.apply_rules().await
     }
 
-    /// Removes all networks but these.
+    /// Removes all networks except those in `keep`.
     pub async fn retain(&mut self, keep: &BTreeSet<String>) -> Result<(), NetError> {
         let known: Vec<String> = self.joined.keys().filter(|id| !keep.contains(*id)).cloned().collect();
         for network in known {
@@ -188,30 +195,30 @@ impl OverlayDriver {
         }
         let keep: BTreeSet<String> = keep.iter().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)?.into_iter().filter(|name| !keep.contains(name)) {
-            tracing::info!(pin = name, "removing the namespace of a network that this node has no part in");
+            tracing::info!(pin = name, "removing the namespace of a network that this node no longer uses");
             take_apart(&self.config.netns_dir.join(name), None).await?;
         }
         if self.sealed.is_none() {
-            // of a daemon that had encrypted networks and died
+            // Clean up after a previous daemon that crashed while it had encrypted networks.
             NetNamespace::unpin(&self.config.netns_dir.join(esp::PIN))?;
         }
         Ok(())
     }
 
-    /// Removes a network's namespace with all its links; nothing when there is none.
+    /// Removes a network's namespace and its links. Does nothing if it doesn't exist.
     pub async fn remove(&mut self, network: &str) -> Result<(), NetError> {
         let namespace = self.joined.remove(network).map(|joined| joined.namespace);
         take_apart(&self.pin(network), namespace).await?;
         self.end_sealing()
     }
 
-    /// What a network's namespace should look like now: for looking, and for tests. `None` before
-    /// [`ensure`](Self::ensure).
+    /// Returns the current plan for a network's namespace, for inspection and tests. Returns `None` before
+    /// [`ensure`](Self::ensure) is called.
     pub fn plan(&self, network: &str) -> Option<NetPlan> {
         self.joined.get(network).map(|joined| joined.plan(&self.config))
     }
 
-    /// The file that names a network's namespace.
+    /// Returns the path at which a network's namespace is pinned.
     pub fn pin(&self, network: &str) -> PathBuf {
         self.config.netns_dir.join(pin_name(network))
     }
@@ -223,8 +230,8 @@ impl OverlayDriver {
         Ok((joined, &self.config, &*self.node))
     }
 
-    /// A network that is no more, and whose namespace this daemon was never told to remove, may have had the VXLAN id
-    /// that now is another's.
+    /// Removes any leftover namespace that holds this network's VXLAN ID. That happens if the ID was reassigned from a
+    /// deleted network that this daemon was never told to remove.
     async fn free_vni(&self, network: &OverlayNetwork) -> Result<(), NetError> {
         let known: BTreeSet<String> = self.joined.keys().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)? {
@@ -238,7 +245,7 @@ impl OverlayDriver {
                 tracing::info!(
                     pin = name,
                     vni = network.vni,
-                    "removing a namespace that holds the VXLAN id of another"
+                    "removing a stale namespace that holds another network's VXLAN ID"
                 );
                 take_apart(&pin, None).await?;
             }
@@ -247,7 +254,7 @@ impl OverlayDriver {
     }
 }
 
-/// The names of the files that may be pins of overlay networks: `1-` and ten characters. Others are none of ours.
+/// Returns the file names in `dir` that look like overlay pins: `1-` plus ten characters. Other files aren't ours.
 fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
     let what = || format!("list network namespaces in {}", dir.display());
     let entries = match std::fs::read_dir(dir) {
@@ -267,7 +274,8 @@ fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
     Ok(names)
 }
 
-/// Removes the links at once, as someone else may keep the namespace itself alive, and then its name.
+/// Deletes a namespace's links and then its pin. The links are deleted explicitly, because another process may keep the
+/// namespace alive.
 async fn take_apart(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), NetError> {
     let namespace = match namespace {
         Some(namespace) => Some(namespace),
@@ -275,7 +283,7 @@ async fn take_apart(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), N
         None => None,
     };
     if let Some(namespace) = namespace {
-        // only what we make: some kernels put links of their own into every namespace, which cannot be removed
+        // Delete only our own links. Some kernels add undeletable links to every namespace.
         let ours = |name: &&String| matches!(name.as_str(), BRIDGE | VXLAN | INGRESS) || name.starts_with("veth");
         for name in namespace.observe(&NetPlan::default()).await?.links.keys().filter(ours) {
             namespace.delete_link(name).await?;

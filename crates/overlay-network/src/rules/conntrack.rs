@@ -1,11 +1,11 @@
-//! Conversations that conntrack remembers, and that new rules would hand on otherwise.
+//! Deletes conntrack entries that no longer agree with the NAT rules.
 //!
-//! The rules decide at the first packet of a conversation; the others follow it. For TCP that is right: a connection
-//! ends by itself. UDP has no end but silence, so a client that keeps on asking would keep on asking a backend that
+//! NAT rules only see the first packet of a flow, and later packets follow its conntrack entry. That works for TCP,
+//! where connections end. A UDP flow only ends when it goes idle, so a busy client would keep sending to a backend that
 //! is gone.
 //!
-//! To list one namespace's entries the kernel locks every bucket of the machine's table in turn, which takes tens of milliseconds
-//! however few there are. So this module lists as seldom as it can.
+//! To list one namespace's entries, the kernel locks every bucket of the machine-wide table in turn. That takes tens of
+//! milliseconds however few entries there are, so this module lists as rarely as possible.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -18,12 +18,12 @@ use super::table::Family;
 use super::{NodeRules, OverlayRules, Protocol};
 use crate::apply::{NetError, NetNamespace, netlink};
 
-/// A conversation: where its first packet went, and who answers.
+/// A flow's destination before and after NAT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Conversation {
-    /// The address and port that the client spoke to.
+    /// The address and port that the client sent to.
     asked: (IpAddr, u16),
-    /// The address and port that it was handed on to; the same when it was not.
+    /// The address and port after DNAT. Equal to `original` if the flow wasn't translated.
     answers: (IpAddr, u16),
 }
 
@@ -36,7 +36,7 @@ impl Conversation {
         self.asked != self.answers
     }
 
-    /// Whether the rules of an overlay would not hand it on to there any more.
+    /// Returns whether an overlay's rules would no longer send this flow to its current destination.
     fn past_backend(&self, rules: &OverlayRules) -> bool {
         let (asked, port) = self.asked;
         let virtual_ip = rules.services.iter().find(|service| service.virtual_ips.contains(&asked));
@@ -48,12 +48,12 @@ impl Conversation {
         };
         match virtual_ip.or_else(by_port) {
             Some(service) => !service.backends.contains(&self.answers.0),
-            // of a service that is gone
+            // No service matches, so a translated flow belongs to one that was removed.
             None => self.handed_on(),
         }
     }
 
-    /// Whether the rules of a node would hand it on to elsewhere.
+    /// Returns whether a node's rules would send this flow somewhere else.
     fn past_port(&self, rules: &NodeRules) -> bool {
         let (asked, port) = self.asked;
         let fits = |host: Option<IpAddr>| host.is_none_or(|host| host.is_unspecified() || host == asked);
@@ -73,7 +73,8 @@ impl Conversation {
             let kept = targets.any(|target| target == self.answers) || mesh.any(|to| (*to, port) == self.answers);
             !kept && ours(self.answers.0)
         } else {
-            // spoke to the port before it was published; what merely passes through to another machine goes on
+            // The flow is stale if it began before the port was published. Flows that are merely routed through the
+            // node are kept.
             let published = targets.next().is_some() || mesh.next().is_some();
             published && !ours(asked)
         }
@@ -81,19 +82,21 @@ impl Conversation {
 }
 
 impl NetNamespace {
-    /// Forgets the UDP conversations that were handed on to these addresses: the next packet of each is handed on
-    /// anew. How many there were. [`NetNamespace::apply_overlay_rules`] does so for backends that a service lost.
+    /// Deletes the conntrack entries of UDP flows to these backends, so that each flow's next packet is balanced again.
+    /// Returns the number deleted.
+    ///
+    /// [`NetNamespace::apply_overlay_rules`] does this for backends that were removed from a service.
     pub async fn flush_udp_conntrack(&self, left: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
         self.flush_conntrack(Protocol::Udp, left).await
     }
 
-    /// Forgets the conversations by one protocol that were handed on to these addresses; how many there were. For
-    /// TCP with a container that is gone: whoever is connected gets a reset for the next packet, and not silence.
+    /// Deletes the conntrack entries of one protocol's flows to these backends. Returns the number deleted. TCP clients
+    /// of a removed container then get a reset instead of a timeout.
     pub async fn flush_conntrack(&self, protocol: Protocol, left: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
         self.forget_backends(&[protocol], left).await
     }
 
-    /// The same for several protocols, with one listing.
+    /// Like [`Self::flush_conntrack`], but handles several protocols with one listing.
     pub(crate) async fn forget_backends(
         &self,
         protocols: &[Protocol],
@@ -103,9 +106,9 @@ impl NetNamespace {
         self.forget(&open, protocols, |conversation| conversation.handed_on() && left.contains(&conversation.answers.0))
     }
 
-    /// Forgets the UDP conversations that these rules would hand on elsewhere. Returns the backends that still have connections.
+    /// Deletes the UDP flows that these rules would send elsewhere. Returns the backends that still have connections.
     pub(crate) fn forget_past_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
-        // only what had a load balancer address was ever handed on
+        // Only address families with a load balancer address can have translated flows.
         let open = self.open_connections(rules.load_balancer.iter().copied())?;
         self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_backend(rules))?;
         let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));
@@ -118,14 +121,16 @@ impl NetNamespace {
         self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_port(rules))
     }
 
-    /// How many conversations conntrack remembers here. Where it does not say, there may be some.
+    /// Returns the number of conntrack entries in this namespace, or `u64::MAX` if it is unknown.
     fn conversations(&self) -> Result<u64, NetError> {
         let count = self.within(|| std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_count"))?;
         Ok(count.ok().and_then(|count| count.trim().parse().ok()).unwrap_or(u64::MAX))
     }
 
-    /// Lists the connections in the address families of `addresses`. Those that have ended are left out: by the time one is deleted,
-    /// its client may have begun a new one from the same port, and would lose that.
+    /// Lists the open connections in the address families of `addresses`.
+    ///
+    /// Closed connections are skipped. Their client may reuse the port before we delete the entry, and we would then
+    /// delete its new connection.
     fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
         let families: BTreeSet<Family> = addresses.map(Family::of).collect();
         let mut open = Vec::new();
@@ -155,7 +160,7 @@ impl NetNamespace {
         for connection in chosen.filter(|connection| past(&Conversation::of(connection))) {
             match self.filter()?.tell(&connection.forget()) {
                 Ok(()) => forgotten += 1,
-                // ended by itself meanwhile
+                // The entry expired in the meantime.
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(netlink("delete conntrack entry")(error)),
             }
@@ -164,7 +169,8 @@ impl NetNamespace {
     }
 }
 
-/// Whether all that has changed is that services which had backends have more. Every conversation then stays where it is.
+/// Returns whether the only change is that services which already had backends gained more. No flow needs to move in
+/// that case.
 pub(crate) fn only_adds_backends(before: &OverlayRules, after: &OverlayRules) -> bool {
     let mut without_new = after.clone();
     for (service, old) in without_new.services.iter_mut().zip(&before.services) {
@@ -199,13 +205,13 @@ mod tests {
         };
         let past = |asked, answers| conversation(asked, answers).past_backend(&rules);
         assert!(!past("10.0.0.2:53", "10.0.0.5:53"));
-        assert!(past("10.0.0.2:53", "10.0.0.6:53"), "no backend");
-        assert!(past("10.0.0.2:53", "10.0.0.2:53"), "was not handed on, when there was no backend");
-        assert!(past("10.0.0.3:53", "10.0.0.5:53"), "of a service that is gone");
+        assert!(past("10.0.0.2:53", "10.0.0.6:53"), "the destination is not a backend");
+        assert!(past("10.0.0.2:53", "10.0.0.2:53"), "the flow began while there was no backend");
+        assert!(past("10.0.0.3:53", "10.0.0.5:53"), "the service was removed");
         assert!(!past("172.18.0.2:5353", "10.0.0.5:53"));
         assert!(past("172.18.0.2:5353", "10.0.0.6:53"));
-        assert!(past("172.18.0.2:8080", "10.0.0.5:53"), "published by TCP only");
-        assert!(!past("10.0.0.7:53", "10.0.0.7:53"), "nothing of ours");
+        assert!(past("172.18.0.2:8080", "10.0.0.5:53"), "the port is only published for TCP");
+        assert!(!past("10.0.0.7:53", "10.0.0.7:53"), "the flow is unrelated to any service");
         let inside = OverlayRules { ingress_interface: None, ..rules.clone() };
         assert!(conversation("172.18.0.2:5353", "10.0.0.5:53").past_backend(&inside));
     }
@@ -258,13 +264,16 @@ mod tests {
         };
         let past = |asked, answers| conversation(asked, answers).past_port(&rules);
         assert!(!past("192.0.2.1:53", "172.17.0.2:53"));
-        assert!(past("192.0.2.1:53", "172.17.0.3:53"), "another container now");
-        assert!(past("192.0.2.1:53", "192.0.2.1:53"), "not published then");
+        assert!(past("192.0.2.1:53", "172.17.0.3:53"), "the port belongs to another container");
+        assert!(past("192.0.2.1:53", "192.0.2.1:53"), "the flow began before the port was published");
         assert!(past("192.0.2.1:54", "172.17.0.3:53") && !past("127.0.0.1:54", "172.17.0.3:53"));
         assert!(!past("192.0.2.1:55", "172.17.0.4:53"));
-        assert!(past("192.0.2.1:56", "172.17.0.2:53"), "published no more");
+        assert!(past("192.0.2.1:56", "172.17.0.2:53"), "the port is no longer published");
         assert!(!past("192.0.2.1:30000", "172.18.0.2:30000") && past("192.0.2.1:30001", "172.18.0.2:30001"));
-        assert!(!past("192.0.2.1:56", "192.0.2.1:56") && !past("172.17.0.2:53", "172.17.0.2:53"), "nothing of ours");
-        assert!(!past("192.0.2.1:99", "203.0.113.9:99"), "another's translation, to where we have nothing");
+        assert!(
+            !past("192.0.2.1:56", "192.0.2.1:56") && !past("172.17.0.2:53", "172.17.0.2:53"),
+            "the flows are unrelated to published ports"
+        );
+        assert!(!past("192.0.2.1:99", "203.0.113.9:99"), "another program translated the flow");
     }
 }

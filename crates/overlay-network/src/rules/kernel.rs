@@ -1,15 +1,17 @@
-//! Puts tables into the kernel, over netlink.
+//! Loads nftables tables into the kernel over netlink.
 //!
-//! A table is made, removed and replaced as a whole by transactions. Its comment carries a digest of what it was made
-//! of, so that a daemon that starts anew can tell whether there is anything to do.
+//! Tables are created, deleted and replaced as a whole, in transactions. A table's comment holds a digest of its
+//! contents, so a restarted daemon can tell whether it is up to date.
 //!
 //! # Why a replacement takes three transactions
 //!
-//! One that deletes the table and makes it again is atomic for rules, but not for a packet: that visits the new
-//! table's chain first, in which nothing holds yet, and then, if the transaction takes effect just in between, the
-//! old one's, in which nothing holds any more. Measured: one of 50,000 connections to a virtual address was refused
-//! while tables were replaced without a pause. So the new table is made under another name first, the one under its
-//! own name is replaced then, and the other one goes: whenever something changes, there is a table that does not.
+//! Deleting and recreating a table in one transaction is atomic for the ruleset, but not for a packet in flight. The
+//! packet traverses the new chain first, whose rules aren't active yet. If the commit happens right then, it goes on to
+//! the old chain, whose rules are no longer active. In a test that replaced tables continuously, 1 in 50,000
+//! connections to a virtual IP was refused.
+//!
+//! So we create the new table under a temporary name, then replace the real table, and finally delete the temporary
+//! one. During each transaction, one complete table stays unchanged.
 
 use std::path::Path;
 
@@ -22,18 +24,20 @@ use super::{
 };
 use crate::apply::{NetError, NetNamespace, netlink};
 
-/// What the comment of our tables begins with: who made it, and by which version of [`lower`].
+/// The prefix of our tables' comments. It identifies the creator and the version of [`lower`].
 const MARK: &str = "swarmlab 1";
-/// What the comment of a node's table ends with if it hands on UDP.
+/// The suffix of a node table's comment if the table publishes UDP ports.
 const UDP: &str = " udp";
-/// What the name of the table that bridges a replacement ends with.
+/// The name suffix of the temporary table used during a replacement.
 const PASSING: &str = "-next";
-/// Tries when another transaction comes between our look at the tables and our own.
+/// The number of attempts if another process changes the tables between our listing and our transaction.
 const TRIES: usize = 3;
 
 impl NetNamespace {
-    /// Makes the rules of an overlay's namespace these; whether they were others before. UDP conversations with
-    /// backends that a service has no more are forgotten then, as they would go on for as long as someone speaks.
+    /// Replaces the rules of an overlay's namespace. Returns whether they changed.
+    ///
+    /// After a change, UDP flows to removed backends are deleted from conntrack. They would otherwise persist as long
+    /// as the client keeps sending.
     pub async fn apply_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
         let changed = self.replace_overlay_rules(rules).await?;
         if changed {
@@ -42,18 +46,19 @@ impl NetNamespace {
         Ok(changed)
     }
 
-    /// The same without forgetting any conversations.
+    /// Like [`Self::apply_overlay_rules`], but leaves conntrack alone.
     pub(crate) async fn replace_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
         Ok(self.replace(OVERLAY_TABLE, overlay_table(rules).as_ref(), "").await?.is_some())
     }
 
-    /// Makes the rules of the node's namespace these, with the kernel settings that they need; whether the rules
-    /// were others before. UDP conversations that new rules would send elsewhere are forgotten then.
+    /// Replaces the rules of the node's namespace and sets the sysctls that they need. Returns whether the rules
+    /// changed. After a change, UDP flows that the new rules would send elsewhere are deleted from conntrack.
     ///
-    /// A setting of a bridge that does not exist is left out: call this after bridges are made.
+    /// Call this after creating the bridges, because the sysctls of missing bridges are skipped.
     pub async fn apply_node_rules(&self, rules: &NodeRules) -> Result<bool, NetError> {
         self.set(&node_settings(rules))?;
-        // to look for them costs milliseconds, and there are none where no port was for UDP, as on a node that boots
+        // Listing conntrack entries takes milliseconds, so record whether UDP ports are published and skip it if none
+        // ever were, as at boot.
         let note = if rules.has_udp_ports() { UDP } else { "" };
         let Some(former) = self.replace(NODE_TABLE, node_table(rules).as_ref(), note).await? else {
             return Ok(false);
@@ -64,20 +69,20 @@ impl NetNamespace {
         Ok(true)
     }
 
-    /// Takes the rules of a node's namespace away. Kernel settings stay, which others may have come to need.
+    /// Removes the rules of the node's namespace. The sysctls stay, because other programs may rely on them.
     pub async fn remove_node_rules(&self) -> Result<(), NetError> {
         self.replace(NODE_TABLE, None, "").await.map(drop)
     }
 
-    /// Makes the faults these; none removes their table. Whether they were others before.
+    /// Replaces the injected faults. An empty list removes their table. Returns whether they changed.
     pub async fn apply_faults(&self, faults: &[FaultRule]) -> Result<bool, NetError> {
         Ok(self.replace(FAULT_TABLE, fault_table(faults).as_ref(), "").await?.is_some())
     }
 
-    /// Makes a table that is not there yet.
+    /// Creates a table, which must not exist yet.
     pub(crate) fn make_table(&self, table: &Table) -> Result<(), NetError> {
         let requests = lower::create(table, "")?;
-        self.filter()?.change_filter(&requests).map_err(netlink(format!("make nftables table {}", table.name)))
+        self.filter()?.change_filter(&requests).map_err(netlink(format!("create nftables table {}", table.name)))
     }
 
     fn set(&self, settings: &[(String, String)]) -> Result<(), NetError> {
@@ -92,7 +97,7 @@ impl NetNamespace {
                     Ok(now) if now.trim() == value => {}
                     Ok(_) => std::fs::write(&path, value).map_err(wrong)?,
                     Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                        tracing::debug!(%key, "no such setting");
+                        tracing::debug!(%key, "skipping a sysctl that does not exist");
                     }
                     Err(error) => return Err(wrong(error)),
                 }
@@ -101,8 +106,11 @@ impl NetNamespace {
         })?
     }
 
-    /// Makes the table of this name that one, or makes sure that there is none. Its comment ends with `note`. Where that changed
-    /// anything: the comment of the table that was there before, empty if there was none.
+    /// Replaces the named table with `table`, or deletes it if that is `None`. `note` is appended to the table's
+    /// comment.
+    ///
+    /// Returns `None` if nothing changed. Otherwise returns the previous table's comment, which is empty if there was
+    /// no table.
     async fn replace(&self, name: &str, table: Option<&Table>, note: &str) -> Result<Option<String>, NetError> {
         let what = || format!("change nftables table {name}");
         let comment = table.map(|table| format!("{MARK} {:032x}{note}", digest(&table.to_string())));
@@ -133,7 +141,7 @@ impl NetNamespace {
             let steps = steps.iter().map(|step| step.requests(comment)).collect::<Result<Vec<_>, _>>()?;
             match steps.iter().try_for_each(|requests| socket.change_filter(requests)) {
                 Ok(()) => return Ok(Some(there.and_then(|there| there.comment.clone()).unwrap_or_default())),
-                // someone made or removed a table in between: look again
+                // Another process created or deleted a table in the meantime, so list the tables again.
                 Err(error) if !last && (error.is_not_found() || error.is_already_exists()) => {}
                 Err(error) => return Err(netlink(what())(error)),
             }
@@ -142,7 +150,7 @@ impl NetNamespace {
     }
 }
 
-/// A transaction.
+/// One nftables transaction.
 struct Step {
     delete: Vec<String>,
     create: Option<Table>,
@@ -162,7 +170,8 @@ impl Step {
     }
 }
 
-/// FNV-1a of 128 bits: stable from one build to the next, and not meant to resist anyone, as only we write the text.
+/// Computes the 128-bit FNV-1a hash, which is stable across builds. It needn't be collision-resistant, because only we
+/// write the text.
 fn digest(text: &str) -> u128 {
     const START: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;

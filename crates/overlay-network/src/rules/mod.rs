@@ -1,16 +1,14 @@
-//! Load balancing, published ports, isolation and faults, by nftables.
+//! Load balancing, published ports, network isolation and fault injection, implemented with nftables.
 //!
-//! Three tables of ours, each replaced as a whole and without a gap, other tables never touched: `swarmlab` in an
-//! overlay's namespace ([`OverlayRules`]), `swarmlab` in the node's ([`NodeRules`]), and `swarmlab-fault` there
-//! ([`FaultRule`]). While one is replaced, another stands in for it, whose name ends with `-next`.
+//! We own three tables and never touch any others: `swarmlab` in an overlay's namespace ([`OverlayRules`]), `swarmlab`
+//! in the node's namespace ([`NodeRules`]), and `swarmlab-fault` in the node's namespace ([`FaultRule`]). Each is
+//! replaced as a whole. A temporary table whose name ends in `-next` ensures that no packet misses the rules meanwhile.
 //!
-//! What it costs, measured by processor time: 2 microseconds for each packet that is handed on, half of them conntrack
-//! and translation, half the way through the namespace instead of across its bridge; our rules themselves, which only
-//! the first packet of a connection meets, do not show. Replacing 100 services of ten backends each: 5 ms in the
-//! kernel.
+//! A load-balanced packet costs a measured 2 microseconds of CPU time. Half is conntrack and NAT, and half is routing
+//! through the namespace instead of bridging. The rules themselves only see a connection's first packet and add no
+//! measurable cost. Replacing 100 services with ten backends each takes 5 ms in the kernel.
 //!
-//! What the rules are for and the tables that this comes to are `network-plan`'s; here are the messages that make the
-//! tables, and how they are read back.
+//! `network-plan` defines the rules and their tables. This module loads the tables into the kernel and reads them back.
 
 pub(crate) mod conntrack;
 mod kernel;

@@ -1,5 +1,5 @@
-//! From what the kernel runs back to a [`Rule`]: the other way round than [`lower`]. A rule that says
-//! something in another way than ours do is not read.
+//! Decompiles nftables expressions into a [`Rule`], reversing `lower`. Only the patterns that `lower` generates are
+//! recognized.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,10 +14,10 @@ use super::lower::expressions::{
 };
 use super::table::*;
 
-/// The sets within rules, by their names, which begin with [`ANONYMOUS`].
+/// The elements of anonymous sets, by set name. The names start with [`ANONYMOUS`].
 pub type Within = BTreeMap<String, Vec<Element>>;
 
-/// How the kernel names a set within a rule.
+/// The prefix of an anonymous set's name.
 pub const ANONYMOUS: &str = "__";
 
 const FIELDS: [Field; 9] = [
@@ -41,9 +41,9 @@ const UNREACHABLE: u32 = libc::NFT_REJECT_ICMPX_UNREACH.cast_unsigned();
 const SOURCE: u32 = libc::NFT_NAT_SNAT.cast_unsigned();
 const DESTINATION: u32 = libc::NFT_NAT_DNAT.cast_unsigned();
 
-/// The rule that consists of these expressions.
+/// Decompiles a rule. Returns `None` if the expressions aren't recognized.
 pub fn rule(expressions: &[Expression], within: &Within) -> Option<Rule> {
-    // whoever counts packets changes nothing
+    // Ignore counters, which don't affect what a rule does.
     let counter = Expression::Other("counter".to_owned());
     let expressions: Vec<Expression> = expressions.iter().filter(|one| **one != counter).cloned().collect();
     let (mut matches, mut rest) = (Vec::new(), expressions.as_slice());
@@ -57,7 +57,7 @@ pub fn rule(expressions: &[Expression], within: &Within) -> Option<Rule> {
     }
 }
 
-/// What the beginning of a rule asks for, and how many expressions say it.
+/// Parses the match at the start of `rest`. Returns it with the number of expressions consumed.
 fn matched(rest: &[Expression], within: &Within) -> Option<(Match, usize)> {
     use Expression::{Compare, Connection, DestinationType, Lookup, Mask, NetworkOrder, Number};
     Some(match rest {
@@ -99,7 +99,7 @@ fn matched(rest: &[Expression], within: &Within) -> Option<(Match, usize)> {
     })
 }
 
-/// A transport protocol, and its port if that is asked for next.
+/// Parses a protocol match, together with a port match if one follows.
 fn port(protocol: Protocol, next: &[Expression]) -> (Match, usize) {
     if let [load, Expression::Compare { operator: EQUAL, value, .. }, ..] = next
         && let (Some(Field::Port(end)), Ok(port)) = (field(load), value.as_slice().try_into())
@@ -109,7 +109,7 @@ fn port(protocol: Protocol, next: &[Expression]) -> (Match, usize) {
     (Match::Transport([protocol].into()), 2)
 }
 
-/// Addresses of a network. In a table of one address family nobody asks for that first.
+/// Parses a subnet match. The leading family check is optional, because single-family tables omit it.
 fn network(rest: &[Expression]) -> Option<(Match, usize)> {
     let start = if family(rest).is_some() { 2 } else { 0 };
     let (load, rest) = rest.get(start..)?.split_first()?;
@@ -134,7 +134,7 @@ fn member(rest: &[Expression]) -> Option<(Match, usize)> {
     }
 }
 
-/// What the whole of this does.
+/// Parses all of `rest` as an action.
 fn action(rest: &[Expression], within: &Within) -> Option<Action> {
     use Expression::{Choose, Decide, Immediate, Lookup, Masquerade, Number, Reject, Translate, Untracked};
     Some(match rest {
@@ -178,7 +178,7 @@ fn action(rest: &[Expression], within: &Within) -> Option<Action> {
     })
 }
 
-/// The addresses that a map has for 0, 1, 2, ...
+/// Returns the addresses of a load balancing map, ordered by index.
 fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
     let address = |member: &Element| match &member.target {
         Target::Value(bytes) => Some((attributes::number(&member.key)?, attributes::ip(bytes)?)),
@@ -188,7 +188,8 @@ fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
     Some(numbered.into_values().collect())
 }
 
-/// Fields next to each other, behind what keeps packets of another family out; and how many expressions load them.
+/// Parses the family checks and field loads that form a set key. Returns the fields and the number of expressions
+/// consumed.
 fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
     let (mut count, mut families) = (0, Vec::new());
     while let Some(family) = rest.get(count..).and_then(family) {
@@ -203,17 +204,17 @@ fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
         register += width(field.kind());
         count += 1;
     }
-    // a family that no field has is asked for by itself
+    // A family check without a corresponding address field is a separate match.
     let has = |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));
     (!fields.is_empty() && families.iter().all(has)).then_some((fields, count))
 }
 
-/// The field that is loaded into the first register.
+/// Returns the field that an expression loads into the first register.
 fn field(load: &Expression) -> Option<Field> {
     FIELDS.into_iter().find(|field| self::load(*field, FIRST) == *load)
 }
 
-/// The address family that comes first.
+/// Parses the address family check at the start of `rest`.
 fn family(rest: &[Expression]) -> Option<Family> {
     const KEY: u32 = libc::NFT_META_NFPROTO.cast_unsigned();
     let [Expression::Meta { key: KEY, .. }, Expression::Compare { operator: EQUAL, value, .. }, ..] = rest else {

@@ -1,7 +1,7 @@
-//! Namespaces for tests: of the test itself, of nodes, and of containers; and looking into them.
+//! Test helpers that create and probe the namespaces of tests, nodes and containers.
 //!
-//! A test starts itself again where it may do as it likes: as root in fresh network and mount namespaces, and as an
-//! ordinary user in a fresh user namespace. Everything ends with that process.
+//! A test re-executes itself in isolation: as root in new network and mount namespaces, and as an unprivileged user in
+//! a new user namespace too. Everything that it creates disappears with that process.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::io::{Read, Write};
@@ -16,14 +16,14 @@ use nix::libc;
 use nix::sched::{CloneFlags, setns};
 
 const MARK: &str = "OVERLAY_TEST_INSIDE";
-/// nobody, on every machine
+/// The UID of `nobody`.
 const ORDINARY_USER: u32 = 65534;
 
-/// How long a test waits for what should come: machines may be busy.
+/// How long a test waits for an expected result. It is generous because the machine may be busy.
 const SOON: Duration = Duration::from_secs(10);
 
-/// Runs `inside` in fresh namespaces, as root where the caller is, and as an ordinary user in a user namespace: side by
-/// side, since most of the time both wait for the kernel to let go of links and namespaces.
+/// Runs `inside` in new namespaces as an unprivileged user and, if the caller is root, also as root. The two runs are
+/// parallel, because they mostly wait for the kernel to release links and namespaces.
 pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     if is_inside(inside) {
         return;
@@ -36,36 +36,37 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     assert!(failed.is_empty(), "{}", failed.join("\n"));
 }
 
-/// The same one after the other, for measurements.
+/// Like [`in_namespaces`], but runs sequentially, for benchmarks.
 pub fn in_namespaces_in_turn(test: &str, inside: impl AsyncFnOnce()) {
     if !is_inside(inside) {
         users(test).into_iter().for_each(|ordinary| again(test, ordinary).unwrap());
     }
 }
 
-/// Runs it if this is the process that was made for it.
+/// Runs `inside` and returns `true` if this is the re-executed child process.
 fn is_inside(inside: impl AsyncFnOnce()) -> bool {
     if std::env::var_os(MARK).is_none() {
         return false;
     }
-    // what we mount is nobody else's
+    // Keep our mounts from propagating to the host.
     let private = nix::mount::MsFlags::MS_REC | nix::mount::MsFlags::MS_PRIVATE;
     nix::mount::mount(None::<&str>, "/", None::<&str>, private, None::<&str>).unwrap();
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(inside());
     true
 }
 
-/// Whom a test can be tried as: whether each is an ordinary user.
+/// Returns the runs to perform: `true` for an unprivileged user and `false` for root.
 fn users(test: &str) -> Vec<bool> {
     if nix::unistd::geteuid().is_root() {
         return vec![false, true];
     }
-    eprintln!("{test}: not root here, so only tried as an ordinary user");
+    eprintln!("{test}: not running as root, so only testing as an unprivileged user");
     vec![true]
 }
 
 fn again(test: &str, ordinary: bool) -> Result<(), String> {
-    // not by its path: an ordinary user may not be let into the folder, such as root's home
+    // Use `/proc/self/exe`, because an unprivileged user may not have access to the binary's directory, such as root's
+    // home.
     let mut again = Command::new("/proc/self/exe");
     again
         .args(["--exact", test, "--nocapture", "--include-ignored", "--test-threads=1"])
@@ -85,7 +86,7 @@ fn again(test: &str, ordinary: bool) -> Result<(), String> {
         0.. => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
     };
-    // SAFETY: only system calls between fork and exec.
+    // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
         again.pre_exec(move || {
             if !ordinary {
@@ -95,7 +96,7 @@ fn again(test: &str, ordinary: bool) -> Result<(), String> {
                 check(libc::setgroups(0, std::ptr::null()))?;
                 check(libc::setresgid(gid, gid, gid))?;
                 check(libc::setresuid(uid, uid, uid))?;
-                // changing users makes /proc/self root's
+                // Changing the UID clears the dumpable flag, which makes `/proc/self` owned by root.
                 check(libc::prctl(libc::PR_SET_DUMPABLE, 1, 0, 0, 0))?;
             }
             check(libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS))?;
@@ -117,19 +118,19 @@ fn again(test: &str, ordinary: bool) -> Result<(), String> {
         return Err(format!("as {who}:\n{out}{err}"));
     }
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    // what a test measures is worth seeing
+    // Pass on the test's measurements.
     err.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| eprintln!("as {who}: {line}"));
     Ok(())
 }
 
-/// A process with a network namespace of its own, as a container has.
+/// A process with its own network namespace, standing in for a container.
 pub struct Container(Child);
 
 impl Container {
     pub fn start() -> Self {
         let mut command = Command::new("sleep");
         command.arg("1000").stdin(Stdio::null());
-        // SAFETY: only system calls between fork and exec.
+        // SAFETY: The closure only makes system calls between fork and exec.
         unsafe {
             command.pre_exec(|| match libc::unshare(libc::CLONE_NEWNET) {
                 0 => Ok(()),
@@ -155,7 +156,7 @@ impl Drop for Container {
     }
 }
 
-/// Runs `f` in a network namespace. Sockets stay in the namespace that they were made in.
+/// Runs `f` in a network namespace. A socket stays in the namespace in which it was created.
 pub fn within<T: Send>(namespace: &Path, f: impl FnOnce() -> T + Send) -> T {
     let file = std::fs::File::open(namespace).unwrap();
     std::thread::scope(|scope| {
@@ -167,18 +168,18 @@ pub fn within<T: Send>(namespace: &Path, f: impl FnOnce() -> T + Send) -> T {
     })
 }
 
-/// Waits until something is so.
+/// Polls until the condition holds, and panics on timeout.
 pub fn until(what: &str, mut so: impl FnMut() -> bool) {
     let deadline = Instant::now() + SOON;
     while !so() {
-        assert!(Instant::now() < deadline, "{what}: not within {SOON:?}");
+        assert!(Instant::now() < deadline, "timed out after {SOON:?} waiting until {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
 
-/// One line over TCP, there and back. The error tells what did not work.
+/// Echoes a short message over TCP. The error describes the step that failed.
 pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), String> {
-    let listener = within(server, || TcpListener::bind((at, 0))).map_err(|error| format!("listen at {at}: {error}"))?;
+    let listener = within(server, || TcpListener::bind((at, 0))).map_err(|error| format!("listen on {at}: {error}"))?;
     let address = listener.local_addr().unwrap();
     let answering = std::thread::spawn(move || {
         let Ok((mut stream, _)) = listener.accept() else { return };
@@ -195,14 +196,14 @@ pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), String> 
         stream.write_all(b"hello").and_then(|()| stream.read_exact(&mut line)).map_err(|error| error.to_string())
     });
     if result.is_err() {
-        // the one that answers waits for ever
+        // Unblock the server thread, which is still waiting in `accept`.
         let _ = within(server, || TcpStream::connect_timeout(&address, Duration::from_secs(1)));
     }
     let _ = answering.join();
     result
 }
 
-/// Answers every connection to a port with a word and the address that it sees the client at, until dropped.
+/// A TCP server that replies with a fixed word and the client's address. It stops when dropped.
 pub struct Server(std::sync::Arc<std::sync::atomic::AtomicBool>, Option<std::thread::JoinHandle<()>>);
 
 impl Server {
@@ -230,7 +231,7 @@ impl Drop for Server {
     }
 }
 
-/// What a [`Server`] answers: its word, and the address that it saw.
+/// Connects to a [`Server`], and returns its word and the client address that it saw.
 pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
     within(client, || {
         let mut stream = TcpStream::connect_timeout(&at, SOON)?;
@@ -242,7 +243,7 @@ pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
     })
 }
 
-/// A datagram of so many bytes, there and back, never cut into pieces.
+/// Echoes a UDP datagram of the given size, with fragmentation disabled.
 pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Result<(), String> {
     let answering = within(server, || UdpSocket::bind((at, 0))).map_err(|error| format!("bind {at}: {error}"))?;
     answering.set_read_timeout(Some(SOON)).unwrap();
@@ -255,7 +256,7 @@ pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Resul
             IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DO),
             IpAddr::V6(_) => (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER, libc::IP_PMTUDISC_DO),
         };
-        // SAFETY: the value is an int that lives through the call.
+        // SAFETY: The value is an int that outlives the call.
         let done = unsafe { libc::setsockopt(socket.as_raw_fd(), level, name, (&raw const value).cast(), 4) };
         assert_eq!(done, 0);
     }
@@ -265,15 +266,15 @@ pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Resul
     let (size, from) = answering.recv_from(&mut buffer).map_err(|error| format!("at {address}: {error}"))?;
     answering.send_to(&buffer[..size], from).map_err(|error| format!("answer {size} bytes to {from}: {error}"))?;
     let size = asking.recv(&mut buffer).map_err(|error| format!("answer from {address}: {error}"))?;
-    if size == bytes { Ok(()) } else { Err(format!("{size} bytes came back of {bytes}")) }
+    if size == bytes { Ok(()) } else { Err(format!("sent {bytes} bytes but received {size}")) }
 }
 
-/// One echo request (ping) and its answer.
+/// Sends one ping and waits for the reply.
 pub fn ping(client: &Path, to: IpAddr) -> Result<(), String> {
     ping_within(client, to, SOON)
 }
 
-/// Whether an echo request stays without an answer for a while.
+/// Returns whether a ping goes unanswered for 100 ms.
 pub fn is_silent(client: &Path, to: IpAddr) -> bool {
     ping_within(client, to, Duration::from_millis(100)).is_err()
 }
@@ -281,13 +282,14 @@ pub fn is_silent(client: &Path, to: IpAddr) -> bool {
 fn ping_within(client: &Path, to: IpAddr, limit: Duration) -> Result<(), String> {
     let IpAddr::V4(ip) = to else { return Err("only IPv4".into()) };
     within(client, || {
-        // SAFETY: no memory is involved.
+        // SAFETY: The call takes no pointers.
         let fd = unsafe { libc::socket(libc::AF_INET, libc::SOCK_RAW | libc::SOCK_CLOEXEC, libc::IPPROTO_ICMP) };
         assert!(fd >= 0, "raw socket: {}", std::io::Error::last_os_error());
-        // SAFETY: just made, and nobody else's. The calls that UdpSocket makes are those of any datagram socket.
+        // SAFETY: The descriptor was just created, and nothing else owns it. `UdpSocket` only makes calls that work on
+        // any datagram socket.
         let socket = UdpSocket::from(unsafe { OwnedFd::from_raw_fd(fd) });
         socket.set_read_timeout(Some(limit)).unwrap();
-        // type 8 code 0, checksum of the rest, identifier 1, sequence 1
+        // An ICMP echo request: type 8, code 0, checksum, identifier 1, sequence number 1.
         let request = [8, 0, 0xf7, 0xfd, 0, 1, 0, 1];
         socket.send_to(&request, (ip, 0)).map_err(|error| error.to_string())?;
         let mut packet = [0; 200];
@@ -303,13 +305,13 @@ fn ping_within(client: &Path, to: IpAddr, limit: Duration) -> Result<(), String>
     })
 }
 
-/// Sees the packets of an interface.
+/// A packet capture on one interface.
 pub struct Capture(OwnedFd);
 
 impl Capture {
     pub fn on(namespace: &Path, interface: &str) -> Self {
         within(namespace, || {
-            // SAFETY: plain system calls with values that live through them.
+            // SAFETY: These are plain system calls whose arguments outlive them.
             unsafe {
                 let all = (libc::ETH_P_ALL as u16).to_be();
                 let kind = libc::SOCK_DGRAM | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
@@ -327,18 +329,18 @@ impl Capture {
         })
     }
 
-    /// The IP packets that passed since the last look.
+    /// Returns the IP packets captured since the last call.
     pub fn packets(&self) -> Vec<Vec<u8>> {
         let mut found = Vec::new();
         let mut packet = [0; 2048];
-        // SAFETY: the buffer lives through the call, and its size is told.
+        // SAFETY: The buffer outlives the call, and its length is passed with it.
         while let size @ 1.. = unsafe { libc::recv(self.0.as_raw_fd(), packet.as_mut_ptr().cast(), packet.len(), 0) } {
             found.push(packet[..size.cast_unsigned()].to_vec());
         }
         found
     }
 
-    /// How many IPv4 UDP packets to this port passed since the last look.
+    /// Drains the capture and returns the number of IPv4 UDP packets to this port.
     pub fn udp_to(&self, port: u16) -> usize {
         let is_one = |packet: &Vec<u8>| {
             let header = usize::from(packet[0] & 15) * 4;
@@ -348,7 +350,7 @@ impl Capture {
     }
 }
 
-/// What an IPv4 packet carries: 17 is UDP, 50 ESP.
+/// Returns the protocol number of an IPv4 packet, such as 17 for UDP or 50 for ESP.
 pub fn protocol(packet: &[u8]) -> Option<u8> {
     packet.get(9).copied().filter(|_| packet[0] >> 4 == 4)
 }

@@ -1,4 +1,5 @@
-//! Nodes with overlay networks, for tests: network namespaces at a bridge, with a driver each, and their containers.
+//! Test fixtures for overlay networks. Each node is a network namespace on a shared bridge, with its own driver and
+//! containers.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
@@ -15,7 +16,7 @@ use crate::kernel::Container;
 pub const NETWORK: &str = "aaaaaaaaaaaaaaaaaaaaaaaaa";
 pub const OTHER: &str = "bbbbbbbbbbbbbbbbbbbbbbbbb";
 
-/// Nodes at a bridge in the test's namespace: 10.99.0.N.
+/// A bridge in the test's namespace, on which node N has the address 10.99.0.N.
 pub struct Lab {
     dir: tempfile::TempDir,
 }
@@ -51,7 +52,7 @@ impl Lab {
     }
 }
 
-/// A driver belongs to the namespace of the thread that opens it.
+/// Opens a driver inside `namespace`, since a driver uses the namespace of the thread that opens it.
 async fn open(namespace: &Path, config: &OverlayConfig) -> OverlayDriver {
     let here = std::fs::File::open("/proc/thread-self/ns/net").unwrap();
     let there = std::fs::File::open(namespace).unwrap();
@@ -68,7 +69,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// The daemon dies, and another one starts.
+    /// Simulates a daemon restart.
     pub async fn restart(&mut self) {
         self.driver = open(&self.namespace, &self.config).await;
     }
@@ -79,7 +80,7 @@ impl Node {
         container
     }
 
-    /// The steps that a network's namespace needs: none when it is as it should be.
+    /// Returns the number of steps by which a network's namespace differs from its plan.
     pub async fn missing(&self, network: &str) -> usize {
         let namespace = NetNamespace::at(&self.driver.pin(network)).unwrap();
         let plan = self.driver.plan(network).unwrap();
@@ -87,7 +88,7 @@ impl Node {
     }
 }
 
-/// Where a container is on the network: 10.0.1.N and fd00:1::N.
+/// A container's node and number. Container N has the addresses 10.0.1.N and fd00:1::N.
 pub struct Place {
     pub number: u8,
     pub node: u8,
@@ -140,7 +141,7 @@ pub fn network(id: &str, vni: u32, node: u8) -> OverlayNetwork {
     }
 }
 
-/// Two nodes that share a network, with one container each.
+/// Sets up two nodes that share a network, with one container each.
 pub async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [Container; 2]) {
     let (mut one, mut two) = (lab.node(1).await, lab.node(2).await);
     let (here, there) = (place(3, 1), place(4, 2));

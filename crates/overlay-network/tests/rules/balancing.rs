@@ -1,4 +1,4 @@
-//! Virtual addresses: who gets a connection, whom it sees, and what becomes of it when the rules change.
+//! Tests of virtual IPs: which backend gets a connection, which source address it sees, and the effect of rule changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -11,7 +11,7 @@ use overlay_network::rules::{OverlayRules, Protocol};
 use super::namespaces::{NEVER, SOON, ask, has, in_namespaces};
 use super::overlay::*;
 
-/// How often each name is there.
+/// Counts the occurrences of each name.
 fn count(names: impl IntoIterator<Item = String>) -> BTreeMap<String, usize> {
     names.into_iter().fold(BTreeMap::new(), |mut counts, name| {
         *counts.entry(name).or_default() += 1;
@@ -30,7 +30,7 @@ fn backends_take_turns_and_see_the_load_balancer() {
             let tcp: Vec<_> = (0..60).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
             assert!(tcp.iter().all(|talk| talk.seen == balancer(v4)));
             assert_eq!(count(tcp.into_iter().map(|talk| talk.server)), even);
-            // all open at once, so that no two have the same port: they would be one conversation
+            // Keep all sockets open, so that no two share a source port and become a single flow.
             let sockets: Vec<_> = (0..60).map(|_| client.udp(target(v4, 0))).collect();
             let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, SOON).unwrap()).collect();
             assert!(udp.iter().all(|(_, seen)| *seen == balancer(v4)));
@@ -67,7 +67,7 @@ fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
             assert_eq!(fresh, [("1".to_owned(), 10), ("3".to_owned(), 10)].into());
             assert_eq!(talks.iter().filter(|talk| talk.server == "2").count(), 2);
             assert!(talks.iter_mut().all(|talk| talk.goes_on().unwrap()));
-            // and when the last one left
+            // Connections also survive the removal of the last backend.
             net.balancer.overlay(&rules(vec![service(0, &[])]));
             assert!(talks.iter_mut().all(|talk| talk.goes_on().unwrap()));
             assert_eq!(client.connect(target(v4, 0)).err().unwrap().kind(), ErrorKind::ConnectionRefused);
@@ -133,8 +133,8 @@ fn udp_conversations_leave_a_backend_that_left() {
             assert_eq!(ask(&socket, SOON).unwrap().0, "1");
             assert_eq!(ask(&other, SOON).unwrap().0, "1");
             net.balancer.overlay(&rules(vec![service(0, &[2]), service(1, &[1, 2])]));
-            assert_eq!(ask(&socket, SOON).unwrap().0, "2", "the backend is of this service no more");
-            assert_eq!(ask(&other, SOON).unwrap().0, "1", "but still of that one");
+            assert_eq!(ask(&socket, SOON).unwrap().0, "2", "the old backend was removed from this service");
+            assert_eq!(ask(&other, SOON).unwrap().0, "1", "the old backend still belongs to the other service");
             net.balancer.overlay(&rules(vec![service(1, &[1, 2])]));
             assert!(ask(&socket, NEVER).is_err(), "the service is gone");
         }
@@ -149,7 +149,7 @@ fn tcp_to_a_container_that_is_gone_is_reset_when_told_to_forget() {
             net.balancer.overlay(&rules(vec![service(0, &[1])]));
             let mut talk = net.containers[0].connect(target(v4, 0)).unwrap();
             assert!(talk.goes_on().unwrap());
-            // one that has ended does not count: its port may be a new connection's when its turn comes
+            // Closed connections must not be counted or deleted, because a new connection may reuse their port.
             net.containers[0].ask(target(v4, 0)).unwrap();
             net.balancer.overlay(&rules(vec![service(0, &[2])]));
             assert!(talk.goes_on().unwrap());

@@ -1,4 +1,4 @@
-//! Faults between a node and its neighbour.
+//! Tests of faults injected between a node and its neighbour.
 
 use std::net::IpAddr;
 
@@ -8,14 +8,14 @@ use super::namespaces::{Net, SOON, ask, in_namespaces};
 use super::node::*;
 use super::overlay::{FAMILIES, PORT};
 
-/// A port that no fault is about.
+/// A port that no fault applies to, used for sentinel datagrams.
 const AFTER: u16 = 9;
 
 fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, direction: Direction) -> FaultRule {
     FaultRule::Drop { peer, protocol, port, direction }
 }
 
-/// A datagram from this port to the same one at the other end comes, or does not.
+/// Sends a datagram from and to `port`, and asserts that it arrives exactly if `comes` is set.
 fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
     let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
     let socket = |net: &Net, port: u16| {
@@ -24,10 +24,10 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
         socket
     };
     let (sender, receiver, later) = (socket(from, port), socket(at, port), socket(at, AFTER));
-    // the sender's own machine may tell it that the packet was dropped
+    // Ignore the result, because a local drop makes the send fail.
     let _ = sender.send_to(b"x", (to, port));
     if !comes {
-        // This one was sent after it and is there: what has not come by now does not.
+        // Once a later sentinel has arrived, the first datagram can no longer be in flight.
         socket(from, AFTER).send_to(b"y", (to, AFTER)).unwrap();
         later.recv_from(&mut [0; 8]).unwrap();
         receiver.set_nonblocking(true).unwrap();
@@ -79,10 +79,10 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
             assert!(node.outside.connect(gossip).is_ok());
             node.net.faults(&[drop_of(None, None, None, Direction::Both)]);
             assert!(node.outside.is_silent(gossip));
-            assert!(node.net.connect(([127, 0, 0, 1], 2377).into()).is_ok(), "its loopback is spared");
-            assert!(node.net.connect(manager).is_ok(), "so it is by its own address");
+            assert!(node.net.connect(([127, 0, 0, 1], 2377).into()).is_ok(), "loopback traffic should be unaffected");
+            assert!(node.net.connect(manager).is_ok(), "traffic to the node's own address should be unaffected");
             node.net.faults(&[]);
-            assert!(talk.goes_on().unwrap(), "what was lost is sent again");
+            assert!(talk.goes_on().unwrap(), "the connection should recover after the fault is removed");
         }
     });
 }
@@ -118,12 +118,12 @@ fn loss_loses_as_much_as_it_says() {
                 let mut came = 0;
                 for _ in 0..PACKETS {
                     sender.send(b"x").unwrap();
-                    // a cable of ours delivers before `send` is back, or soon after it
+                    // A veth delivers the packet before `send` returns, or shortly after.
                     while receiver.recv(&mut [0; 8]).is_ok() {
                         came += 1;
                     }
                 }
-                // Without the fault the last one comes, and all that come have come before it.
+                // Remove the fault and send a sentinel. Every surviving packet arrives before it.
                 node.net.faults(&[]);
                 sender.send(b"last").unwrap();
                 receiver.set_nonblocking(false).unwrap();
@@ -132,10 +132,10 @@ fn loss_loses_as_much_as_it_says() {
                     came += 1;
                 }
                 let expected = f64::from(PACKETS) * (1.0 - percent / 100.0);
-                // six standard deviations: wrong once in a billion runs
+                // Allow six standard deviations, which fails by chance about once in a billion runs.
                 let deviation = (f64::from(PACKETS) * percent / 100.0 * (1.0 - percent / 100.0)).sqrt();
                 let off = (f64::from(came) - expected).abs();
-                assert!(off <= 6.0 * deviation, "{came} of {PACKETS} came at {percent} % loss");
+                assert!(off <= 6.0 * deviation, "{came} of {PACKETS} arrived at {percent} % loss");
             }
         }
         assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), SOON).is_ok());
@@ -159,7 +159,7 @@ fn a_vxlan_tunnel_is_cut_with_its_port_and_leaves_no_trace_in_conntrack() {
         let known = || node.net.run(|| std::fs::read_to_string("/proc/thread-self/net/nf_conntrack"));
         match known() {
             Ok(known) => assert!(known.contains("dst=10.9.9.2") && !known.contains("port=4789"), "{known}"),
-            Err(error) => println!("note: what conntrack knows cannot be seen here: {error}"),
+            Err(error) => println!("note: cannot read the conntrack table: {error}"),
         }
         for direction in [Direction::In, Direction::Out] {
             node.net.faults(&[drop_of(Some(other), Some(Protocol::Udp), Some(4789), direction)]);

@@ -1,10 +1,10 @@
-//! Who may talk to whom.
+//! Tests of the isolation between bridges, the node and the outside.
 
 use super::namespaces::{Net, in_namespaces};
 use super::node::*;
 use super::overlay::FAMILIES;
 
-/// Whom the server sees, by TCP.
+/// Connects over TCP and returns the source address that the server sees.
 fn seen(from: &Net, to: std::net::IpAddr) -> std::net::IpAddr {
     from.connect(served(to)).unwrap().seen
 }
@@ -20,7 +20,11 @@ fn containers_reach_the_world_by_the_nodes_address() {
                 assert_eq!(container.ask(served(outside_address(v4))).unwrap().1, node_address(v4));
             }
             let gateway = (gateway(v4), NODE_PORT).into();
-            assert_eq!(node.docker0[0].connect(gateway).unwrap().seen, at_docker0(v4, 0), "the node sees them");
+            assert_eq!(
+                node.docker0[0].connect(gateway).unwrap().seen,
+                at_docker0(v4, 0),
+                "the node should see the container's own address"
+            );
         }
     });
 }

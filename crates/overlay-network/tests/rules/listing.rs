@@ -1,4 +1,4 @@
-//! What `nft` makes of our tables: the same as of their text.
+//! Checks that `nft` lists the tables that we load over netlink exactly as if it had loaded their text form.
 
 use std::collections::BTreeSet;
 
@@ -117,7 +117,7 @@ fn what_is_there_already_is_left_alone_and_nothing_removes_the_table() {
     in_namespaces("listing::what_is_there_already_is_left_alone_and_nothing_removes_the_table", || {
         let net = Net::new();
         assert!(net.overlay(&overlay()));
-        assert!(!net.overlay(&overlay()), "by another daemon's eyes: each call opens the namespace anew");
+        assert!(!net.overlay(&overlay()), "a fresh handle should find the table up to date");
         let mut fewer = overlay();
         fewer.services.pop();
         assert!(net.overlay(&fewer));

@@ -1,5 +1,5 @@
-//! The packet filter's rules in a real kernel, with real packets, in namespaces of the tests' own. Works as root and
-//! as an ordinary user: each test starts itself again in fresh user, network and mount namespaces, which end with it.
+//! Tests of the nftables rules with real packets. They work as root and as an unprivileged user, because each test
+//! re-executes itself in new user, network and mount namespaces.
 #![allow(clippy::unwrap_used)]
 
 mod balancing;

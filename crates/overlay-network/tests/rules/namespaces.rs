@@ -1,4 +1,4 @@
-//! Network namespaces for tests, wired by `ip`, and traffic in them.
+//! Test helpers that create network namespaces, connect them with `ip`, and send traffic between them.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -14,12 +14,13 @@ use nix::sched::{CloneFlags, setns, unshare};
 use overlay_network::NetNamespace;
 use overlay_network::rules::{FaultRule, NodeRules, OverlayRules};
 
-/// How long a test waits for what should come.
+/// How long a test waits for an expected packet.
 pub const SOON: Duration = Duration::from_secs(10);
-/// How long a test waits for what should not come: between namespaces of one machine, a thousand times what it takes.
+/// How long a test waits to confirm that nothing arrives. This is about a thousand times the latency between
+/// namespaces.
 pub const NEVER: Duration = Duration::from_millis(100);
 
-/// Runs `inside` in fresh namespaces: the first call starts the test anew there, the second one runs it.
+/// Re-executes the test in new namespaces, and runs `inside` in that child process.
 pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     const MARK: &str = "OVERLAY_TEST_INSIDE";
     if std::env::var_os(MARK).is_some() {
@@ -36,7 +37,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
         (c"/proc/self/uid_map", format!("0 {uid} 1")),
         (c"/proc/self/gid_map", format!("0 {gid} 1")),
     ];
-    // SAFETY: only system calls between fork and exec.
+    // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
         again.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
@@ -55,17 +56,17 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     let output = again.output().unwrap();
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
-    // measurements and reasons for what could not be tested
+    // Pass on the child's measurements and its reasons for skipping checks.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
     }
 }
 
-/// Whether a program that a test asks for its opinion is there; says so when not.
+/// Returns whether an external program is installed, and prints a note if it isn't.
 pub fn has(program: &str) -> bool {
     let there = Command::new(program).arg("-V").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
     if !there {
-        println!("note: not tested here, as there is no `{program}`");
+        println!("note: skipped because `{program}` is not installed");
     }
     there
 }
@@ -74,7 +75,7 @@ pub fn has(program: &str) -> bool {
 pub struct Net(File);
 
 impl Net {
-    /// A new one. Its loopback interface is up.
+    /// Creates a namespace whose loopback interface is up.
     pub fn new() -> Self {
         let make = || {
             unshare(CloneFlags::CLONE_NEWNET).unwrap();
@@ -82,12 +83,12 @@ impl Net {
         };
         let net = Self(std::thread::spawn(make).join().unwrap());
         net.ip("link set lo up");
-        // measurements should not depend on what this machine prefers: others send in time with a clock
+        // Use Reno, so that benchmarks don't depend on the host's default algorithm. Some others pace their packets.
         net.setting("net/ipv4/tcp_congestion_control", "reno");
         net
     }
 
-    /// Runs something in it. Sockets stay in the namespace that they were made in.
+    /// Runs `f` in the namespace. A socket stays in the namespace in which it was created.
     pub fn run<T: Send>(&self, f: impl FnOnce() -> T + Send) -> T {
         std::thread::scope(|scope| {
             let enter = || {
@@ -102,7 +103,7 @@ impl Net {
         PathBuf::from(format!("/proc/{}/fd/{}", std::process::id(), self.0.as_raw_fd()))
     }
 
-    /// Commands for `ip`, one a line.
+    /// Runs `ip` commands, one per line.
     pub fn ip(&self, commands: &str) {
         let output = self.run(|| {
             let mut ip = Command::new("ip");
@@ -111,51 +112,51 @@ impl Net {
             child.stdin.take().unwrap().write_all(commands.as_bytes()).unwrap();
             child.wait_with_output().unwrap()
         });
-        assert!(output.status.success(), "ip: {}\nof {commands}", String::from_utf8_lossy(&output.stderr));
+        assert!(output.status.success(), "ip: {}\ncommands: {commands}", String::from_utf8_lossy(&output.stderr));
     }
 
-    /// A cable to another namespace, and the interfaces' names at both ends.
+    /// Connects this namespace to another with a veth pair whose ends have the given names.
     pub fn cable(&self, name: &str, other: &Self, name_there: &str) {
         self.ip(&format!("link add {name} type veth peer name {name_there} netns {}", other.path().display()));
         self.ip(&format!("link set {name} up"));
         other.ip(&format!("link set {name_there} up"));
     }
 
-    /// Writes a setting below /proc/sys.
+    /// Writes a sysctl, given by its path under `/proc/sys`.
     pub fn setting(&self, key: &str, value: &str) {
         self.run(|| std::fs::write(format!("/proc/sys/{key}"), value).unwrap());
     }
 
-    /// What `nft` answers.
+    /// Runs `nft` and returns its output.
     pub fn nft(&self, arguments: &[&str]) -> Result<String, String> {
         let output = self.run(|| Command::new("nft").args(arguments).output().unwrap());
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
     }
 
-    /// An async call about this namespace.
+    /// Runs an async closure with a new handle to this namespace.
     pub fn with<T>(&self, f: impl AsyncFnOnce(NetNamespace) -> T) -> T {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async { f(NetNamespace::at(&self.path()).unwrap()).await })
     }
 
-    /// Applies an overlay's rules; whether they were others before.
+    /// Applies an overlay's rules. Returns whether they changed.
     pub fn overlay(&self, rules: &OverlayRules) -> bool {
         self.with(async |namespace| namespace.apply_overlay_rules(rules).await.unwrap())
     }
 
-    /// Applies a node's rules; whether they were others before.
+    /// Applies a node's rules. Returns whether they changed.
     pub fn node(&self, rules: &NodeRules) -> bool {
         self.with(async |namespace| namespace.apply_node_rules(rules).await.unwrap())
     }
 
-    /// Applies faults; whether they were others before.
+    /// Applies faults. Returns whether they changed.
     pub fn faults(&self, faults: &[FaultRule]) -> bool {
         self.with(async |namespace| namespace.apply_faults(faults).await.unwrap())
     }
 
-    /// Starts servers by TCP and UDP at a port of every address. To whoever connects, and to every datagram, they say
-    /// their name and whom they see: `NAME ADDRESS`. By TCP they then send back what they get.
+    /// Starts TCP and UDP servers on `port` on all addresses. They answer each connection or datagram with `NAME
+    /// CLIENT_ADDRESS`. The TCP server then echoes what it receives.
     pub fn serve(&self, name: &str, port: u16) {
         for any in ["0.0.0.0", "::"] {
             let at = SocketAddr::new(any.parse().unwrap(), port);
@@ -177,14 +178,14 @@ impl Net {
         }
     }
 
-    /// Connects by TCP.
+    /// Opens a TCP connection.
     pub fn connect(&self, to: SocketAddr) -> std::io::Result<Talk> {
         let stream = self.run(|| TcpStream::connect_timeout(&to, SOON))?;
         stream.set_read_timeout(Some(SOON))?;
         Talk::begin(stream)
     }
 
-    /// Whether a TCP connection is neither made nor refused for a while.
+    /// Returns whether a TCP connection attempt times out, rather than succeeding or being refused.
     pub fn is_silent(&self, to: SocketAddr) -> bool {
         match self.run(|| TcpStream::connect_timeout(&to, NEVER)) {
             Err(error) => error.kind() == std::io::ErrorKind::TimedOut,
@@ -192,7 +193,7 @@ impl Net {
         }
     }
 
-    /// A UDP socket that speaks to one address.
+    /// Opens a UDP socket that is connected to `to`.
     pub fn udp(&self, to: SocketAddr) -> UdpSocket {
         let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
         let socket = self.run(|| UdpSocket::bind((any, 0)).unwrap());
@@ -200,7 +201,7 @@ impl Net {
         socket
     }
 
-    /// Asks by UDP from a new port: who answered, and whom it saw.
+    /// Sends a UDP request from a new port. Returns the server's name and the client address that it saw.
     pub fn ask(&self, to: SocketAddr) -> std::io::Result<(String, IpAddr)> {
         ask(&self.udp(to), SOON)
     }
@@ -208,7 +209,7 @@ impl Net {
 
 fn listen(at: SocketAddr) -> TcpListener {
     let socket = open(at, libc::SOCK_STREAM);
-    // SAFETY: the descriptor is open, and nobody else's.
+    // SAFETY: The descriptor is open, and nothing else owns it.
     unsafe {
         assert_eq!(libc::listen(socket, 1024), 0);
         std::os::fd::FromRawFd::from_raw_fd(socket)
@@ -217,11 +218,11 @@ fn listen(at: SocketAddr) -> TcpListener {
 
 fn bind(at: SocketAddr) -> UdpSocket {
     let socket = open(at, libc::SOCK_DGRAM);
-    // SAFETY: the descriptor is open, and nobody else's.
+    // SAFETY: The descriptor is open, and nothing else owns it.
     unsafe { std::os::fd::FromRawFd::from_raw_fd(socket) }
 }
 
-/// A socket at that address of that family only, so that both families can be listened for at once.
+/// Binds a socket for a single address family, so that IPv4 and IPv6 servers can share a port.
 fn open(at: SocketAddr, kind: i32) -> i32 {
     use nix::sys::socket::{AddressFamily, SockFlag, SockType, SockaddrStorage, bind, setsockopt, socket, sockopt};
     use std::os::fd::IntoRawFd;
@@ -248,7 +249,7 @@ fn echo(mut stream: TcpStream, name: &str) -> std::io::Result<()> {
     }
 }
 
-/// Asks by a UDP socket: who answered, and whom it saw.
+/// Sends a UDP request. Returns the server's name and the client address that it saw.
 pub fn ask(socket: &UdpSocket, limit: Duration) -> std::io::Result<(String, IpAddr)> {
     socket.set_read_timeout(Some(limit)).unwrap();
     socket.send(b"who?")?;
@@ -262,12 +263,12 @@ fn parse(line: &str) -> (String, IpAddr) {
     (name.into(), address.parse().unwrap())
 }
 
-/// A TCP connection to a server of [`Net::serve`].
+/// A TCP connection to a server started by [`Net::serve`].
 pub struct Talk {
     stream: TcpStream,
-    /// Who answered.
+    /// The name of the server that answered.
     pub server: String,
-    /// The address that the server saw.
+    /// The client address that the server saw.
     pub seen: IpAddr,
 }
 
@@ -285,7 +286,7 @@ impl Talk {
         Ok(Self { stream, server, seen })
     }
 
-    /// Whether what is said comes back.
+    /// Returns whether the server still echoes data.
     pub fn goes_on(&mut self) -> std::io::Result<bool> {
         self.stream.write_all(b"still there?")?;
         let mut buffer = [0; 12];

@@ -1,4 +1,4 @@
-//! A node with bridges and containers, and a machine next to it.
+//! A test fixture: a node with bridges and containers, and a neighbouring machine.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -9,64 +9,64 @@ use super::overlay::PORT;
 
 /// The node, its containers, and its neighbour.
 pub struct Node {
-    /// The node itself: has the rules. Serves as `node` at port 7.
+    /// The node's namespace, which holds the rules. It serves as `node` on port 7.
     pub net: Net,
-    /// Two containers at `docker0`, serving as `docker0-0` and `docker0-1`.
+    /// Two containers on `docker0`, serving as `docker0-0` and `docker0-1`.
     pub docker0: [Net; 2],
-    /// Two at a bridge of a user.
+    /// Two containers on a user-defined bridge.
     pub user: [Net; 2],
-    /// Two at an internal bridge.
+    /// Two containers on an internal bridge.
     pub internal: [Net; 2],
-    /// Another machine, with routes to everything behind the node; serves as `outside`.
+    /// The neighbouring machine. Its default route goes through the node, and it serves as `outside`.
     pub outside: Net,
 }
 
-/// Name, and third byte or part of the subnet.
+/// Each bridge's name and the number `N` of its subnets, `172.N.0.0/16` and `fdN::/64`.
 const BRIDGES: [(&str, u16); 3] = [("docker0", 17), ("br-0123456789ab", 19), ("br-ba9876543210", 20)];
-/// Where the node itself serves.
+/// The port on which the node itself serves.
 pub const NODE_PORT: u16 = 7;
 
 fn of(v4: bool, net: u16, host: u16) -> IpAddr {
     if v4 { format!("172.{net}.0.{host}") } else { format!("fd{net}::{host}") }.parse().unwrap()
 }
 
-/// The address of container `n` at `docker0`.
+/// Returns the address of container `n` on `docker0`.
 pub fn at_docker0(v4: bool, n: u16) -> IpAddr {
     of(v4, 17, 2 + n)
 }
 
-/// The address of container `n` at the user's bridge.
+/// Returns the address of container `n` on the user-defined bridge.
 pub fn at_user(v4: bool, n: u16) -> IpAddr {
     of(v4, 19, 2 + n)
 }
 
-/// The address of container `n` at the internal bridge.
+/// Returns the address of container `n` on the internal bridge.
 pub fn at_internal(v4: bool, n: u16) -> IpAddr {
     of(v4, 20, 2 + n)
 }
 
-/// The address of `docker0` itself.
+/// Returns the address of `docker0` itself.
 pub fn gateway(v4: bool) -> IpAddr {
     of(v4, 17, 1)
 }
 
-/// The node's address towards its neighbour.
+/// Returns the node's address on the link to its neighbour.
 pub fn node_address(v4: bool) -> IpAddr {
     if v4 { "192.0.2.1" } else { "fd99::1" }.parse().unwrap()
 }
 
-/// The neighbour's address.
+/// Returns the neighbour's address.
 pub fn outside_address(v4: bool) -> IpAddr {
     if v4 { "192.0.2.2" } else { "fd99::2" }.parse().unwrap()
 }
 
-/// An address with the containers' port.
+/// Combines an address with the port on which containers serve.
 pub fn served(address: IpAddr) -> SocketAddr {
     (address, PORT).into()
 }
 
 impl Node {
-    /// As described at the type; without any rules.
+    /// Creates the topology, without any rules.
     pub fn new() -> Self {
         let fresh = || {
             let net = Net::new();
@@ -105,7 +105,7 @@ impl Node {
     }
 }
 
-/// Rules for the bridges, and these ports.
+/// Returns the rules for the three bridges and the given published ports.
 pub fn rules(published: Vec<PublishedPort>) -> NodeRules {
     let bridge = |(name, subnet): (&str, u16)| BridgeRules {
         name: name.into(),
@@ -116,7 +116,7 @@ pub fn rules(published: Vec<PublishedPort>) -> NodeRules {
     NodeRules { bridges: BRIDGES.map(bridge).into(), published, ingress: None }
 }
 
-/// A port of the node for container 0 at `docker0`, by TCP and UDP.
+/// Returns TCP and UDP mappings from a host port to container 0 on `docker0`.
 pub fn published(v4: bool, host_ip: Option<IpAddr>, host_port: u16) -> [PublishedPort; 2] {
     [Protocol::Tcp, Protocol::Udp].map(|protocol| PublishedPort {
         protocol,

@@ -1,4 +1,4 @@
-//! An overlay network's namespace with containers around it, as on one node.
+//! A test fixture: an overlay network's namespace and its containers on a single node.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -6,46 +6,46 @@ use overlay_network::rules::{OverlayRules, VirtualService};
 
 use super::namespaces::Net;
 
-/// Where the servers of the containers listen.
+/// The port on which the containers serve.
 pub const PORT: u16 = 80;
 
-/// The namespace of the network, and containers at its bridge.
+/// The network's namespace, and the containers attached to its bridge.
 pub struct Overlay {
-    /// Has the rules.
+    /// The network's namespace, which holds the rules.
     pub balancer: Net,
-    /// Container `n` has the addresses that [`address`] says, and serves by the name of its number.
+    /// The containers. Container `n` has the addresses that [`address`] returns, and serves under the name `n`.
     pub containers: Vec<Net>,
 }
 
-/// IPv4 or IPv6: what is true of the one has to be true of the other.
+/// The values of `v4` for IPv4 and IPv6. Tests run once for each.
 pub const FAMILIES: [bool; 2] = [true, false];
 
 fn of(v4: bool, host: u16) -> IpAddr {
     if v4 { format!("10.0.1.{host}") } else { format!("fd00:1::{host}") }.parse().unwrap()
 }
 
-/// The address of a container.
+/// Returns a container's address.
 pub fn address(v4: bool, container: usize) -> IpAddr {
     of(v4, 10 + container as u16)
 }
 
-/// The node's load balancer address.
+/// Returns the node's load balancer address.
 pub fn balancer(v4: bool) -> IpAddr {
     of(v4, 254)
 }
 
-/// The virtual address of service `n`, 0 to 3.
+/// Returns the virtual IP of a service, numbered 0 to 3.
 pub fn virtual_ip(v4: bool, service: u16) -> IpAddr {
     of(v4, 2 + service)
 }
 
-/// The same with the servers' port.
+/// Returns a service's virtual IP with the containers' port.
 pub fn target(v4: bool, service: u16) -> SocketAddr {
     SocketAddr::new(virtual_ip(v4, service), PORT)
 }
 
 impl Overlay {
-    /// With so many containers.
+    /// Creates the network with the given number of containers.
     pub fn new(containers: usize) -> Self {
         let net = Net::new();
         for (key, value) in [
@@ -87,7 +87,7 @@ impl Overlay {
     }
 }
 
-/// Service `n` with these containers behind it, by both families.
+/// Returns a dual-stack service with these containers as backends.
 pub fn service(number: u16, backends: &[usize]) -> VirtualService {
     VirtualService {
         name: format!("service{number}"),
@@ -97,7 +97,7 @@ pub fn service(number: u16, backends: &[usize]) -> VirtualService {
     }
 }
 
-/// Rules for these services.
+/// Returns the overlay rules for these services.
 pub fn rules(services: Vec<VirtualService>) -> OverlayRules {
     OverlayRules {
         subnets: vec!["10.0.1.0/24".parse().unwrap(), "fd00:1::/64".parse().unwrap()],

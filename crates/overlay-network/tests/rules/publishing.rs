@@ -1,4 +1,4 @@
-//! Ports of the node that lead to a container, or into the ingress network.
+//! Tests of host ports that are forwarded to a container or to the ingress network.
 
 use std::io::ErrorKind;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -11,7 +11,7 @@ use super::overlay::{self, FAMILIES, Overlay, PORT};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// Who answers by TCP and by UDP, which has to be the same, and whom it sees.
+/// Asserts that TCP and UDP reach the same server. Returns its name and the client address that it saw.
 #[track_caller]
 fn answers(from: &Net, to: SocketAddr) -> (String, IpAddr) {
     let mut talk = from.connect(to).unwrap_or_else(|error| panic!("{to}: {error}"));
@@ -28,7 +28,11 @@ fn a_published_port_is_there_at_every_address_for_everyone() {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
             let at = |address| SocketAddr::new(address, 8080);
             let it = |seen| ("docker0-0".to_owned(), seen);
-            assert_eq!(answers(&node.outside, at(node_address(v4))), it(outside_address(v4)), "sees who asks");
+            assert_eq!(
+                answers(&node.outside, at(node_address(v4))),
+                it(outside_address(v4)),
+                "the client's address should be preserved"
+            );
             assert_eq!(answers(&node.net, at(node_address(v4))), it(node_address(v4)));
             assert_eq!(answers(&node.net, at(gateway(v4))), it(gateway(v4)));
             if v4 {
@@ -41,7 +45,10 @@ fn a_published_port_is_there_at_every_address_for_everyone() {
                 assert_eq!(answers(&node.docker0[0], at(address)), it(gateway(v4)), "from itself");
                 assert_eq!(answers(&node.user[0], at(address)), it(gateway(v4)), "from another bridge");
             }
-            assert!(node.internal[0].is_silent(at(node_address(v4))), "not from an internal one");
+            assert!(
+                node.internal[0].is_silent(at(node_address(v4))),
+                "the port should be unreachable from an internal bridge"
+            );
             let refused = node.outside.connect((node_address(v4), 8081).into()).err().unwrap();
             assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
             assert_eq!(node.outside.connect((node_address(v4), NODE_PORT).into()).unwrap().server, "node");
@@ -73,7 +80,7 @@ fn what_listens_on_the_loopback_only_stays_there() {
     in_namespaces("publishing::what_listens_on_the_loopback_only_stays_there", || {
         let node = Node::new();
         node.net.node(&node::rules(published(true, Some(LOCALHOST), 81).into()));
-        // a neighbour that sends packets for 127.0.0.1 to the node
+        // Make a neighbour route packets for 127.0.0.1 to the node.
         for (neighbour, via) in [(&node.outside, node_address(true)), (&node.docker0[1], gateway(true))] {
             neighbour.setting("net/ipv4/conf/eth0/route_localnet", "1");
             neighbour.ip("address del 127.0.0.1/8 dev lo");
@@ -103,7 +110,7 @@ fn udp_follows_a_port_to_another_container() {
     });
 }
 
-/// The ingress network on a node: its namespace is container 0's neighbour on `docker_gwbridge`.
+/// Creates an ingress network and connects its namespace to the node's `docker_gwbridge`.
 pub fn ingress(node: &Node, containers: usize) -> (Overlay, NodeRules) {
     let net = Overlay::new(containers);
     node.net.ip("link add docker_gwbridge type bridge forward_delay 0\nlink set docker_gwbridge up");
@@ -150,7 +157,7 @@ fn a_port_of_the_mesh_leads_to_the_tasks_in_turn() {
             }
             for (from, address) in sources {
                 let to = SocketAddr::new(address, 8080);
-                // all open at once: with equal ports they would be one conversation
+                // Keep all sockets open, so that no two share a source port and become a single flow.
                 let sockets: Vec<_> = (0..6).map(|_| from.udp(to)).collect();
                 let udp = sockets.iter().map(|socket| ask(socket, SOON).unwrap()).collect();
                 let tcp = (0..6).map(|_| from.connect(to).unwrap()).map(|talk| (talk.server, talk.seen)).collect();
@@ -162,14 +169,15 @@ fn a_port_of_the_mesh_leads_to_the_tasks_in_turn() {
                     assert_eq!(servers, ["0", "0", "1", "1", "2", "2"], "to {to}");
                 }
             }
-            // published, but without a task; and a port of nobody
+            // Port 8081 is published but has no tasks, and 8082 isn't published.
             for port in [8081, 8082] {
                 let refused = node.outside.connect((node_address(v4), port).into()).err().unwrap();
                 assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
             }
             assert!(node.internal[0].is_silent((node_address(v4), 8080).into()));
         }
-        // the containers of the network do not come in by the ingress interface
+        // The network's own containers can't use the published port, because their traffic doesn't arrive on the
+        // ingress interface.
         let inside = net.containers[0].connect((overlay::balancer(true), 8080).into()).err().unwrap();
         assert_eq!(inside.kind(), ErrorKind::ConnectionRefused);
     });

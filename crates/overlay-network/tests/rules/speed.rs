@@ -1,4 +1,5 @@
-//! Measurements: `cargo test -p overlay-network --test rules -- --ignored --nocapture --test-threads=1 speed`.
+//! Benchmarks. Run them with `cargo test -p overlay-network --test rules -- --ignored --nocapture --test-threads=1
+//! speed`.
 
 use std::io::{Read, Write};
 use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
@@ -14,21 +15,21 @@ use super::node::{Node, node_address};
 use super::overlay::{self, Overlay};
 use super::publishing::ingress;
 
-/// Seconds of processor time that this process has used, the kernel's for it included: on a machine that others use
-/// too, that says more than the time that passed.
+/// Returns this process's user and system CPU time in seconds. On a shared machine, that is more reliable than
+/// wall-clock time.
 fn used() -> f64 {
     let usage = getrusage(UsageWho::RUSAGE_SELF).unwrap();
     let seconds = |time: nix::sys::time::TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
     seconds(usage.user_time()) + seconds(usage.system_time())
 }
 
-/// The middle one.
+/// Returns the median.
 fn median(mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values[values.len() / 2]
 }
 
-/// How fast something went: by the clock, and by processor time.
+/// A rate, per second of wall-clock time and per second of CPU time.
 #[derive(Clone, Copy)]
 struct Rate(f64, f64);
 
@@ -40,14 +41,13 @@ impl Rate {
     }
 }
 
-/// Rounds of one and the other in turn, so that both have the same share of a machine that others use; says the
-/// medians.
+/// Alternates between two benchmarks, so that background load affects both equally, and prints the medians.
 fn compare(what: &str, rounds: usize, mut one: impl FnMut() -> Rate, mut other: impl FnMut() -> Rate) {
     let rounds: Vec<(Rate, Rate)> = (0..rounds).map(|_| (one(), other())).collect();
     let of = |pick: fn(&(Rate, Rate)) -> f64| median(rounds.iter().map(pick).collect());
     let (clock, processor) = ((of(|r| r.0.0), of(|r| r.1.0)), (of(|r| r.0.1), of(|r| r.1.1)));
     println!(
-        "note: {what}: {:.1} and {:.1} a second, {:.2}; by processor time {:.1} and {:.1}, {:.2}",
+        "note: {what}: {:.1} and {:.1} per second (ratio {:.2}); {:.1} and {:.1} per CPU second (ratio {:.2})",
         clock.0,
         clock.1,
         clock.1 / clock.0,
@@ -94,7 +94,7 @@ fn replacing_the_rules_of_many_services() {
             });
             let (clock, processor) = times.into_iter().unzip();
             println!(
-                "note: {services} services of {backends}: {:.1} ms, {:.1} ms of processor time; again {:.1} and {:.1} ms",
+                "note: {services} services, {backends} backends each: {:.1} ms, {:.1} ms of CPU time; unchanged: {:.1} and {:.1} ms",
                 median(clock),
                 median(processor),
                 same.0,
@@ -105,16 +105,15 @@ fn replacing_the_rules_of_many_services() {
     });
 }
 
-/// Lets a thread run on one processor only, if there are several: who asks on one, who answers on another, as it
-/// would be with idle processors.
+/// Pins the calling thread to one CPU. The client and the server each get their own, as they would on an idle machine.
 fn on_processor(number: usize) {
     let mut set = CpuSet::new();
     set.set(number).unwrap();
-    // not ours to have where the machine gave us one only
+    // This fails if only one CPU is available, which is fine.
     let _ = sched_setaffinity(Pid::from_raw(0), &set);
 }
 
-/// Answers everyone who sends 100 bytes with 4 KiB, as a small web server does.
+/// Starts a server that answers each 100-byte request with 4 KiB, like a small web server.
 fn greet(net: &Net, port: u16) {
     let listener = net.run(|| TcpListener::bind(("0.0.0.0", port)).unwrap());
     std::thread::spawn(move || {
@@ -127,7 +126,7 @@ fn greet(net: &Net, port: u16) {
     });
 }
 
-/// Connections per second.
+/// Measures connections per second.
 fn connections(net: &Net, to: SocketAddr) -> Rate {
     const CONNECTIONS: u32 = 400;
     let connect = || {
@@ -159,7 +158,7 @@ fn connections_through_a_virtual_address() {
     });
 }
 
-/// Swallows what comes.
+/// Starts a server that discards everything that it receives.
 fn sink(net: &Net, port: u16) {
     let listener = net.run(|| TcpListener::bind(("0.0.0.0", port)).unwrap());
     std::thread::spawn(move || {
@@ -172,7 +171,7 @@ fn sink(net: &Net, port: u16) {
     });
 }
 
-/// Gigabits per second.
+/// Measures throughput in gigabits per second.
 fn throughput(net: &Net, to: SocketAddr) -> Rate {
     let mut stream = net.run(|| TcpStream::connect(to).unwrap());
     let chunk = vec![0; 1 << 18];
@@ -210,7 +209,7 @@ fn through_the_ingress_network() {
         let task = &net.containers[0];
         sink(task, 90);
         greet(task, 91);
-        // the task has a second interface at docker_gwbridge, as containers have: the direct way to it
+        // Like a real container, the task has a second interface on `docker_gwbridge`, which gives a direct path to it.
         node.net.cable("veth-task", task, "eth1");
         node.net.ip("link set veth-task master docker_gwbridge");
         task.ip("address add 172.18.0.3/16 dev eth1\nroute add 192.0.2.0/24 via 172.18.0.1");
@@ -237,18 +236,18 @@ fn through_the_ingress_network() {
         let at = |port| SocketAddr::new(node_address(true), port);
         let out = &node.outside;
         compare(
-            "Gbit by a container's port, by the mesh",
+            "Gbit through a host port and through the routing mesh",
             9,
             || throughput(out, at(9090)),
             || throughput(out, at(8090)),
         );
         let (by_port, by_mesh) = (|| connections(out, at(9091)), || connections(out, at(8091)));
-        compare("connections by a container's port, by the mesh", 15, by_port, by_mesh);
-        // routed to the container, with no rule at all
+        compare("connections through a host port and through the routing mesh", 15, by_port, by_mesh);
+        // As a baseline, route straight to the container without any rules.
         node.net.node(&NodeRules::default());
         let direct = |port| SocketAddr::from(([172, 18, 0, 3], port));
         let bytes = median((0..9).map(|_| throughput(out, direct(90)).1).collect());
         let quick = median((0..9).map(|_| connections(out, direct(91)).1).collect());
-        println!("note: without any rules, by processor time: {bytes:.1} Gbit, {quick:.1} connections");
+        println!("note: without any rules, per CPU second: {bytes:.1} Gbit, {quick:.1} connections");
     });
 }

@@ -1,4 +1,4 @@
-//! How fast records reach all nodes, and that they do whatever is lost on the way.
+//! Checks that records reach all nodes quickly, and despite packet loss.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn a_change_reaches_all_in_one_trip() {
     net.check_events();
 }
 
-/// 200 records on each of 5 nodes.
+/// Publishes 200 records on each of 5 nodes.
 fn burst(net: &mut Net) {
     for n in 0..5 {
         for i in 0..200 {
@@ -81,7 +81,7 @@ fn thirty_nodes_pass_changes_on() {
     let mut net = Net::joined(30, 5);
     let before = net.datagrams;
     net.publish(7, "a", 0);
-    assert!(net.datagrams - before <= 8, "the owner does not send to all by itself");
+    assert!(net.datagrams - before <= 8, "the owner should not send directly to every member");
     let took = net.until(secs(3), "known", Net::converged);
     assert!(took < secs(1), "{took:?}");
     net.until(secs(3), "acknowledged", |net| net.node(7).acknowledged(NETWORK, "a"));
@@ -92,11 +92,11 @@ fn records_reach_nodes_that_their_owner_does_not_reach() {
     let mut net = Net::joined(4, 6);
     net.cut = [(0, 3), (3, 0)].into();
     net.publish(0, "a", 0);
-    net.until(secs(8), "known by way of the others", |net| net.holds(3).len() == 1);
+    net.until(secs(8), "the record is relayed", |net| net.holds(3).len() == 1);
     net.run(secs(30));
-    assert!(net.all_up(), "others can probe for those who cannot");
+    assert!(net.all_up(), "indirect probes should keep all members up");
     net.withdraw(0, "a");
-    net.until(secs(8), "gone by way of the others", |net| net.holds(3).is_empty());
+    net.until(secs(8), "the removal is relayed", |net| net.holds(3).is_empty());
 }
 
 #[test]
@@ -127,15 +127,15 @@ fn when_nothing_changes_little_is_sent() {
     let (datagrams, bytes) = (net.datagrams + net.streams, net.bytes);
     net.run(secs(60));
     let (datagrams, bytes) = (net.datagrams + net.streams - datagrams, net.bytes - bytes);
-    // Two probes, their answers, and a digest, per second and node.
+    // Each node sends two probes, two replies and one digest per second.
     assert!(datagrams <= 5 * 60 * 6, "{datagrams} datagrams");
     assert!(bytes <= 5 * 60 * 1500, "{bytes} bytes");
 }
 
-/// The longest that a datagram of a random history is under way.
+/// The maximum packet delay in a random history.
 const LONGEST: Duration = ms(80);
 
-/// What happens in a random history.
+/// One step of a random history.
 #[derive(Debug, Clone)]
 enum Step {
     Publish(usize, u8, u32),
@@ -175,7 +175,7 @@ fn take(net: &mut Net, step: &Step) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
-    /// Loss, copies, reordering, crashes, partitions: when all that ends, all nodes hold exactly what the owners say.
+    /// After loss, duplication, reordering, crashes and partitions stop, every node holds exactly the owners' records.
     #[test]
     fn all_converge_after_healing(
         seed: u64,
@@ -188,20 +188,21 @@ proptest! {
             take(&mut net, step);
         }
         (net.loss, net.copies, net.cut) = (0, 0, Default::default());
-        // The one whose address all know.
+        // Node 0 is the only seed, so it must be running.
         take(&mut net, &Step::Start(0));
-        // All may agree that there is nothing while the news of what came and went is still under way to them.
+        // Let packets in flight arrive. Otherwise the nodes may agree on an empty state while a publish and its removal
+        // are still in transit.
         net.run(LONGEST);
         net.until(secs(30), "converged", Net::converged);
         net.check_events();
-        // And so it stays: nothing that is still on its way brings back what was removed.
+        // The state must stay converged: no late packet may resurrect a removed record.
         let removals: Vec<usize> = net.seen.iter().map(|seen| seen.removals).collect();
         net.run(secs(5));
         prop_assert!(net.converged());
         prop_assert_eq!(removals, net.seen.iter().map(|seen| seen.removals).collect::<Vec<_>>());
     }
 
-    /// While a network only loses and reorders, an endpoint that its owner removed for good never comes back.
+    /// With only loss, duplication and reordering, a removed endpoint never reappears.
     #[test]
     fn what_was_removed_never_comes_back(seed: u64, loss in 0..30u64) {
         let mut net = Net::joined(4, seed);
@@ -218,7 +219,7 @@ proptest! {
             net.publish(owner, &format!("kept-{round}"), 0);
         }
         net.until(secs(30), "converged", Net::converged);
-        // Each of the 20 endpoints was removed at most once from each of the three others; and nobody was given up.
+        // Each node saw each of the 20 endpoints removed at most once, and no node was evicted.
         for seen in &net.seen {
             prop_assert!(seen.downs.is_empty());
             prop_assert!(seen.removals <= 20, "{} removals", seen.removals);

@@ -1,4 +1,4 @@
-//! Payloads that no honest node sends.
+//! Tests with malformed and forged payloads.
 
 use proptest::prelude::*;
 
@@ -25,7 +25,7 @@ fn here(version: u64, id: &str) -> Entry {
     Entry { version, word: Word::Here(record(id, 0)) }
 }
 
-/// The generation under which nodes of a new [`Net`] live.
+/// Returns the generation of the nodes in a new [`Net`].
 fn generation(net: &Net) -> u64 {
     let _ = net;
     1_000_000_000_000_000
@@ -39,14 +39,14 @@ fn nobody_else_speaks_for_a_node() {
     let now = generation(&net);
     let from = identity(2, now);
     let entries = vec![Entry { version: 9, word: Word::Gone(NETWORK, "a".into()) }];
-    // Of the receiver itself.
+    // A delta for the receiver's own records is ignored.
     send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, now, entries.clone())) });
     assert_eq!(net.holds(1).len(), 1);
-    // Of a life that nobody knows.
+    // A delta for an unknown generation is ignored.
     for generation in [now - 1, now + 1] {
         send(&mut net, 0, &Frame { from: from.clone(), body: Body::Delta(delta(1, generation, entries.clone())) });
     }
-    // Of a node that is no member.
+    // A delta for a node that isn't a member is ignored.
     send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, now, vec![here(1, "x")])) });
     assert_eq!(net.holds(0), net.truth());
     assert!(net.converged());
@@ -79,9 +79,9 @@ fn a_made_up_future_is_outlived() {
     let mut future = delta(1, now, vec![here(u64::MAX >> 2, "ghost")]);
     future.through = u64::MAX >> 2;
     send(&mut net, 0, &Frame { from: identity(2, now), body: Body::Delta(future) });
-    assert_eq!(net.holds(0).len(), 2, "a relayed word is believed");
+    assert_eq!(net.holds(0).len(), 2, "a relayed update is trusted");
     net.publish(1, "b", 0);
-    let took = net.until(secs(20), "the owner begins anew", Net::converged);
+    let took = net.until(secs(20), "the owner starts a new generation", Net::converged);
     assert!(took < secs(10), "{took:?}");
 }
 
@@ -168,7 +168,9 @@ fn two_nodes_that_cannot_agree_do_not_talk_without_end() {
         send(&mut net, 0, &Frame { from: identity(9, now), body: Body::Hello { you, answer: true } });
     }
     assert!(net.datagrams - before < 1000, "{}", net.datagrams - before);
-    net.until(secs(10), "the honest are not disturbed", |net| net.node(1).peers().any(|peer| peer.id == node(0)));
+    net.until(secs(10), "the honest nodes still see each other", |net| {
+        net.node(1).peers().any(|peer| peer.id == node(0))
+    });
 }
 
 #[test]
@@ -186,7 +188,7 @@ fn an_own_record_that_others_would_refuse_is_not_published() {
     net.check_events();
 }
 
-/// A few honest payloads, to be damaged.
+/// Returns valid payloads for the tests to corrupt.
 fn honest_payloads() -> Vec<Vec<u8>> {
     let now = 1_000_000_000_000_000;
     let mut whole = delta(1, now, vec![here(1, "a"), here(4, "b")]);
@@ -268,7 +270,7 @@ proptest! {
         }
         net.input(0, Input::Datagram { from: addr(1), bytes });
         net.run(secs(1));
-        net.until(secs(40), "the honest agree again", |net| {
+        net.until(secs(40), "the honest nodes converge again", |net| {
             let truth = net.truth();
             net.live().iter().all(|n| net.holds(*n).into_iter().all(|held| truth.contains_key(&held.0) || held.0.0 == node(1)))
         });

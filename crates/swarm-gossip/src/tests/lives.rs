@@ -1,4 +1,4 @@
-//! Nodes that die, are given up, come back, start again and leave.
+//! Tests of nodes that crash, are evicted, rejoin, restart and leave.
 
 use std::collections::BTreeSet;
 
@@ -45,8 +45,8 @@ fn a_node_that_starts_again_is_back_at_once_and_its_records_stand_meanwhile() {
     net.start(1);
     net.publish(1, "a", 0);
     net.until(secs(1), "back", Net::all_up);
-    assert_eq!(net.seen[0].removals, 0, "a restart disturbs nobody");
-    let took = net.until(secs(5), "what was not said again goes", Net::converged);
+    assert_eq!(net.seen[0].removals, 0, "a restart should not remove records");
+    let took = net.until(secs(5), "records that were not republished are removed", Net::converged);
     assert!(took > secs(1), "{took:?}");
     assert_eq!((net.holds(2).len(), net.seen[0].removals), (1, 1));
     assert!(net.seen[0].downs.is_empty());
@@ -99,7 +99,8 @@ fn what_was_removed_while_a_node_slept_is_gone_for_it_too() {
         net.publish(0, id, 0);
     }
     net.until(secs(1), "known", Net::converged);
-    // The node is stopped, not dead: it still believes that all live, and nothing tells it of the removal itself.
+    // Pause the node rather than crash it. It still believes that all members are alive, and it never receives the
+    // tombstone.
     let sleeper = net.nodes[2].take();
     net.run(secs(20));
     net.withdraw(0, "a");
@@ -149,7 +150,7 @@ fn removals_are_forgotten_once_all_have_them() {
     net.run(secs(10));
     let text = format!("{:?}", net.node(0));
     assert!(text.contains("removals: {}"), "{text}");
-    // The others hear with the next digest that they may forget them, too.
+    // The next digest tells the other nodes that they can discard the tombstones too.
     let text = format!("{:?}", net.node(1));
     assert_eq!(text.matches("record: None").count(), 0, "{text}");
 }
@@ -160,14 +161,14 @@ fn nodes_that_missed_the_news_of_each_other_find_each_other() {
     net.crash(2);
     net.until(secs(10), "the first two", Net::all_up);
     net.run(secs(3));
-    // Node 0 tells of the new one, and of that only so often, while node 1 cannot hear it; and nobody tells the new one
-    // of node 1, which has long been no news.
+    // Node 0 uses up its transmissions about the new node while node 1 is partitioned. The new node doesn't hear about
+    // node 1 either, because that update stopped circulating long ago.
     net.part(&[1]);
     net.start(2);
     net.run(ms(1500));
     net.cut.clear();
     net.until(secs(5), "all are up", Net::all_up);
-    assert!(net.seen[1].downs.len() <= 1, "only the one that went at the beginning");
+    assert!(net.seen[1].downs.len() <= 1, "only the node that crashed at the start may be reported down");
 }
 
 #[test]
@@ -188,7 +189,8 @@ fn a_node_that_comes_back_as_another_takes_the_place_of_what_it_was() {
         net.run(secs(5));
         for n in 0..4 {
             assert!(sees_all(&net, n) && net.holds(n).is_empty(), "seed {seed}, node {n}");
-            // Packets to the old one come to the new one, its own among them: nobody is to blame for that.
+            // Packets for the old node reach the new one, including some that it sent itself. They must not count as
+            // malformed.
             assert_eq!(net.node(n).stats().malformed, 0, "seed {seed}, node {n}");
         }
     }
@@ -202,8 +204,8 @@ fn nodes_that_never_lost_each_other_stay_with_each_other_when_others_come_back()
             net.publish(n, "a", 0);
         }
         net.until(secs(2), "known", Net::converged);
-        // One that is alone takes the others for dead, one after the other, and is back before it is done: those that
-        // it still knows hear from it that the others are dead.
+        // The isolated node declares the others down one by one, and reconnects before it has finished. It then gossips
+        // those false reports to the members that it still knows.
         net.part(&[1]);
         net.run(ms(3500 + 200 * seed));
         net.cut.clear();

@@ -1,4 +1,4 @@
-//! Nodes that gossip over a made-up network in virtual time.
+//! Tests that run gossip nodes on a simulated network in virtual time.
 
 mod net;
 

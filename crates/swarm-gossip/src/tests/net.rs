@@ -1,4 +1,4 @@
-//! The made-up network: delays, losses, copies, partitions, and nodes that crash and start again.
+//! A simulated network with delay, loss, duplication, partitions, and node crashes and restarts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -30,7 +30,7 @@ pub(super) fn peer(n: usize) -> NetworkPeer {
     NetworkPeer { id: node(n), name: format!("node{n}"), addr: addr(n), data_path: addr(n).ip() }
 }
 
-/// The record of the endpoint `id`, in one of its states.
+/// Returns a record for the endpoint `id`. Each `state` produces a different record.
 pub(super) fn record(id: &str, state: u32) -> EndpointRecord {
     EndpointRecord {
         network: NETWORK,
@@ -50,14 +50,14 @@ pub(super) fn record(id: &str, state: u32) -> EndpointRecord {
     }
 }
 
-/// What a node's user made of the events: it must always agree with the node.
+/// The state that an application would build from a node's events. It must always match the node's own state.
 #[derive(Debug, Default)]
 pub(super) struct Seen {
     pub peers: BTreeMap<NodeId, NetworkPeer>,
     pub records: BTreeMap<(NodeId, NetworkId, String), EndpointRecord>,
-    /// All removals so far.
+    /// The number of `Removed` events so far.
     pub removals: usize,
-    /// All members that went down so far.
+    /// The `Down` events so far.
     pub downs: Vec<(Timestamp, NodeId)>,
 }
 
@@ -68,17 +68,23 @@ impl Seen {
                 self.peers.insert(peer.id, peer);
             }
             Event::Down(id) => {
-                assert!(self.peers.remove(&id).is_some(), "a node goes down that was not up");
-                assert!(!self.records.keys().any(|(owner, ..)| *owner == id), "records outlive their owner");
+                assert!(self.peers.remove(&id).is_some(), "got a Down event for a node that was not up");
+                assert!(
+                    !self.records.keys().any(|(owner, ..)| *owner == id),
+                    "got a Down event before the node's records were removed"
+                );
                 self.downs.push((now, id));
             }
             Event::Changed { owner, record } => {
-                assert!(self.peers.contains_key(&owner), "a record comes before its owner");
+                assert!(self.peers.contains_key(&owner), "got a record before its owner's Up event");
                 let before = self.records.insert((owner, record.network, record.id.clone()), record.clone());
-                assert_ne!(before, Some(record), "an event that says nothing new");
+                assert_ne!(before, Some(record), "got a Changed event for an unchanged record");
             }
             Event::Removed { owner, network, id } => {
-                assert!(self.records.remove(&(owner, network, id)).is_some(), "removed what was not there");
+                assert!(
+                    self.records.remove(&(owner, network, id)).is_some(),
+                    "got a Removed event for an unknown record"
+                );
                 self.removals += 1;
             }
         }
@@ -101,13 +107,13 @@ pub(super) struct Net {
     flying: BTreeMap<(Timestamp, u64), Packet>,
     sent: u64,
     random: IdSource,
-    /// Per cent of datagrams that are lost; of streams half as many.
+    /// The percentage of datagrams that are lost. Streams are lost half as often.
     pub loss: u64,
-    /// Per cent of datagrams that come twice.
+    /// The percentage of packets that are duplicated.
     pub copies: u64,
-    /// The least and the most time that a packet takes.
+    /// The minimum and maximum packet delay.
     pub delay: (Duration, Duration),
-    /// Pairs that do not reach each other.
+    /// The (sender, receiver) pairs whose packets are dropped.
     pub cut: BTreeSet<(usize, usize)>,
     pub datagrams: usize,
     pub streams: usize,
@@ -115,7 +121,7 @@ pub(super) struct Net {
 }
 
 impl Net {
-    /// `count` nodes that all know the first one's address.
+    /// Creates `count` nodes, all with the first node as their seed.
     pub fn new(count: usize, seed: u64) -> Self {
         let mut net = Self {
             now: Timestamp::from_secs(1_000_000),
@@ -136,7 +142,7 @@ impl Net {
         net
     }
 
-    /// As [`Self::new`], and all have found each other.
+    /// Like [`Self::new`], but runs until all nodes have found each other.
     pub fn joined(count: usize, seed: u64) -> Self {
         let mut net = Self::new(count, seed);
         net.until(secs(10), "all are up", |net| net.all_up());
@@ -225,7 +231,7 @@ impl Net {
         timers.chain(self.flying.first_key_value().map(|((at, _), _)| *at)).min()
     }
 
-    /// Time passes until the next thing has happened, at most until `end`.
+    /// Advances time to the next event, or to `end` if that is earlier.
     fn step(&mut self, end: Timestamp) {
         self.now = self.next().map_or(end, |at| at.max(self.now)).min(end);
         while let Some(entry) = self.flying.first_entry() {
@@ -260,8 +266,8 @@ impl Net {
         let start = self.now;
         let end = self.now.plus(limit);
         while !done(self) {
-            assert!(self.now < end, "not within {limit:?}: {what}\n{}", self.summary());
-            // Looking costs more than stepping: once a millisecond is enough.
+            assert!(self.now < end, "timed out after {limit:?} waiting for: {what}\n{}", self.summary());
+            // Checking the condition costs more than a step, so check only once per millisecond.
             let look = self.now.plus(ms(1)).min(end);
             while self.now < look {
                 self.step(look);
@@ -283,7 +289,7 @@ impl Net {
         (0..self.nodes.len()).filter(|n| self.nodes[*n].is_some()).collect()
     }
 
-    /// Every live node sees every other one and no dead one.
+    /// Returns whether every live node sees exactly the other live nodes.
     pub fn all_up(&self) -> bool {
         let live = self.live();
         live.iter().all(|n| {
@@ -293,23 +299,23 @@ impl Net {
         })
     }
 
-    /// What node `n` holds, by owner and id.
+    /// Returns the records that node `n` holds, by owner and ID.
     pub fn holds(&self, n: usize) -> BTreeMap<(NodeId, String), EndpointRecord> {
         self.node(n).records().map(|(owner, record)| ((owner, record.id.clone()), record.clone())).collect()
     }
 
-    /// What all live nodes say of themselves.
+    /// Returns the records that the live nodes own.
     pub fn truth(&self) -> BTreeMap<(NodeId, String), EndpointRecord> {
         let own = |n: usize| self.holds(n).into_iter().filter(move |((owner, _), _)| *owner == node(n));
         self.live().into_iter().flat_map(own).collect()
     }
 
-    /// All live nodes see each other and hold what each says of itself, and so do their users by the events.
+    /// Returns whether all live nodes see each other and hold exactly the owners' records.
     pub fn converged(&self) -> bool {
         let live = self.live();
         let own = |n: &usize| self.node(*n).records().filter(|(owner, _)| *owner == node(*n)).count();
         let count: usize = live.iter().map(own).sum();
-        // The cheap look comes first: this is asked after every step.
+        // Do the cheap checks first, because this runs after every step.
         if !self.all_up() || live.iter().any(|n| self.node(*n).records().count() != count) {
             return false;
         }
@@ -317,7 +323,7 @@ impl Net {
         self.live().iter().all(|n| self.holds(*n) == truth)
     }
 
-    /// The events of each node add up to what it holds.
+    /// Asserts that replaying each node's events yields the node's state.
     pub fn check_events(&self) {
         for n in self.live() {
             let of_others = |((owner, _), _): &((NodeId, String), EndpointRecord)| *owner != node(n);
@@ -328,11 +334,11 @@ impl Net {
             assert_eq!(held, seen, "the events of node {n}");
             let peers: BTreeMap<_, _> = self.node(n).peers().map(|peer| (peer.id, peer.clone())).collect();
             assert_eq!(peers, self.seen[n].peers, "the members of node {n}");
-            assert_eq!(self.node(n).stats().malformed, 0, "node {n} refused what others sent");
+            assert_eq!(self.node(n).stats().malformed, 0, "node {n} rejected a payload as malformed");
         }
     }
 
-    /// Cuts all of `some` off from all others, both ways.
+    /// Partitions the nodes in `some` from all others, in both directions.
     pub fn part(&mut self, some: &[usize]) {
         for n in 0..self.nodes.len() {
             for other in 0..self.nodes.len() {

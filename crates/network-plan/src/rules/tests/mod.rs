@@ -1,11 +1,11 @@
-//! Tables as text: what the rules come to, to be read.
+//! Tests of the generated nftables tables, mostly in their text form.
 
 use std::collections::BTreeSet;
 
 use super::table::Table;
 use super::*;
 
-/// The text, without the indentation of this file.
+/// Returns the table's text form.
 fn text(table: Option<Table>) -> String {
     table.unwrap().to_string()
 }
@@ -62,7 +62,8 @@ fn neither_order_nor_repetition_makes_another_table() {
     assert_eq!(tables[0], tables[1]);
 }
 
-/// Seed 24 of the simulator: the one had published a port, and its tasks of before still told of its address.
+/// Regression test for simulator seed 24: a service had published a port, and its old tasks still advertised its
+/// virtual IP.
 #[test]
 fn a_service_without_backends_keeps_no_address_from_one_that_has_some() {
     let (old, new) = (service("api", &["10.0.1.2"], &[]), service("web", &["10.0.1.2"], &["10.0.1.7"]));
@@ -88,7 +89,7 @@ fn names_of_services_make_names_of_chains_whatever_they_are() {
         services.map(|(n, name)| service(name, &[&format!("10.0.1.{n}")], &["10.0.1.99"])).collect();
     let table = overlay_table(&overlay(services)).unwrap();
     let chains: BTreeSet<&str> = table.chains.iter().map(|chain| chain.name.as_str()).collect();
-    assert_eq!(chains.len(), 2 + names.len(), "one each, besides the two that packets enter: {chains:?}");
+    assert_eq!(chains.len(), 2 + names.len(), "expected one chain per service plus two base chains: {chains:?}");
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     assert!(chains.iter().all(|name| name.len() < 100 && name.chars().all(plain)), "{chains:?}");
 }
@@ -211,7 +212,7 @@ fn a_loss_that_is_no_percentage_is_cut_off() {
     }
 }
 
-/// What chains and sets a table's rules and maps name.
+/// Returns the chains and sets that a table's rules and maps refer to.
 fn named(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
     use super::table::{Action, Match, Target};
     let rules = || table.chains.iter().flat_map(|chain| &chain.rules);
@@ -234,7 +235,7 @@ fn named(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
     (by_rules.chain(by_maps).collect(), maps.chain(sets).collect())
 }
 
-/// Everything that is named is there, and everything there is named; names are unique.
+/// Asserts that every reference resolves, every regular chain and set is referenced, and names are unique.
 fn hangs_together(table: &Table) {
     let (chains, sets) = named(table);
     let entered = table.chains.iter().filter(|chain| chain.base.is_none());
@@ -254,7 +255,7 @@ mod properties {
     use super::*;
 
     fn an_address() -> impl Strategy<Value = IpAddr> {
-        // few, so that they meet
+        // Use few addresses, so that collisions are likely.
         prop_oneof![
             (0..8_u8).prop_map(|n| IpAddr::from([10, 0, 0, n])),
             (0..8_u16).prop_map(|n| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, n])),

@@ -1,5 +1,5 @@
-//! A rule as the kernel runs it: a list of expressions that load fields of the packet into registers, compare them,
-//! and decide. [`raise`](super::super::raise) reads them back.
+//! Compiles a rule into nftables expressions, which load packet fields into registers, compare them and issue a
+//! verdict. [`raise`](super::super::raise) does the reverse.
 
 use std::net::IpAddr;
 
@@ -11,23 +11,23 @@ use super::super::table::*;
 use super::{Anonymous, Reference, bytes, invalid, type_of};
 use crate::apply::NetError;
 
-/// The register that everything is loaded into first. An IPv6 address fills it and the next three.
+/// The primary register. An IPv6 address occupies it and the next three.
 pub const FIRST: u32 = 0;
-/// What is needed besides.
+/// The secondary register, which follows the longest value in [`FIRST`].
 pub const SECOND: u32 = 4;
-/// Bits of a connection's state (`NF_CT_STATE_BIT` of `IP_CT_ESTABLISHED` and `IP_CT_RELATED`).
+/// The conntrack state bits for `IP_CT_ESTABLISHED` and `IP_CT_RELATED` (`NF_CT_STATE_BIT`).
 pub const ESTABLISHED: u32 = 1 << 1 | 1 << 2;
-/// A bit of a connection's status: its destination was translated (`IPS_DST_NAT`).
+/// The conntrack status bit of a DNATed connection (`IPS_DST_NAT`).
 pub const TRANSLATED: u32 = 1 << 5;
 
-/// Comparisons.
+/// The `==` comparison operator.
 pub const EQUAL: u32 = libc::NFT_CMP_EQ.cast_unsigned();
-/// See [`EQUAL`].
+/// The `!=` comparison operator.
 pub const UNEQUAL: u32 = libc::NFT_CMP_NEQ.cast_unsigned();
-/// See [`EQUAL`].
+/// The `<` comparison operator.
 pub const LESS: u32 = libc::NFT_CMP_LT.cast_unsigned();
 
-/// IANA's number of a transport protocol.
+/// Returns the IANA number of a transport protocol.
 pub fn protocol_number(protocol: Protocol) -> u8 {
     let number = match protocol {
         Protocol::Tcp => libc::IPPROTO_TCP,
@@ -37,16 +37,17 @@ pub fn protocol_number(protocol: Protocol) -> u8 {
     number as u8
 }
 
-/// The expressions of one rule, while they are being made.
+/// A builder for the expressions of one rule.
 pub(super) struct Lowering<'a, 'b> {
     found: Vec<Expression>,
-    /// What the rule has asked for already: nft does not ask again, and lists rules accordingly.
+    /// The address family that the rule has already matched. Like `nft`, we don't match it twice, because `nft` lists
+    /// rules accordingly.
     family: Option<Family>,
     anonymous: &'a mut Anonymous<'b>,
 }
 
 impl<'a, 'b> Lowering<'a, 'b> {
-    /// What the kernel runs for the rule. Sets of its own go to `anonymous`, and have to be made before.
+    /// Compiles a rule. Its anonymous sets are added to `anonymous`, and must be created before the rule.
     pub(super) fn of(rule: &Rule, anonymous: &'a mut Anonymous<'b>) -> Result<Vec<Expression>, NetError> {
         let mut made = Self { found: Vec::new(), family: None, anonymous };
         for matched in &rule.matches {
@@ -81,7 +82,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
         self.found.push(load(field, to));
     }
 
-    /// Loads fields next to each other, as the key of a set; behind what keeps packets of another family out.
+    /// Loads fields into consecutive registers to form a set key. An address field adds a match on its family first.
     fn key(&mut self, fields: &[Field]) {
         for field in fields {
             if let Field::Address(family, _) = field {
@@ -95,7 +96,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
         }
     }
 
-    /// Goes on when any of these bits is set.
+    /// Matches if any of these bits is set.
     fn any_bit(&mut self, bits: u32) {
         self.found.push(Expression::Mask { at: FIRST, mask: bits.to_ne_bytes().to_vec() });
         self.compare(UNEQUAL, [0; 4]);
@@ -154,7 +155,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
             Match::Chance(chances) => {
                 let kind = libc::NFT_NG_RANDOM.cast_unsigned();
                 self.found.push(Expression::Number { kind, modulus: CHANCES, to: FIRST });
-                // numbers are compared byte by byte, so the first has to be the one that counts most
+                // Comparison is bytewise, so the most significant byte must come first.
                 self.found.push(Expression::NetworkOrder { at: FIRST });
                 self.compare(LESS, chances.to_be_bytes());
             }
@@ -185,12 +186,12 @@ impl<'a, 'b> Lowering<'a, 'b> {
             Action::Translate(family, fields, map) => {
                 self.key(fields);
                 self.found.push(Expression::Lookup { set: map.clone(), number: None, from: FIRST, to: Some(FIRST) });
-                // the map's value: the address, and behind it the port
+                // The map's value is the address followed by the port.
                 let port = FIRST + width(Kind::Address(*family));
                 self.found.push(translate(libc::NFT_NAT_DNAT, *family, Some(port)));
             }
             Action::Balance(backends, port) => {
-                let first = backends.first().ok_or_else(|| invalid("nothing to balance over"))?;
+                let first = backends.first().ok_or_else(|| invalid("a load balancing rule has no backends"))?;
                 let family = Family::of(*first);
                 let modulus = u32::try_from(backends.len()).map_err(|_| invalid("too many backends"))?;
                 let kind = libc::NFT_NG_INCREMENTAL.cast_unsigned();
@@ -212,7 +213,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
     }
 }
 
-/// What loads a field.
+/// Returns the expression that loads a field into register `to`.
 pub fn load(field: Field, to: u32) -> Expression {
     let payload = |base: i32, offset, length| Expression::Payload { base: base.cast_unsigned(), offset, length, to };
     let meta = |key: i32| Expression::Meta { key: key.cast_unsigned(), to };
@@ -229,12 +230,12 @@ pub fn load(field: Field, to: u32) -> Expression {
     }
 }
 
-/// How many registers a field fills.
+/// Returns the number of registers that a field occupies.
 pub fn width(kind: Kind) -> u32 {
     type_of(kind).length.div_ceil(4)
 }
 
-/// `NFPROTO_*`
+/// Returns a family's `NFPROTO_*` number.
 pub fn family_number(family: Family) -> u8 {
     match family {
         Family::V4 => libc::NFPROTO_IPV4 as u8,
@@ -242,18 +243,18 @@ pub fn family_number(family: Family) -> u8 {
     }
 }
 
-/// The bytes of a network mask.
+/// Returns the netmask for a prefix length.
 fn mask(prefix: u8, bytes: usize) -> Vec<u8> {
     let ones = |index: usize| usize::from(prefix).saturating_sub(8 * index).min(8);
     (0..bytes).map(|index| (0xff00_u16 >> ones(index)) as u8).collect()
 }
 
-/// Looks the first register up in an anonymous set; in a map, puts the value into `to`.
+/// Looks up the first register in an anonymous set. For a map, stores the value in `to`.
 fn look_up(set: &Reference, to: Option<u32>) -> Expression {
     Expression::Lookup { set: set.name.to_owned(), number: Some(set.number), from: FIRST, to }
 }
 
-/// Translation to the address in the first register.
+/// Returns a NAT expression that uses the address in the first register.
 fn translate(kind: i32, family: Family, port: Option<u32>) -> Expression {
     let family = u32::from(family_number(family));
     Expression::Translate { kind: kind.cast_unsigned(), family, address: FIRST, port }

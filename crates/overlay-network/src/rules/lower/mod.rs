@@ -1,7 +1,7 @@
-//! From a [`Table`] to the messages that make it. Pure: nothing is sent here.
+//! Compiles a [`Table`] into the netlink requests that create it, without sending them.
 //!
-//! The maps and sets inside of rules (`numgen inc mod 2 map { ... }`) are tables of their own to the kernel: anonymous, they
-//! belong to their rule, and are found by a number within the transaction.
+//! To the kernel, the sets and maps inside rules (`numgen inc mod 2 map { ... }`) are separate anonymous sets. Each
+//! belongs to its rule, which refers to it by an ID within the transaction.
 
 pub mod expressions;
 
@@ -13,16 +13,18 @@ use super::table::*;
 use crate::apply::NetError;
 use expressions::{Lowering, protocol_number};
 
-/// Members in one message. A list's length has to fit 16 bits, and a member of ours takes 100 bytes at most.
+/// The maximum number of set elements per message. An attribute's length must fit in 16 bits, and each of our elements
+/// takes at most 100 bytes.
 const MEMBERS: usize = 500;
-/// `IFNAMSIZ`: bytes of an interface's name, with zeros behind it.
+/// The size of a NUL-padded interface name (`IFNAMSIZ`).
 const INTERFACE_BYTES: usize = libc::IFNAMSIZ;
-/// The first numbers of sets within a transaction.
+/// The first IDs for named and anonymous sets within a transaction.
 const FIRST_NAMED: u32 = 1;
 const FIRST_ANONYMOUS: u32 = 1 << 16;
 
-/// What makes the table, which must not exist by then; in an order in which nothing is named before it is made: members
-/// name chains, rules name chains and sets. `comment` is the table's.
+/// Returns the requests that create `table` with the given comment. The table must not exist when they run.
+///
+/// Objects are created before they are referenced: set elements refer to chains, and rules refer to chains and sets.
 pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
     let mut requests = vec![filter::create_table(&table.name, comment)];
     let sets: Vec<NewSet<'_>> =
@@ -46,7 +48,7 @@ pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
     Ok(requests)
 }
 
-/// nft's datatype of a field, and its bytes.
+/// Returns the nft data type and size of a field.
 fn type_of(kind: Kind) -> Type {
     let (number, length) = match kind {
         Kind::Address(Family::V4) => (datatype::IPV4, 4),
@@ -58,7 +60,7 @@ fn type_of(kind: Kind) -> Type {
     Type { number, length }
 }
 
-/// The same of several fields next to each other, each of which fills whole words of 32 bits.
+/// Returns the data type and size of a concatenation, in which each field is padded to a multiple of 4 bytes.
 fn type_of_all(kinds: &[Kind]) -> Type {
     match kinds {
         [one] => type_of(*one),
@@ -86,7 +88,7 @@ fn hook(base: Base) -> filter::Hook {
     }
 }
 
-/// `NF_INET_*`
+/// Returns a hook's `NF_INET_*` number.
 fn hook_number(hook: Hook) -> u32 {
     let number = match hook {
         Hook::Prerouting => libc::NF_INET_PRE_ROUTING,
@@ -102,7 +104,7 @@ fn invalid(what: &str) -> NetError {
     NetError::Invalid(what.to_owned())
 }
 
-/// One value as it is, several each filled up to whole words of 32 bits.
+/// Encodes a value or a concatenation. Only the fields of a concatenation are padded to a multiple of 4 bytes.
 fn values(data: &[Datum]) -> Vec<u8> {
     match data {
         [one] => bytes(one),
@@ -122,7 +124,7 @@ fn mapping(target: &Target) -> Mapping {
     }
 }
 
-/// As the kernel compares it.
+/// Encodes a value in the form that the kernel compares.
 fn bytes(datum: &Datum) -> Vec<u8> {
     match datum {
         Datum::Address(std::net::IpAddr::V4(address)) => address.octets().to_vec(),
@@ -137,27 +139,27 @@ fn bytes(datum: &Datum) -> Vec<u8> {
     }
 }
 
-/// The sets that belong to rules.
+/// Collects the requests that create the rules' anonymous sets.
 struct Anonymous<'a> {
     table: &'a str,
     requests: Vec<Request>,
     next: u32,
 }
 
-/// How a rule names an anonymous set.
+/// The name and ID by which a rule refers to an anonymous set.
 struct Reference {
     name: &'static str,
     number: u32,
 }
 
 impl Anonymous<'_> {
-    /// A set of single values.
+    /// Adds a set of single values.
     fn set(&mut self, kind: Kind, members: &[Datum]) -> Reference {
         let members: Vec<_> = members.iter().map(|one| (bytes(one), Mapping::Nothing)).collect();
         self.make("__set%d", type_of(kind), None, &members)
     }
 
-    /// A map from 0, 1, 2, ... to addresses of one family.
+    /// Adds a map from the indexes 0, 1, 2 and so on to addresses of one family.
     fn numbered(&mut self, family: Family, addresses: &[std::net::IpAddr]) -> Reference {
         let entry = |(number, address): (u32, &std::net::IpAddr)| {
             (number.to_ne_bytes().to_vec(), Mapping::Value(bytes(&Datum::Address(*address))))
