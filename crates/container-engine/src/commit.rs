@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::Read;
 
-use container_runtime::image::Parcel;
+use container_runtime::image::ImageImport;
 use container_runtime::{ContainerId, Error, Kind, Result, Status};
 use dockerfile::Settings;
 use image_reference::ImageReference;
@@ -51,7 +51,7 @@ impl Engine {
     pub async fn commit(&self, id: &ContainerId, naming: Naming, pause: bool) -> Result<String> {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;
-        let mut draft = Draft::upon(&*runtime.images().resolve(&inspect.image_id)?);
+        let mut draft = Draft::based_on(&*runtime.images().resolve(&inspect.image_id)?);
         let own = record.settings(&inspect);
         let mut config = draft.settings.config();
         for key in SETTINGS {
@@ -61,49 +61,53 @@ impl Engine {
         }
         draft.settings = Settings::new(config);
         changed(&mut draft.settings, &naming.changes)?;
-        let parcel = runtime.images().parcel()?;
+        let import = runtime.images().begin_import()?;
         let paused = pause && inspect.state.status == Status::Running && runtime.pause(id).await.is_ok();
-        let layer = runtime.add_layer(id, parcel, None).await;
+        let layer = runtime.add_layer(id, import, None).await;
         if paused {
             // The container may have exited in the meantime.
             let _ = runtime.unpause(id).await;
         }
-        let (parcel, layer) = layer?;
+        let (import, layer) = layer?;
         let words = own["Cmd"].as_array().map_or(&[][..], Vec::as_slice);
         let by = words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
         draft.author.clone_from(&naming.author);
         draft.step(now(), &by, &naming.comment, layer.map(|layer| layer.diff_id), None);
-        let image = self.store_image(parcel, &draft, naming.name.as_ref())?;
+        let image = self.store_image(import, &draft, naming.name.as_ref())?;
         let name = naming.name.map(|name| name.familiar()).unwrap_or_default();
-        self.tell(id, "commit", &[("comment", &naming.comment), ("imageID", &image), ("imageRef", &name)]);
+        self.emit_container_event(
+            id,
+            "commit",
+            &[("comment", &naming.comment), ("imageID", &image), ("imageRef", &name)],
+        );
         Ok(image)
     }
 
     /// Creates an image from a tar archive of a filesystem. This function blocks.
     pub fn import(&self, archive: impl Read, naming: &Naming) -> Result<String> {
-        let mut parcel = self.inner.runtime.images().parcel()?;
+        let mut import = self.inner.runtime.images().begin_import()?;
         let mut draft = Draft { author: naming.author.clone(), ..Draft::default() };
         changed(&mut draft.settings, &naming.changes)?;
-        let layer = parcel.layer(archive)?;
+        let layer = import.layer(archive)?;
         let comment = if naming.comment.is_empty() { "Imported from -" } else { &naming.comment };
         draft.step(now(), "", comment, Some(layer.diff_id), None);
-        let image = self.store_image(parcel, &draft, naming.name.as_ref())?;
-        self.tell_of("image", "import", &image, &[("name", &image)]);
+        let image = self.store_image(import, &draft, naming.name.as_ref())?;
+        self.emit_event("image", "import", &image, &[("name", &image)]);
         Ok(image)
     }
 
     /// Adds a draft to the store as an image, together with its newly staged layers.
     pub(super) fn store_image(
         &self,
-        mut parcel: Parcel,
+        mut import: ImageImport,
         draft: &Draft,
         name: Option<&ImageReference>,
     ) -> Result<String> {
         let names: Vec<ImageReference> = name.into_iter().cloned().collect();
-        let id = parcel.image(draft.file(), &names, BTreeSet::new())?;
-        self.inner.runtime.images().add(parcel)?;
+        let id = import.image(draft.file(), &names, BTreeSet::new())?;
+        self.inner.runtime.images().add(import)?;
         for name in names {
-            self.tell_of("image", "tag", &id, &[("name", &name.familiar())]);
+            self.emit_event("image", "tag", &id, &[("name", &name.familiar())]);
         }
         Ok(id)
     }

@@ -35,7 +35,7 @@ impl Engine {
         let mut volumes = Vec::new();
         match self.make(request, &image.config, &mut volumes).await {
             Ok(id) => {
-                self.took("create", began);
+                self.record_duration("create", began);
                 Ok((id, warnings))
             }
             Err(error) => {
@@ -176,7 +176,7 @@ impl Engine {
                     }
                     if self.inner.volumes.ensure(&name, labels, driver.options)?.1 {
                         made.push(name.clone());
-                        self.tell_of("volume", "create", &name, &[("driver", "local")]);
+                        self.emit_event("volume", "create", &name, &[("driver", "local")]);
                     }
                     let path = self.inner.volumes.data(&name);
                     (point.kind, point.source) = ("volume".into(), path.display().to_string());

@@ -31,7 +31,7 @@ pub(super) fn now() -> String {
 
 impl Draft {
     /// Starts a draft on top of an existing image.
-    pub fn upon(image: &Image) -> Self {
+    pub fn based_on(image: &Image) -> Self {
         let file: Value = serde_json::from_str(&image.config_json).unwrap_or_default();
         Self {
             settings: Settings::new(file["config"].clone()),

@@ -11,7 +11,7 @@ use tokio::sync::broadcast;
 use super::{Engine, lock};
 
 /// The number of past events kept for `--since`, the same as in Docker.
-const KEPT: usize = 256;
+const MAX_RECENT_EVENTS: usize = 256;
 
 /// An event in Docker's event model.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,22 +37,22 @@ pub struct DockerEvent {
 pub struct EventHub {
     sender: broadcast::Sender<Arc<DockerEvent>>,
     recent: Mutex<VecDeque<Arc<DockerEvent>>>,
-    told: AtomicU64,
+    published: AtomicU64,
 }
 
 impl Default for EventHub {
     fn default() -> Self {
-        Self { sender: broadcast::Sender::new(1024), recent: Mutex::default(), told: AtomicU64::new(0) }
+        Self { sender: broadcast::Sender::new(1024), recent: Mutex::default(), published: AtomicU64::new(0) }
     }
 }
 
 impl EventHub {
     /// Sends an event to all subscribers.
     pub fn publish(&self, event: DockerEvent) {
-        self.told.fetch_add(1, Ordering::Relaxed);
+        self.published.fetch_add(1, Ordering::Relaxed);
         let event = Arc::new(event);
         let mut recent = lock(&self.recent);
-        if recent.len() == KEPT {
+        if recent.len() == MAX_RECENT_EVENTS {
             recent.pop_front();
         }
         recent.push_back(event.clone());
@@ -61,7 +61,7 @@ impl EventHub {
     }
 
     /// Publishes a local event with the current time.
-    pub(super) fn tell(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
+    pub(super) fn emit(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
         self.publish(DockerEvent {
             at: now_nanos(),
             kind,
@@ -74,7 +74,7 @@ impl EventHub {
     }
 
     /// Converts a runtime event and publishes it.
-    pub(super) fn heard(&self, event: Event) {
+    pub(super) fn publish_runtime_event(&self, event: Event) {
         let mut attributes = event.labels;
         let image = event.image.as_str();
         let (kind, id) = match event.kind {
@@ -94,32 +94,32 @@ impl EventHub {
                 ("container", event.container.to_string())
             }
         };
-        let mut told = |key: &str, value: String| drop(attributes.insert(key.into(), value));
+        let mut set = |key: &str, value: String| drop(attributes.insert(key.into(), value));
         let action = match &event.kind {
             EventKind::Created => "create".into(),
             EventKind::Started => "start".into(),
             EventKind::Killed { signal } => {
-                told("signal", signal.to_string());
+                set("signal", signal.to_string());
                 "kill".into()
             }
             EventKind::Exited { code, .. } => {
-                told("exitCode", code.to_string());
+                set("exitCode", code.to_string());
                 "die".into()
             }
             EventKind::Paused => "pause".into(),
             EventKind::Unpaused => "unpause".into(),
             EventKind::Health(status) => format!("health_status: {}", status.as_str()),
             EventKind::ExecCreated { exec, command } => {
-                told("execID", exec.clone());
+                set("execID", exec.clone());
                 format!("exec_create: {command}")
             }
             EventKind::ExecStarted { exec, command } => {
-                told("execID", exec.clone());
+                set("execID", exec.clone());
                 format!("exec_start: {command}")
             }
             EventKind::ExecDied { exec, code } => {
-                told("execID", exec.clone());
-                told("exitCode", code.to_string());
+                set("execID", exec.clone());
+                set("exitCode", code.to_string());
                 "exec_die".into()
             }
             EventKind::Removed => "destroy".into(),
@@ -131,9 +131,9 @@ impl EventHub {
             EventKind::ImageUntagged => "untag".into(),
             EventKind::ImageDeleted => "delete".into(),
         };
-        let ran_out = matches!(event.kind, EventKind::Exited { oom: true, .. });
+        let oom_killed = matches!(event.kind, EventKind::Exited { oom: true, .. });
         let event = DockerEvent { at: event.at, kind, action, id, attributes, scope: "local", cause: Some(event.kind) };
-        if ran_out {
+        if oom_killed {
             self.publish(DockerEvent { action: "oom".into(), cause: None, ..event.clone() });
         }
         self.publish(event);
@@ -141,7 +141,7 @@ impl EventHub {
 
     /// Returns the total number of events published and the current number of subscribers.
     pub fn counts(&self) -> (u64, usize) {
-        (self.told.load(Ordering::Relaxed), self.sender.receiver_count())
+        (self.published.load(Ordering::Relaxed), self.sender.receiver_count())
     }
 
     /// Returns the buffered events and a receiver for new ones, with no gap between them.
@@ -153,7 +153,7 @@ impl EventHub {
 
 impl Engine {
     /// Emits a container event that doesn't come from the runtime, such as `stop`, `restart` or `rename`.
-    pub fn tell(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
+    pub fn emit_container_event(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
         let Ok(inspect) = self.inner.runtime.inspect(id) else { return };
         let mut attributes = inspect.labels.clone();
         attributes.insert("image".into(), inspect.config.image.clone());
@@ -170,9 +170,21 @@ impl Engine {
         });
     }
 
+    /// Deprecated alias for [`emit_container_event`](Self::emit_container_event).
+    #[deprecated(since = "0.2.0", note = "renamed to `emit_container_event`")]
+    pub fn tell(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
+        self.emit_container_event(id, action, more)
+    }
+
     /// Emits an event for an object other than a container.
+    pub fn emit_event(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
+        self.events().emit(kind, action, id, attributes);
+    }
+
+    /// Deprecated alias for [`emit_event`](Self::emit_event).
+    #[deprecated(since = "0.2.0", note = "renamed to `emit_event`")]
     pub fn tell_of(&self, kind: &'static str, action: &str, id: &str, attributes: &[(&str, &str)]) {
-        self.events().tell(kind, action, id, attributes);
+        self.emit_event(kind, action, id, attributes)
     }
 }
 
@@ -183,7 +195,7 @@ mod tests {
     #[test]
     fn only_the_last_events_are_kept() {
         let hub = EventHub::default();
-        for at in 0..KEPT as i64 + 10 {
+        for at in 0..MAX_RECENT_EVENTS as i64 + 10 {
             hub.publish(DockerEvent {
                 at,
                 kind: "container",
@@ -195,6 +207,6 @@ mod tests {
             });
         }
         let (recent, _) = hub.subscribe();
-        assert_eq!((recent.len(), recent[0].at), (KEPT, 10));
+        assert_eq!((recent.len(), recent[0].at), (MAX_RECENT_EVENTS, 10));
     }
 }

@@ -47,13 +47,25 @@ pub use network::{
     clear as clear_network, dns_names, endpoint_id, local_network_id,
 };
 pub use offer::Offer;
-pub use ports::{MOST_PORTS, Port, PortWish, PortWishes, port_range};
+pub use ports::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};
 pub use record::{MountPoint, Record};
 pub use request::{CreateContainer, RestartPolicy, Update};
 pub use volumes::{Volume, Volumes};
 pub use wait::WaitCondition;
 
 use registry::Registries;
+
+/// Deprecated alias for [`MAX_PORTS`].
+#[deprecated(since = "0.2.0", note = "renamed to `MAX_PORTS`")]
+pub const MOST_PORTS: usize = MAX_PORTS;
+
+/// Deprecated alias for [`DesiredPort`].
+#[deprecated(since = "0.2.0", note = "renamed to `DesiredPort`")]
+pub type PortWish = DesiredPort;
+
+/// Deprecated alias for [`DesiredPorts`].
+#[deprecated(since = "0.2.0", note = "renamed to `DesiredPorts`")]
+pub type PortWishes = DesiredPorts;
 
 /// The container engine of one node. Clones share the same state.
 #[derive(Clone)]
@@ -78,7 +90,7 @@ struct Inner {
     /// The key that authenticates this node's build cache entries.
     build_secret: build::Secret,
     /// The intermediate images of running builds, with their reference counts.
-    underway: Mutex<BTreeMap<String, usize>>,
+    in_progress: Mutex<BTreeMap<String, usize>>,
     /// The images kept from builds in which a command failed.
     unfinished: Mutex<BTreeSet<String>>,
     /// Receives the time taken to create, start and remove containers.
@@ -112,7 +124,7 @@ pub struct Entry {
     /// Clients that attached before the start.
     waiting: Mutex<Vec<PendingAttach>>,
     /// Set during a user-requested restart, so that the exit doesn't trigger `--rm`.
-    stays: AtomicBool,
+    skip_auto_remove: AtomicBool,
     /// Set once the container has been removed.
     gone: watch::Sender<bool>,
 }
@@ -132,7 +144,7 @@ impl Entry {
             busy: tokio::sync::Mutex::new(()),
             restarting: Mutex::new(None),
             waiting: Mutex::new(Vec::new()),
-            stays: AtomicBool::new(false),
+            skip_auto_remove: AtomicBool::new(false),
             gone: watch::Sender::new(false),
         }
     }
@@ -145,8 +157,8 @@ impl Entry {
         lock(&self.restarting).is_some()
     }
 
-    fn goes_at_its_end(&self) -> bool {
-        self.record().auto_remove && !self.stays.load(Ordering::Relaxed)
+    fn should_auto_remove(&self) -> bool {
+        self.record().auto_remove && !self.skip_auto_remove.load(Ordering::Relaxed)
     }
 }
 
@@ -167,8 +179,8 @@ impl<'de> Deserialize<'de> for Entry {
 /// Pass them to [`Engine::open`]. This function must be called from within a Tokio runtime.
 pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, Arc<Networks>)> {
     let events = Arc::<EventHub>::default();
-    let told = events.clone();
-    let runtime = Runtime::open(state_dir, options, move |event| told.heard(event)).await?;
+    let hub = events.clone();
+    let runtime = Runtime::open(state_dir, options, move |event| hub.publish_runtime_event(event)).await?;
     Ok((runtime, Networks::open(state_dir, events).await?))
 }
 
@@ -198,17 +210,17 @@ impl Engine {
             volumes: Volumes::open(&state_dir.join("volumes"), host)?,
             mounted: tokio::sync::Mutex::default(),
             build_secret: build::Secret::open(&state_dir.join("build.secret"))?,
-            underway: Mutex::default(),
+            in_progress: Mutex::default(),
             unfinished: Mutex::default(),
             clock: OnceLock::new(),
         };
         let engine = Self { inner: Arc::new(inner) };
         // Subscribe before inspecting the containers, so that no exit is missed.
         let (_, events) = engine.events().subscribe();
-        engine.forget_builds().await;
+        engine.clean_up_builds().await;
         engine.adopt_records(&state_dir.join("engine"));
         engine.adopt_endpoints().await;
-        tokio::spawn(engine.clone().follow(events));
+        tokio::spawn(engine.clone().watch_exits(events));
         engine.restart_after_boot().await;
         Ok(engine)
     }
@@ -243,7 +255,7 @@ impl Engine {
         let _ = self.inner.clock.set(clock);
     }
 
-    fn took(&self, action: &'static str, since: Instant) {
+    fn record_duration(&self, action: &'static str, since: Instant) {
         if let Some(clock) = self.inner.clock.get() {
             clock(action, since.elapsed());
         }
@@ -261,7 +273,7 @@ impl Engine {
 
     /// Returns the container that runs a task.
     pub fn of_task(&self, task: &str) -> Option<ContainerId> {
-        self.inner.runtime.find_kept(|entry| entry.record().task.as_deref() == Some(task))
+        self.inner.runtime.find_by_metadata(|entry| entry.record().task.as_deref() == Some(task))
     }
 
     /// Finds a container by name, ID or unique ID prefix.
@@ -308,7 +320,7 @@ impl Engine {
     }
 
     fn entry(&self, id: &ContainerId) -> Result<Arc<Entry>> {
-        self.inner.runtime.kept(id)
+        self.inner.runtime.metadata(id)
     }
 
     fn save(&self, id: &ContainerId) -> Result<()> {
@@ -329,7 +341,7 @@ impl Engine {
                 tracing::warn!(container = %id, "{error}; continuing with default settings");
                 None
             });
-            if let Err(error) = self.inner.runtime.keep(id, Arc::new(Entry::new(record.unwrap_or_default()))) {
+            if let Err(error) = self.inner.runtime.set_metadata(id, Arc::new(Entry::new(record.unwrap_or_default()))) {
                 // Keep the directory, so that the migration is retried at the next start.
                 tracing::error!(container = %id, "{error}");
                 return;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 use super::{Engine, Entry, PendingAttach, lock};
 
 /// How long `kill` waits for the container to exit before returning, the same as in Docker.
-const KILL_PATIENCE: Duration = Duration::from_secs(10);
+const KILL_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Engine {
     /// Starts a container. Returns `false` if it is already running.
@@ -35,7 +35,7 @@ impl Engine {
         };
         // `docker run --rm` waits for the removal even if the start failed.
         if result.is_err()
-            && entry.goes_at_its_end()
+            && entry.should_auto_remove()
             && let Err(error) = self.remove(id, true, true).await
         {
             tracing::warn!(container = %id, "failed to remove the container after a failed start: {error}");
@@ -67,7 +67,7 @@ impl Engine {
             self.release(id, entry).await;
             self.unmount_volumes(id, entry).await;
         } else {
-            self.took("start", began);
+            self.record_duration("start", began);
         }
         result
     }
@@ -86,7 +86,7 @@ impl Engine {
         self.inner.runtime.stop(id, signal, grace).await?;
         // Release the addresses and ports before returning, so that the caller can reuse them.
         self.unplug_ended(id, &entry).await;
-        self.tell(id, "stop", &[]);
+        self.emit_container_event(id, "stop", &[]);
         Ok(true)
     }
 
@@ -94,15 +94,15 @@ impl Engine {
     pub async fn restart(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<()> {
         let entry = self.entry(id)?;
         // Keep `--rm` from removing the container between the stop and the start.
-        entry.stays.store(true, Ordering::Relaxed);
+        entry.skip_auto_remove.store(true, Ordering::Relaxed);
         let restarted = async {
             self.stop(id, signal, grace).await?;
             self.start(id).await
         };
         let result = restarted.await;
-        entry.stays.store(false, Ordering::Relaxed);
+        entry.skip_auto_remove.store(false, Ordering::Relaxed);
         result?;
-        self.tell(id, "restart", &[]);
+        self.emit_container_event(id, "restart", &[]);
         Ok(())
     }
 
@@ -124,7 +124,7 @@ impl Engine {
         self.inner.runtime.kill(id, signal).await?;
         if signal == 9 {
             // Don't wait forever for a process that is stuck in the kernel. Its exit is still reported when it happens.
-            let _ = tokio::time::timeout(KILL_PATIENCE, self.inner.runtime.wait(id, false)).await;
+            let _ = tokio::time::timeout(KILL_TIMEOUT, self.inner.runtime.wait(id, false)).await;
         }
         Ok(())
     }
@@ -148,7 +148,7 @@ impl Engine {
         }
         self.inner.runtime.rename(id, name)?;
         self.names_changed(id);
-        self.tell(id, "rename", &[("oldName", &format!("/{old}"))]);
+        self.emit_container_event(id, "rename", &[("oldName", &format!("/{old}"))]);
         Ok(())
     }
 
@@ -195,11 +195,11 @@ impl Engine {
         if volumes {
             for volume in &entry.record().anonymous {
                 if self.inner.volumes.remove(volume).is_ok() {
-                    self.tell_of("volume", "destroy", volume, &[("driver", "local")]);
+                    self.emit_event("volume", "destroy", volume, &[("driver", "local")]);
                 }
             }
         }
-        self.took("delete", began);
+        self.record_duration("delete", began);
         entry.gone.send_replace(true);
         Ok(())
     }
@@ -215,7 +215,7 @@ impl Engine {
     ) -> Result<oneshot::Receiver<Attached>> {
         let entry = self.entry(id)?;
         let (ready, receiver) = oneshot::channel();
-        self.tell(id, "attach", &[]);
+        self.emit_container_event(id, "attach", &[]);
         match self.status(id)? {
             Status::Running => {
                 let _ = ready.send(self.inner.runtime.attach(id, stdin, stdout, stderr).await?);

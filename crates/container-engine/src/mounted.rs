@@ -36,7 +36,7 @@ pub(super) fn check(options: &Options) -> Result<()> {
 }
 
 /// Parses a `mount -o` option string into mount flags and filesystem-specific options.
-fn read(words: &str) -> (MsFlags, String) {
+fn parse_mount_options(words: &str) -> (MsFlags, String) {
     let (mut flags, mut rest) = (MsFlags::empty(), Vec::new());
     for word in words.split(',').filter(|word| !word.is_empty()) {
         match word {
@@ -51,24 +51,24 @@ fn read(words: &str) -> (MsFlags, String) {
             "noatime" => flags |= MsFlags::MS_NOATIME,
             "nodiratime" => flags |= MsFlags::MS_NODIRATIME,
             "relatime" => flags |= MsFlags::MS_RELATIME,
-            word => rest.push(named(word)),
+            word => rest.push(resolve_addr(word)),
         }
     }
     (flags, rest.join(","))
 }
 
 /// Resolves a hostname in an `addr=` option, because the kernel only accepts IP addresses.
-fn named(word: &str) -> String {
+fn resolve_addr(word: &str) -> String {
     let host = word.strip_prefix("addr=").filter(|host| host.parse::<std::net::IpAddr>().is_err());
     let found = host.and_then(|host| (host, 0).to_socket_addrs().ok()?.find(std::net::SocketAddr::is_ipv4));
     found.map_or_else(|| word.to_owned(), |found| format!("addr={}", found.ip()))
 }
 
 /// Mounts a volume on `to`. The caller must be in the host's mount namespace.
-fn put(options: &Options, to: &Path) -> Result<()> {
+fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let option = |name: &str| options.get(name).map_or("", String::as_str);
     let (kind, device) = (option("type"), option("device"));
-    let (flags, data) = read(option("o"));
+    let (flags, data) = parse_mount_options(option("o"));
     let done = if flags.contains(MsFlags::MS_BIND) {
         // Always bind recursively, because the kernel forbids exposing paths covered by mounts from a parent namespace.
         let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
@@ -77,7 +77,7 @@ fn put(options: &Options, to: &Path) -> Result<()> {
             true => Ok(()),
             false => {
                 let flags = further | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
-                mount(None::<&str>, to, None::<&str>, flags, None::<&str>).inspect_err(|_| take(to))
+                mount(None::<&str>, to, None::<&str>, flags, None::<&str>).inspect_err(|_| unmount_all(to))
             }
         })
     } else if ["tmpfs", "nfs", "nfs4", "cifs"].contains(&kind) {
@@ -104,7 +104,7 @@ fn put(options: &Options, to: &Path) -> Result<()> {
 }
 
 /// Unmounts everything on `from`. The caller must be in the host's mount namespace.
-pub(super) fn take(from: &Path) {
+pub(super) fn unmount_all(from: &Path) {
     while umount2(from, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW).is_ok() {}
 }
 
@@ -135,8 +135,8 @@ impl Engine {
                 let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
                 blocking(move || {
                     on_host(host, || {
-                        take(&path);
-                        put(&options, &path)
+                        unmount_all(&path);
+                        mount_volume(&options, &path)
                     })?
                 })
                 .await?;
@@ -153,7 +153,7 @@ impl Engine {
             let users = self.users(&mut mounted, &name);
             if users.remove(id) && users.is_empty() {
                 let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
-                if let Err(error) = blocking(move || on_host(host, || take(&path))).await {
+                if let Err(error) = blocking(move || on_host(host, || unmount_all(&path))).await {
                     tracing::warn!(volume = name, "failed to unmount the volume: {error}");
                 }
             }
@@ -167,27 +167,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn options_are_checked_in_dockers_words() {
+    fn invalid_options_produce_dockers_errors() {
         let refused = |pairs: &[(&str, &str)]| {
             let options = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
             check(&options).map_err(|error| error.message)
         };
         assert_eq!(refused(&[]), Ok(()));
         assert_eq!(refused(&[("type", "tmpfs"), ("device", "tmpfs"), ("o", "size=1m")]), Ok(()));
-        for (pairs, says) in [
+        for (pairs, message) in [
             (&[("foo", "bar")], "invalid option: \"foo\""),
             (&[("type", "tmpfs")], "missing required option: \"device\""),
             (&[("device", "x")], "missing required option: \"type\""),
             (&[("o", "x")], "missing required option: \"device\""),
             (&[("size", "1m")], "quota size requested but no quota support"),
         ] {
-            assert_eq!(refused(pairs), Err(says.to_owned()));
+            assert_eq!(refused(pairs), Err(message.to_owned()));
         }
     }
 
     #[test]
-    fn words_are_flags_or_the_file_systems() {
+    fn mount_options_split_into_flags_and_filesystem_data() {
         let flags = MsFlags::MS_BIND | MsFlags::MS_RDONLY;
-        assert_eq!(read("bind,ro,size=1m,addr=10.0.0.1"), (flags, "size=1m,addr=10.0.0.1".to_owned()));
+        assert_eq!(parse_mount_options("bind,ro,size=1m,addr=10.0.0.1"), (flags, "size=1m,addr=10.0.0.1".to_owned()));
     }
 }

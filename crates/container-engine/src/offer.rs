@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn one_number_counts_and_anything_else_is_a_name() {
+    fn single_number_is_a_count_and_anything_else_is_a_name() {
         let offer = Offer::read(&[], &texts(&["SSD=3", "GPU=UUID1,GPU=UUID2", "PORT=1", "PORT=2"])).unwrap();
         let ssd = GenericResource::Discrete { kind: "SSD".into(), value: 3 };
         assert_eq!(
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn what_docker_s_daemon_refuses_is_refused() {
+    fn invalid_labels_and_resources_produce_dockers_errors() {
         for (labels, resources, message) in [
             (["=x"].as_slice(), [].as_slice(), "empty name"),
             (&["a=1", "a=2"], &[], "conflict labels for a=1 and a=2"),

@@ -8,7 +8,7 @@ use swarm_types::PortProtocol;
 
 /// The maximum number of ports that a container may publish or expose. Each published port needs sockets and firewall
 /// rules.
-pub const MOST_PORTS: usize = 4096;
+pub const MAX_PORTS: usize = 4096;
 
 /// A container's port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,7 +21,7 @@ pub struct Port {
 
 /// A request to publish a container port on the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct PortWish {
+pub struct DesiredPort {
     /// The container's port.
     pub port: Port,
     /// The node address to bind, or `None` for all addresses.
@@ -33,9 +33,9 @@ pub struct PortWish {
 /// A container's port configuration.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct PortWishes {
+pub struct DesiredPorts {
     /// The explicitly published ports (`-p`).
-    pub publish: Vec<PortWish>,
+    pub publish: Vec<DesiredPort>,
     /// Whether to publish all other exposed ports on arbitrary node ports (`-P`).
     pub publish_all: bool,
     /// The ports exposed by the image or by `--expose`. Exposing a port doesn't publish it.
@@ -53,7 +53,7 @@ impl Port {
             _ => return None,
         };
         let (first, last) = port_range(numbers).filter(|(first, _)| *first > 0)?;
-        let few = usize::from(last - first) < MOST_PORTS;
+        let few = usize::from(last - first) < MAX_PORTS;
         few.then(|| (first..=last).map(|number| Self { number, protocol }).collect())
     }
 }
@@ -64,13 +64,13 @@ impl std::fmt::Display for Port {
     }
 }
 
-impl PortWishes {
+impl DesiredPorts {
     /// Returns all ports to publish, including those from `publish_all`, sorted by port.
-    pub fn all(&self) -> Vec<PortWish> {
+    pub fn all(&self) -> Vec<DesiredPort> {
         let mut all = self.publish.clone();
         if self.publish_all {
-            let open = self.exposed.iter().filter(|port| !self.publish.iter().any(|wish| wish.port == **port));
-            all.extend(open.map(|port| PortWish { port: *port, host_ip: None, host_ports: (0, 0) }));
+            let open = self.exposed.iter().filter(|port| !self.publish.iter().any(|desired| desired.port == **port));
+            all.extend(open.map(|port| DesiredPort { port: *port, host_ip: None, host_ports: (0, 0) }));
         }
         all.sort();
         all
@@ -78,7 +78,7 @@ impl PortWishes {
 
     /// Adds the ports that an image exposes, skipping invalid ones.
     pub fn expose(&mut self, ports: &[String]) {
-        self.exposed.extend(ports.iter().filter_map(|text| Port::parse_all(text)).flatten().take(MOST_PORTS));
+        self.exposed.extend(ports.iter().filter_map(|text| Port::parse_all(text)).flatten().take(MAX_PORTS));
     }
 }
 

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use swarm_types::{Driver, Mount, SwarmAttachment};
 
 use super::network::{Attachment, Endpoint, Published};
-use super::ports::PortWishes;
+use super::ports::DesiredPorts;
 use super::request::RestartPolicy;
 
 /// The engine's persistent state for a container.
@@ -23,7 +23,7 @@ pub struct Record {
     /// network in `network`.
     pub attachments: Option<Vec<Attachment>>,
     /// The ports to publish or expose.
-    pub ports: PortWishes,
+    pub ports: DesiredPorts,
     /// The container's endpoints while it is running.
     pub endpoints: Vec<Endpoint>,
     /// The container's published ports while it is running.
@@ -59,7 +59,7 @@ impl Default for Record {
             auto_remove: false,
             network: "bridge".into(),
             attachments: None,
-            ports: PortWishes::default(),
+            ports: DesiredPorts::default(),
             endpoints: Vec::new(),
             published: Vec::new(),
             config_json: json!({}),

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use swarm_types::{Driver, Mount, SwarmAttachment};
 
 use super::network::Attachment;
-use super::ports::PortWishes;
+use super::ports::DesiredPorts;
 
 /// A request to create a container.
 #[derive(Debug, Clone, Default)]
@@ -30,7 +30,7 @@ pub struct CreateContainer {
     /// The networks to connect to, starting with the one in `network`. Empty when sharing another container's network.
     pub attachments: Vec<Attachment>,
     /// The ports to publish or expose.
-    pub ports: PortWishes,
+    pub ports: DesiredPorts,
     /// The log driver and its options, from which `config.log` was derived.
     pub log: Driver,
     /// The `Config` object from the API request, kept for `inspect`. Empty if there was no API request.

@@ -12,13 +12,13 @@ use super::{DockerEvent, Engine, Entry, lock};
 
 /// Docker's restart backoff. The delay doubles from the initial value up to the maximum, and resets after a long enough
 /// run.
-const FIRST_WAIT: Duration = Duration::from_millis(100);
-const LONGEST_WAIT: Duration = Duration::from_secs(60);
-const GOOD_RUN: Duration = Duration::from_secs(10);
+const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
 
 /// Returns the delay before a restart, given the number of consecutive restarts so far.
 fn backoff(restarts: u32) -> Duration {
-    FIRST_WAIT.saturating_mul(1u32.checked_shl(restarts).unwrap_or(u32::MAX)).min(LONGEST_WAIT)
+    INITIAL_BACKOFF.saturating_mul(1u32.checked_shl(restarts).unwrap_or(u32::MAX)).min(MAX_BACKOFF)
 }
 
 /// Returns whether an exited container should be restarted.
@@ -27,13 +27,13 @@ fn restarts(policy: RestartPolicy, code: i32, stopped_by_user: bool, count: u64)
         RestartPolicy::No => false,
         _ if stopped_by_user => false,
         RestartPolicy::Always | RestartPolicy::UnlessStopped => true,
-        RestartPolicy::OnFailure(most) => code != 0 && (most == 0 || count < most),
+        RestartPolicy::OnFailure(max_retries) => code != 0 && (max_retries == 0 || count < max_retries),
     }
 }
 
 impl Engine {
     /// Handles container exits for the lifetime of the engine.
-    pub(super) async fn follow(self, mut events: broadcast::Receiver<Arc<DockerEvent>>) {
+    pub(super) async fn watch_exits(self, mut events: broadcast::Receiver<Arc<DockerEvent>>) {
         loop {
             match events.recv().await {
                 Ok(event) => {
@@ -68,7 +68,7 @@ impl Engine {
         };
         if restarts(policy, code, stopped, count) {
             self.start_again(id, entry).await;
-        } else if entry.goes_at_its_end()
+        } else if entry.should_auto_remove()
             && let Err(error) = self.remove(&id, false, true).await
         {
             tracing::warn!(container = %id, "failed to auto-remove the container: {error}");
@@ -93,14 +93,14 @@ impl Engine {
     async fn start_again(&self, id: ContainerId, entry: Arc<Entry>) {
         let waiting = Arc::new(Notify::new());
         *lock(&entry.restarting) = Some(waiting.clone());
-        let (ran, row) = {
+        let (ran, consecutive) = {
             let state = self.inner.runtime.inspect(&id).map(|one| one.state);
             let ran =
                 state.ok().and_then(|state| Some(state.finished_at?.saturating_sub(state.started_at?))).unwrap_or(0);
             (Duration::from_nanos(u64::try_from(ran).unwrap_or(0)), entry.record().restart_count)
         };
-        let row = if ran >= GOOD_RUN { 0 } else { u32::try_from(row).unwrap_or(u32::MAX) };
-        let mut wait = backoff(row);
+        let consecutive = if ran >= BACKOFF_RESET_AFTER { 0 } else { u32::try_from(consecutive).unwrap_or(u32::MAX) };
+        let mut wait = backoff(consecutive);
         loop {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
@@ -123,7 +123,7 @@ impl Engine {
                     if !restarts(policy, error.exit_code(), false, count) {
                         return;
                     }
-                    wait = wait.saturating_mul(2).min(LONGEST_WAIT);
+                    wait = wait.saturating_mul(2).min(MAX_BACKOFF);
                     *lock(&entry.restarting) = Some(waiting.clone());
                 }
             }
@@ -165,15 +165,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_double_up_to_a_minute() {
+    fn backoff_doubles_up_to_a_minute() {
         assert_eq!(backoff(0), Duration::from_millis(100));
         assert_eq!(backoff(3), Duration::from_millis(800));
-        assert_eq!(backoff(30), LONGEST_WAIT);
-        assert_eq!(backoff(u32::MAX), LONGEST_WAIT);
+        assert_eq!(backoff(30), MAX_BACKOFF);
+        assert_eq!(backoff(u32::MAX), MAX_BACKOFF);
     }
 
     #[test]
-    fn a_policy_decides_by_exit_code_count_and_wish() {
+    fn restart_depends_on_exit_code_count_and_manual_stop() {
         use RestartPolicy::{Always, No, OnFailure, UnlessStopped};
         assert!(!restarts(No, 1, false, 0));
         assert!(restarts(Always, 0, false, 9) && !restarts(Always, 0, true, 0));

@@ -30,7 +30,7 @@ impl Engine {
             }
         }
         self.save(id)?;
-        self.tell(id, "update", &[]);
+        self.emit_container_event(id, "update", &[]);
         Ok(warnings)
     }
 }

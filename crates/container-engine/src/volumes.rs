@@ -36,7 +36,7 @@ impl Volumes {
         Ok(Self { dir: dir.to_owned(), host })
     }
 
-    fn there<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
+    fn with_host<T: Send>(&self, work: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         on_host(self.host, work)?
     }
 
@@ -46,14 +46,14 @@ impl Volumes {
             let files = std::fs::read_dir(&self.dir).into_iter().flatten().flatten();
             Ok(files.filter_map(|file| self.read(&file.file_name().to_string_lossy()).ok()).collect())
         };
-        let mut all: Vec<Volume> = self.there(read).unwrap_or_default();
+        let mut all: Vec<Volume> = self.with_host(read).unwrap_or_default();
         all.sort_by(|a, b| a.name.cmp(&b.name));
         all
     }
 
     /// Returns the volume with this name.
     pub fn get(&self, name: &str) -> Result<Volume> {
-        self.there(|| self.read(name))
+        self.with_host(|| self.read(name))
     }
 
     fn read(&self, name: &str) -> Result<Volume> {
@@ -71,7 +71,7 @@ impl Volumes {
 
     /// Creates a volume unless it exists. Returns the volume and whether it was created.
     pub fn ensure(&self, name: &str, labels: Labels, options: BTreeMap<String, String>) -> Result<(Volume, bool)> {
-        self.there(|| self.make(name, labels, options))
+        self.with_host(|| self.make(name, labels, options))
     }
 
     fn make(&self, name: &str, labels: Labels, options: BTreeMap<String, String>) -> Result<(Volume, bool)> {
@@ -93,13 +93,13 @@ impl Volumes {
     /// Removes a volume and its files. The caller must have checked that it isn't in use.
     pub fn remove(&self, name: &str) -> Result<()> {
         let dir = self.dir.join(name);
-        self.there(|| {
+        self.with_host(|| {
             if self.read(name)?.options.is_empty() {
                 return std::fs::remove_dir_all(&dir).map_err(|error| failed("removing", &dir, &error));
             }
             // Don't delete recursively, because anything still mounted here doesn't belong to the volume.
             let data = self.data(name);
-            mounted::take(&data);
+            mounted::unmount_all(&data);
             std::fs::remove_dir(&data)
                 .and_then(|()| std::fs::remove_dir_all(&dir))
                 .map_err(|error| failed("removing", &data, &error))
@@ -108,7 +108,7 @@ impl Volumes {
 
     /// Returns the total size of a volume's files in bytes.
     pub fn size(&self, name: &str) -> u64 {
-        self.there(|| Ok(container_runtime::disk::bytes_below(&self.data(name)))).unwrap_or_default()
+        self.with_host(|| Ok(container_runtime::disk::bytes_below(&self.data(name)))).unwrap_or_default()
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_volume_is_made_once_and_paths_are_no_names() {
+    fn volume_creation_is_idempotent_and_rejects_paths_as_names() {
         let dir = tempfile::tempdir().unwrap();
         let volumes = Volumes::open(dir.path(), None).unwrap();
         assert!(volumes.ensure("data", Labels::new(), BTreeMap::new()).unwrap().1);

@@ -83,7 +83,7 @@ impl Caps {
     }
 
     /// Drops all other capabilities from the bounding set, which limits this process and its children under any user.
-    pub(crate) fn bound(self) -> nix::Result<()> {
+    pub(crate) fn limit_bounding_set(self) -> nix::Result<()> {
         for number in 0..u64::BITS {
             // SAFETY: neither call takes a pointer.
             match unsafe { libc::prctl(libc::PR_CAPBSET_READ, number, 0, 0, 0) } {
@@ -99,7 +99,7 @@ impl Caps {
     }
 
     /// Sets this process's effective and permitted capabilities to exactly this set. See capset(2).
-    pub(crate) fn hold(self) -> nix::Result<()> {
+    pub(crate) fn apply(self) -> nix::Result<()> {
         const VERSION_3: u32 = 0x2008_0522;
         let (low, high) = (self.0 as u32, (self.0 >> 32) as u32);
         let header = [VERSION_3, 0];

@@ -11,7 +11,7 @@ use nix::sys::statfs::fstatfs;
 
 /// The retry limit for `EAGAIN`. openat2(2) returns it if a rename or mount happens anywhere on the machine while the
 /// kernel resolves `..`, because the kernel can't then rule out an escape. Each attempt takes microseconds.
-const TRIES: u32 = 10_000;
+const MAX_RETRIES: u32 = 10_000;
 
 /// Opens `path` as if `root` were `/`. `mode` applies to newly created files.
 pub(crate) fn open(root: impl AsFd, path: &(impl NixPath + ?Sized), flags: OFlag, mode: Mode) -> nix::Result<OwnedFd> {
@@ -22,14 +22,14 @@ pub(crate) fn open(root: impl AsFd, path: &(impl NixPath + ?Sized), flags: OFlag
     let mut tries = 0;
     loop {
         match openat2(root.as_fd(), path, how) {
-            Err(Errno::EAGAIN) if tries < TRIES => tries += 1,
+            Err(Errno::EAGAIN) if tries < MAX_RETRIES => tries += 1,
             other => return other,
         }
     }
 }
 
 /// The `statfs(2)` magic numbers of kernel pseudo-filesystems.
-const KERNELS: [i64; 15] = [
+const PSEUDO_FILESYSTEMS: [i64; 15] = [
     0x9fa0,      // proc
     0x6265_6572, // sysfs
     0x0027_e0eb, // cgroup
@@ -51,7 +51,7 @@ const KERNELS: [i64; 15] = [
 /// files would access them with the daemon's privileges, not those of the user who bind-mounted them into a container.
 pub(crate) fn has_data(folder: impl AsFd) -> bool {
     #[allow(clippy::unnecessary_cast)] // the type's size depends on the target
-    fstatfs(folder).is_ok_and(|stat| !KERNELS.contains(&(stat.filesystem_type().0 as i64)))
+    fstatfs(folder).is_ok_and(|stat| !PSEUDO_FILESYSTEMS.contains(&(stat.filesystem_type().0 as i64)))
 }
 
 #[cfg(test)]
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_rename_meanwhile_makes_no_path_fail() {
+    fn concurrent_renames_do_not_fail_lookups() {
         let dir = tempfile::tempdir().unwrap();
         let at = |path: &str| dir.path().join(path);
         std::fs::create_dir_all(at("root/a/b")).unwrap();

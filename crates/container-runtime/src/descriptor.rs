@@ -7,8 +7,8 @@ use nix::errno::Errno;
 use nix::libc;
 
 /// Converts the return value of a system call that creates a file descriptor into an `OwnedFd`.
-pub(crate) fn made(answer: c_long) -> nix::Result<OwnedFd> {
-    let number = RawFd::try_from(Errno::result(answer)?).map_err(|_| Errno::EBADF)?;
+pub(crate) fn from_syscall(ret: c_long) -> nix::Result<OwnedFd> {
+    let number = RawFd::try_from(Errno::result(ret)?).map_err(|_| Errno::EBADF)?;
     // SAFETY: the kernel has just created this descriptor, so nothing else owns it.
     Ok(unsafe { OwnedFd::from_raw_fd(number) })
 }

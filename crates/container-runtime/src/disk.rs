@@ -6,23 +6,23 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 /// The maximum number of files to visit. Larger trees are under-reported, so that they can't stall the daemon.
-const MOST: usize = 1_000_000;
+const MAX_FILES: usize = 1_000_000;
 
 /// Returns the total apparent size of all files under a directory. Hard-linked files count once, and unreadable entries
 /// are skipped.
 pub fn bytes_below(folder: &Path) -> u64 {
     let mut folders = vec![folder.to_owned()];
-    let (mut bytes, mut seen, mut looked) = (0_u64, BTreeSet::new(), 0);
+    let (mut bytes, mut seen, mut visited) = (0_u64, BTreeSet::new(), 0);
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
-            looked += 1;
+            visited += 1;
             let Ok(found) = entry.metadata() else { continue };
             if found.is_dir() {
                 folders.push(entry.path());
             } else if found.nlink() == 1 || seen.insert((found.dev(), found.ino())) {
                 bytes = bytes.saturating_add(found.len());
             }
-            if looked == MOST {
+            if visited == MAX_FILES {
                 return bytes;
             }
         }
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_counts_once_and_a_link_to_elsewhere_only_itself() {
+    fn hard_links_count_once_and_symlinks_are_not_followed() {
         let dir = tempfile::tempdir().unwrap();
         let at = |name: &str| dir.path().join(name);
         fs::create_dir_all(at("a/b")).unwrap();

@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_below_a_crc_is_read_as_well() {
+    fn reads_legacy_crc32_files() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("x.network");
         // The checksum comes from `printf '[1,2,3]' | gzip -c | tail -c 8 | od -t x4`.

@@ -27,7 +27,7 @@ pub const HOST: &str = "SWARMLAB_HOST";
 /// Returns `ESRCH` if the process doesn't exist.
 pub fn open_process(pid: i32) -> nix::Result<OwnedFd> {
     // SAFETY: this system call takes no pointers.
-    descriptor::made(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
+    descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
 }
 
 /// A host whose namespaces are nested inside the daemon's.
@@ -93,7 +93,7 @@ impl Host {
 
     /// Call this in a child created after `enter`. It creates a mount namespace, whose mounts are locked for any
     /// process that inherits them, and mounts the host's `/proc`.
-    pub(crate) fn settle() -> nix::Result<()> {
+    pub(crate) fn set_up_mounts() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
         mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)

@@ -44,7 +44,7 @@ mod log;
 pub mod memory;
 mod mounts;
 mod plan;
-mod powers;
+mod privilege;
 mod program;
 mod resolution;
 mod rootfs;
@@ -64,7 +64,7 @@ pub use daemon::names::choose_name;
 pub use daemon::record::{Inspect, State, Status};
 pub use daemon::stream::{Attached, Input, Output};
 pub use daemon::top::{Counts, Process, Stats, Traffic};
-pub use daemon::{CgroupMode, Kept, Options, Runtime};
+pub use daemon::{CgroupMode, ContainerMetadata, Options, Runtime};
 pub use descriptor::close_all_but;
 pub use durable::now_nanos;
 pub use error::{Error, Kind, Result};
@@ -73,6 +73,13 @@ pub use host::{HOST, Host, on_host, open_process, process};
 pub use id::{ContainerId, hex, random_id};
 pub use log::Stream;
 pub use resolution::{NameService, Resolution, own_hosts, resolution};
+
+/// Deprecated alias for [`ContainerMetadata`].
+#[deprecated(since = "0.2.0", note = "renamed to `ContainerMetadata`")]
+pub trait Kept: ContainerMetadata {}
+
+#[allow(deprecated)]
+impl<T: ContainerMetadata> Kept for T {}
 
 // Ignore poisoning. Each table is updated in a single step, so a panic can't leave it inconsistent.
 pub(crate) fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {

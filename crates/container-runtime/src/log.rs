@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_record_cut_short_ends_its_file_and_the_next_run_is_read() {
+    fn truncated_record_is_skipped_and_the_next_run_is_read() {
         let d = tempfile::tempdir().unwrap();
         let mut w = LogWriter::open(d.path(), LogLimits::default()).unwrap();
         w.write(Stream::Stdout, b"whole\nbroken\n", 1).unwrap();

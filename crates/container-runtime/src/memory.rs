@@ -4,8 +4,8 @@
 use nix::libc;
 
 /// The size of the stack range to release, and the margin below the caller's frame that is kept.
-const DEPTH: usize = 512 << 10;
-const KEPT: usize = 16 << 10;
+const STACK_RANGE: usize = 512 << 10;
+const STACK_MARGIN: usize = 16 << 10;
 
 /// Returns free heap pages to the kernel. On the main thread, it also releases unused stack pages. Takes about 0.1 ms.
 pub fn give_back() {
@@ -15,18 +15,18 @@ pub fn give_back() {
         libc::malloc_trim(0);
     }
     if nix::unistd::gettid() == nix::unistd::getpid() {
-        give_back_stack();
+        release_stack();
     }
 }
 
-fn give_back_stack() {
+fn release_stack() {
     let here = 0u8;
     let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten();
     let page = page.and_then(|size| usize::try_from(size).ok()).unwrap_or(64 << 10);
-    let end = ((&raw const here).addr() - KEPT) & !(page - 1);
+    let end = ((&raw const here).addr() - STACK_MARGIN) & !(page - 1);
     // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. If the range extends past the
     // stack, it only reaches the kernel's unmapped 1 MB guard gap, and the call returns `ENOMEM`.
-    unsafe { libc::madvise((end - DEPTH) as *mut libc::c_void, DEPTH, libc::MADV_DONTNEED) };
+    unsafe { libc::madvise((end - STACK_RANGE) as *mut libc::c_void, STACK_RANGE, libc::MADV_DONTNEED) };
 }
 
 #[cfg(test)]
@@ -43,7 +43,7 @@ mod tests {
 
     /// Runs in a forked child, because tests run on threads and only the main thread's stack is released.
     #[test]
-    fn a_process_gives_back_what_only_its_start_needed() {
+    fn startup_memory_is_released() {
         #[inline(never)]
         fn deep() -> u8 {
             let bytes = std::hint::black_box([1u8; 400 << 10]);

@@ -31,23 +31,24 @@ impl Tree {
     /// Creates a filesystem that has no backing device, such as tmpfs. `attributes` is a set of `MOUNT_ATTR_*` flags.
     pub(crate) fn new(kind: &CStr, options: &[(&CStr, &str)], attributes: u64) -> nix::Result<Self> {
         // SAFETY: the name outlives the call.
-        let fresh = descriptor::made(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), libc::FSOPEN_CLOEXEC) })?;
-        let tell = |command: libc::fsconfig_command, name: *const c_char, value: *const c_char| {
+        let fresh =
+            descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), libc::FSOPEN_CLOEXEC) })?;
+        let configure = |command: libc::fsconfig_command, name: *const c_char, value: *const c_char| {
             // SAFETY: each pointer is null or a C string that outlives the call, as the command requires.
-            let told = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
-            Errno::result(told).map(drop)
+            let result = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
+            Errno::result(result).map(drop)
         };
         // `mount` shows the source in its device column.
-        tell(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
+        configure(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
         for (name, value) in options {
             let value = CString::new(*value).map_err(|_| Errno::EINVAL)?;
-            tell(libc::FSCONFIG_SET_STRING, name.as_ptr(), value.as_ptr())?;
+            configure(libc::FSCONFIG_SET_STRING, name.as_ptr(), value.as_ptr())?;
         }
-        tell(libc::FSCONFIG_CMD_CREATE, null(), null())?;
+        configure(libc::FSCONFIG_CMD_CREATE, null(), null())?;
         let (flags, attributes) = (libc::FSMOUNT_CLOEXEC, attributes as libc::c_uint);
         // SAFETY: this call takes no pointers.
         let made = unsafe { libc::syscall(libc::SYS_fsmount, fresh.as_raw_fd(), flags, attributes) };
-        descriptor::made(made).map(Self)
+        descriptor::from_syscall(made).map(Self)
     }
 
     /// Attaches the tree on top of `at`.
@@ -60,7 +61,7 @@ impl Tree {
     }
 
     /// Returns whether the root of the tree is a directory.
-    pub(crate) fn is_folder(&self) -> nix::Result<bool> {
+    pub(crate) fn is_dir(&self) -> nix::Result<bool> {
         Ok(kind(&self.0)? == SFlag::S_IFDIR)
     }
 
@@ -115,5 +116,5 @@ pub(crate) fn kind(file: impl AsFd) -> nix::Result<SFlag> {
 fn open_tree(at: RawFd, path: &CStr, flags: libc::c_uint) -> nix::Result<Tree> {
     let flags = flags | libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC | libc::AT_RECURSIVE.cast_unsigned();
     // SAFETY: the path outlives the call.
-    descriptor::made(unsafe { libc::syscall(libc::SYS_open_tree, at, path.as_ptr(), flags) }).map(Tree)
+    descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_open_tree, at, path.as_ptr(), flags) }).map(Tree)
 }

@@ -5,7 +5,7 @@
 //!   record.state   configuration, image, layers, past runs, the caller's metadata    daemon
 //!   plan.json      command, mounts and limits of the current run                     daemon
 //!   run.state      PIDs and start times of the shim and the init process             shim
-//!   exit.state     exit status; absent while running                                 shim (daemon if the shim was killed)
+//!   exit.state     exit status; absent while running                                 shim (daemon if the shim died)
 //!   shim.sock      control socket; exists while the shim is running                  shim
 //!   rootfs/        mount point of the overlay                                        shim
 //!   upper/ work/   the writable layer                                                overlayfs
@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::caps::Caps;
 use crate::config::{LogLimits, Mount, Network, Resources, Ulimit};
 use crate::host::Host;
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 
 /// Everything that a shim needs to run a container.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -65,7 +65,8 @@ pub(crate) struct Plan {
     /// The path of another container's network namespace to join.
     #[serde(default)]
     pub network_path: Option<PathBuf>,
-    pub powers: Powers,
+    #[serde(rename = "powers")]
+    pub privilege: Privilege,
     /// The host to create the container on, or `None` to use the shim's own namespaces.
     #[serde(default)]
     pub host: Option<Host>,

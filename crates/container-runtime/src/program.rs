@@ -43,7 +43,7 @@ pub(crate) struct ExecSpec {
 
 impl Program {
     /// Returns the container's main program.
-    pub(crate) fn first(plan: &Plan, user: User) -> Self {
+    pub(crate) fn for_init(plan: &Plan, user: User) -> Self {
         Self {
             args: plan.args.clone(),
             env: env(&plan.env, &user, plan.tty),
@@ -57,7 +57,7 @@ impl Program {
     }
 
     /// Returns the program for an exec instance.
-    pub(crate) fn further(plan: &Plan, exec: &ExecSpec, user: User) -> Result<Self> {
+    pub(crate) fn for_exec(plan: &Plan, exec: &ExecSpec, user: User) -> Result<Self> {
         let mut all = plan.env.clone();
         crate::environment::merge(&mut all, &exec.env);
         Ok(Self {

@@ -214,7 +214,7 @@ mod tests {
     const BRIDGE: NameService = NameService::Direct { ipv6: false };
 
     #[test]
-    fn on_the_default_bridge_it_is_the_machines_without_loopback_and_ipv6() {
+    fn default_bridge_uses_host_servers_without_loopback_and_ipv6() {
         assert_eq!(
             resolution(MACHINE, &none(), BRIDGE).resolv_conf,
             "nameserver 192.168.1.1\nsearch example.com lab\noptions timeout:1 edns0\nsortlist 10.0.0.0\n\n\
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_with_only_a_local_server_has_dockers_fallback() {
+    fn loopback_only_host_gets_dockers_fallback_servers() {
         assert_eq!(
             resolution("nameserver 127.0.0.53\n", &none(), BRIDGE).resolv_conf,
             "nameserver 8.8.8.8\nnameserver 8.8.4.4\n\n# Based on host file: '/etc/resolv.conf' (legacy)\n\
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_replaces_its_part_and_is_not_filtered() {
+    fn overrides_replace_host_settings_and_are_not_filtered() {
         let given = dns(&["127.0.0.1", "fd00::9"], &["corp"], &["ndots:3", "rotate"]);
         assert_eq!(
             resolution(MACHINE, &given, BRIDGE).resolv_conf,
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn on_user_defined_networks_the_embedded_server_answers_and_asks_the_machines() {
+    fn embedded_server_forwards_to_host_servers() {
         let made = resolution(MACHINE, &none(), NameService::Embedded);
         assert_eq!(
             made.resolv_conf,
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_embedded_server_asks_given_servers_but_not_itself() {
+    fn embedded_server_forwards_to_configured_servers_but_not_itself() {
         let made = resolution(MACHINE, &dns(&["127.0.0.11", "10.0.0.9"], &[], &["ndots:2"]), NameService::Embedded);
         assert!(made.resolv_conf.contains("# ExtServers: [127.0.0.11 10.0.0.9]\n# Overrides: [nameservers options]\n"));
         assert!(made.resolv_conf.contains("options ndots:2\n"));
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ndots_that_is_no_number_does_not_count() {
+    fn non_numeric_ndots_is_ignored() {
         let made = resolution("options ndots:many ndots\n", &none(), NameService::Embedded).resolv_conf;
         assert!(made.contains("\noptions ndots:0\n") && made.contains("from: internal\n"), "{made}");
         let kept = resolution("options ndots:1\n", &none(), NameService::Embedded).resolv_conf;
@@ -281,14 +281,14 @@ mod tests {
     }
 
     #[test]
-    fn a_machine_without_servers_leaves_nobody_to_ask() {
+    fn host_without_servers_gives_no_upstreams() {
         let made = resolution("", &none(), NameService::Embedded);
         assert_eq!(made.upstream, []);
         assert!(made.resolv_conf.contains("# NO EXTERNAL NAMESERVERS DEFINED\n"));
     }
 
     #[test]
-    fn on_the_machines_network_the_file_is_the_machines_to_the_letter() {
+    fn host_network_uses_the_host_file_verbatim() {
         assert_eq!(resolution(MACHINE, &none(), NameService::Machine).resolv_conf, MACHINE);
         let changed = resolution(MACHINE, &dns(&[], &["corp"], &[]), NameService::Machine).resolv_conf;
         assert!(
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn servers_that_are_no_addresses_are_named_as_such() {
+    fn invalid_nameservers_are_listed_in_a_comment() {
         let made = resolution("nameserver nobody\nnameserver 10.0.0.1\n", &none(), BRIDGE).resolv_conf;
         assert!(made.starts_with("nameserver 10.0.0.1\n") && made.contains("# Invalid nameservers: [nobody]\n"));
     }
@@ -317,7 +317,7 @@ mod tests {
     proptest! {
         /// The generated file is well-formed regardless of what the host's file contains.
         #[test]
-        fn any_text_makes_a_file_that_says_the_same_when_read_again(text in "(?s).{0,300}", embedded in any::<bool>()) {
+        fn any_host_file_yields_a_valid_resolv_conf(text in "(?s).{0,300}", embedded in any::<bool>()) {
             let service = if embedded { NameService::Embedded } else { BRIDGE };
             let made = resolution(&text, &none(), service).resolv_conf;
             let again = Settings::parse(&made);

@@ -21,7 +21,7 @@ use crate::confined;
 use crate::error::{Context, Error, Kind, Result};
 use crate::mounts::Tree;
 use crate::plan::{Paths, Plan};
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 
 /// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
 /// container, so it never has to be unmounted.
@@ -47,12 +47,12 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
         format!("lowerdir={},upperdir=/proc/self/fd/{fd}/upper,workdir=/proc/self/fd/{fd}/work", plan.layers.join(":"));
     // Images are built from the upper layer alone, so a renamed directory must be copied up in full rather than
     // redirected. Some kernels enable redirects by default, but never in a user namespace.
-    options.push_str(if plan.powers.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
+    options.push_str(if plan.privilege.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
     std::env::set_current_dir("/").context(|| "leaving the layer directory".into())?;
     mounted.map_err(|e| {
         let hint = match e {
-            Errno::EPERM if plan.powers.is_confined() => {
+            Errno::EPERM if plan.privilege.is_confined() => {
                 "; overlayfs in a user namespace needs Linux 5.11 or newer and no security \
                  module that forbids it: run `swarmlab doctor`"
             }
@@ -96,7 +96,7 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
             tree => tree.context(what)?,
         };
         let mount_point = shown.join(number.to_string());
-        if tree.is_folder().context(what)? {
+        if tree.is_dir().context(what)? {
             fs::create_dir_all(&mount_point).context(what)?;
         } else {
             fs::create_dir_all(&shown).and_then(|()| fs::write(&mount_point, "")).context(what)?;
@@ -172,13 +172,13 @@ impl Root {
             Err(Errno::ENOENT) => {}
             there => return there.context(what),
         }
-        let (above, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let folder = self.mkdir_all(above, 0o755)?;
+        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let folder = self.mkdir_all(parent, 0o755)?;
         // The path may be a symlink whose target is only created at boot, as `/etc/resolv.conf` often is.
-        if let Ok(aim) = readlinkat(&folder, name) {
-            let aim = aim.to_string_lossy();
-            let aim = if aim.starts_with('/') { aim.into_owned() } else { format!("{above}/{aim}") };
-            self.mkdir_all(aim.rsplit_once('/').map_or("", |(above, _)| above), 0o755)?;
+        if let Ok(target) = readlinkat(&folder, name) {
+            let target = target.to_string_lossy();
+            let target = if target.starts_with('/') { target.into_owned() } else { format!("{parent}/{target}") };
+            self.mkdir_all(target.rsplit_once('/').map_or("", |(parent, _)| parent), 0o755)?;
         }
         let flags = OFlag::O_CREAT | OFlag::O_RDONLY;
         confined::open(&self.0, path, flags, Mode::from_bits_truncate(0o644)).context(what)
@@ -195,20 +195,20 @@ pub(crate) struct User {
 }
 
 /// Resolves `user[:group]` against the container's own /etc/passwd and /etc/group.
-pub(crate) fn resolve_user(root: &Root, spec: &str, extra_groups: &[String], powers: Powers) -> Result<User> {
+pub(crate) fn resolve_user(root: &Root, spec: &str, extra_groups: &[String], privilege: Privilege) -> Result<User> {
     let passwd = root.read("etc/passwd").unwrap_or_default();
     let group = root.read("etc/group").unwrap_or_default();
     let user = lookup_user(&passwd, &group, spec, extra_groups)?;
-    if powers.is_confined() {
+    if privilege.is_confined() {
         check_mapped("uid", user.uid, "/proc/self/uid_map")?;
         check_mapped("gid", user.gid, "/proc/self/gid_map")?;
-        if !powers.has_users() && !extra_groups.is_empty() {
+        if !privilege.has_users() && !extra_groups.is_empty() {
             return Err(Error::new(
                 Kind::Unsupported,
                 "supplementary groups cannot be set without root: the lab's user namespace forbids setgroups",
             ));
         }
-        let groups = if powers.has_users() { user.groups } else { Vec::new() };
+        let groups = if privilege.has_users() { user.groups } else { Vec::new() };
         return Ok(User { groups, ..user });
     }
     Ok(user)
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn links_inside_the_root_cannot_lead_out_of_it() {
+    fn symlinks_cannot_escape_the_root() {
         let d = tempfile::tempdir().unwrap();
         std::os::unix::fs::symlink("/../../../", d.path().join("up")).unwrap();
         let root = Root::open(d.path()).unwrap();

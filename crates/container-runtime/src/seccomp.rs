@@ -15,7 +15,7 @@ use seccompiler::{
 use crate::caps::Caps;
 
 /// System calls that are always blocked.
-const NEVER: &[c_long] = &[
+const ALWAYS_BLOCKED: &[c_long] = &[
     libc::SYS_add_key,
     libc::SYS_get_mempolicy,
     libc::SYS_io_uring_enter,
@@ -35,7 +35,7 @@ const NEVER: &[c_long] = &[
 ];
 
 /// System calls that are blocked unless the container has the given capability.
-const WITHOUT: [(&str, &[c_long]); 6] = [
+const BLOCKED_WITHOUT_CAP: [(&str, &[c_long]); 6] = [
     (
         "SYS_ADMIN",
         &[
@@ -88,8 +88,8 @@ pub(crate) fn confine(caps: Caps) -> Result<(), Error> {
 
 fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {
     let always = |call: &c_long| (*call, Vec::new());
-    let mut refused: BTreeMap<c_long, Vec<SeccompRule>> = NEVER.iter().map(always).collect();
-    for (_, calls) in WITHOUT.iter().filter(|(capability, _)| !caps.has(capability)) {
+    let mut refused: BTreeMap<c_long, Vec<SeccompRule>> = ALWAYS_BLOCKED.iter().map(always).collect();
+    for (_, calls) in BLOCKED_WITHOUT_CAP.iter().filter(|(capability, _)| !caps.has(capability)) {
         refused.extend(calls.iter().map(always));
     }
     let mut filters = Vec::new();

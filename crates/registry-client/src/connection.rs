@@ -25,14 +25,14 @@ use tokio_rustls::TlsConnector;
 use crate::error::{Error, Result};
 
 /// The timeout for each of DNS lookup, TCP connect and TLS handshake.
-const CONNECTING: Duration = Duration::from_secs(15);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for the response to start, and for each further read.
-pub(crate) const SILENCE: Duration = Duration::from_secs(60);
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum upload rate in bytes per second. Slower uploads time out.
-const SLOWEST: u64 = 16 << 10;
+const MIN_UPLOAD_RATE: u64 = 16 << 10;
 
 /// A callback that receives the total number of bytes of a blob transferred so far.
-pub type Told = Arc<dyn Fn(u64) + Send + Sync>;
+pub type ProgressFn = Arc<dyn Fn(u64) + Send + Sync>;
 
 /// A request body that can be sent more than once.
 #[derive(Clone, Default)]
@@ -41,7 +41,7 @@ pub(crate) enum Body {
     Nothing,
     Bytes(Bytes),
     /// A file, its length, and a progress callback.
-    File(PathBuf, u64, Told),
+    File(PathBuf, u64, ProgressFn),
 }
 
 /// An HTTP request. `uri` must include the scheme and authority.
@@ -59,7 +59,7 @@ impl Request {
 
     /// Formats the request as `Get "URL"`, like Docker Engine's errors. The query is omitted because it may contain
     /// credentials.
-    pub fn told(&self) -> String {
+    pub fn describe(&self) -> String {
         let method = self.method.as_str();
         let method = format!("{}{}", &method[..1], method[1..].to_lowercase());
         let (scheme, path) = (self.uri.scheme_str().unwrap_or("http"), self.uri.path());
@@ -67,7 +67,7 @@ impl Request {
     }
 
     pub fn failed(&self, why: impl ToString) -> Error {
-        Error::Failed { request: self.told(), why: why.to_string() }
+        Error::Failed { request: self.describe(), why: why.to_string() }
     }
 }
 
@@ -81,17 +81,18 @@ pub(crate) async fn exchange(request: &Request, tls: Option<&Arc<ClientConfig>>)
         Some(config) if secure => {
             let name = ServerName::try_from(host).map_err(|error| request.failed(error))?;
             let connecting = TlsConnector::from(config.clone()).connect(name, socket);
-            let socket = timeout(CONNECTING, connecting).await.map_err(|_| request.failed("TLS handshake timeout"))?;
-            let socket = socket.map_err(|error| request.failed(misunderstood(&error)))?;
-            over(request, socket).await
+            let socket =
+                timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| request.failed("TLS handshake timeout"))?;
+            let socket = socket.map_err(|error| request.failed(describe_tls_error(&error)))?;
+            send_over(request, socket).await
         }
         _ if secure => Err(request.failed("the URL requires HTTPS, but there are no trusted CA certificates")),
-        _ => over(request, socket).await,
+        _ => send_over(request, socket).await,
     }
 }
 
 /// Describes a TLS error. The most common mistake, a private registry that only serves HTTP, gets its own message.
-fn misunderstood(error: &io::Error) -> String {
+fn describe_tls_error(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {
         Some(rustls::Error::InvalidMessage(_)) => "http: server gave HTTP response to HTTPS client".into(),
@@ -100,12 +101,12 @@ fn misunderstood(error: &io::Error) -> String {
 }
 
 async fn connect(request: &Request, host: &str, port: u16) -> Result<TcpStream> {
-    let found = timeout(CONNECTING, tokio::net::lookup_host((host, port))).await;
-    let nobody = || request.failed(format_args!("dial tcp: lookup {host}: no such host"));
-    let addresses: Vec<_> = found.map_err(|_| nobody())?.map_err(|_| nobody())?.collect();
-    let mut last = nobody();
+    let found = timeout(CONNECT_TIMEOUT, tokio::net::lookup_host((host, port))).await;
+    let no_such_host = || request.failed(format_args!("dial tcp: lookup {host}: no such host"));
+    let addresses: Vec<_> = found.map_err(|_| no_such_host())?.map_err(|_| no_such_host())?.collect();
+    let mut last = no_such_host();
     for address in addresses {
-        match timeout(CONNECTING, TcpStream::connect(address)).await {
+        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(socket)) => {
                 let _ = socket.set_nodelay(true);
                 return Ok(socket);
@@ -122,7 +123,7 @@ async fn connect(request: &Request, host: &str, port: u16) -> Result<TcpStream> 
     Err(last)
 }
 
-async fn over<S>(request: &Request, socket: S) -> Result<Response<Incoming>>
+async fn send_over<S>(request: &Request, socket: S) -> Result<Response<Incoming>>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
@@ -148,10 +149,11 @@ where
     let body = match &request.body {
         Body::Nothing => full(Bytes::new()),
         Body::Bytes(bytes) => full(bytes.clone()),
-        Body::File(path, length, told) => {
+        Body::File(path, length, progress) => {
             let file = tokio::fs::File::open(path).await;
             let file = file.map_err(|error| Error::Here(format!("opening the file to upload: {error}")))?;
-            StreamBody::new(pieces(file.take(*length), told.clone()).map(|piece| piece.map(Frame::data))).boxed_unsync()
+            StreamBody::new(pieces(file.take(*length), progress.clone()).map(|piece| piece.map(Frame::data)))
+                .boxed_unsync()
         }
     };
     if length > 0 || matches!(request.method, Method::POST | Method::PUT | Method::PATCH) {
@@ -159,34 +161,37 @@ where
     }
     let mut sent = sent.body(body).map_err(|error| request.failed(error))?;
     sent.headers_mut().extend(request.headers.clone());
-    let patience = SILENCE + Duration::from_secs(length / SLOWEST);
-    let answer = timeout(patience, sender.send_request(sent)).await;
-    answer.map_err(|_| request.failed("timeout awaiting response headers"))?.map_err(broken)
+    let response_timeout = READ_TIMEOUT + Duration::from_secs(length / MIN_UPLOAD_RATE);
+    let response = timeout(response_timeout, sender.send_request(sent)).await;
+    response.map_err(|_| request.failed("timeout awaiting response headers"))?.map_err(broken)
 }
 
 fn full(bytes: Bytes) -> UnsyncBoxBody<Bytes, io::Error> {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-fn pieces(reader: impl AsyncRead + Unpin + Send + 'static, told: Told) -> impl Stream<Item = io::Result<Bytes>> + Send {
-    stream::unfold((reader, 0, told), |(mut reader, mut sent, told)| async move {
+fn pieces(
+    reader: impl AsyncRead + Unpin + Send + 'static,
+    progress: ProgressFn,
+) -> impl Stream<Item = io::Result<Bytes>> + Send {
+    stream::unfold((reader, 0, progress), |(mut reader, mut sent, progress)| async move {
         let mut buffer = vec![0; 64 << 10];
         match reader.read(&mut buffer).await {
             Ok(0) => None,
             Ok(count) => {
                 buffer.truncate(count);
                 sent += count as u64;
-                told(sent);
-                Some((Ok(Bytes::from(buffer)), (reader, sent, told)))
+                progress(sent);
+                Some((Ok(Bytes::from(buffer)), (reader, sent, progress)))
             }
-            Err(error) => Some((Err(error), (reader, sent, told))),
+            Err(error) => Some((Err(error), (reader, sent, progress))),
         }
     })
 }
 
 /// Reads a whole response body of at most `limit` bytes.
-pub(crate) async fn small(request: &Request, answer: Incoming, limit: usize) -> Result<Bytes> {
-    let all = timeout(SILENCE, Limited::new(answer, limit).collect()).await;
+pub(crate) async fn read_body(request: &Request, response: Incoming, limit: usize) -> Result<Bytes> {
+    let all = timeout(READ_TIMEOUT, Limited::new(response, limit).collect()).await;
     let all = all.map_err(|_| request.failed("timeout awaiting the response body"))?;
     all.map(|all| all.to_bytes()).map_err(|error| match error.is::<http_body_util::LengthLimitError>() {
         true => request.failed(format_args!("the response is longer than {limit} bytes")),

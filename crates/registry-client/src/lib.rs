@@ -14,9 +14,13 @@ mod manifest;
 mod repository;
 mod server;
 
-pub use connection::Told;
+pub use connection::ProgressFn;
 pub use error::{Error, Result};
 pub use login::Login;
 pub use manifest::{Descriptor, Document, Manifest, Platform, choose};
 pub use repository::Repository;
 pub use server::{Server, Trust};
+
+/// Deprecated alias for [`ProgressFn`].
+#[deprecated(since = "0.2.0", note = "renamed to `ProgressFn`")]
+pub type Told = ProgressFn;

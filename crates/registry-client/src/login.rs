@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
 /// The maximum length of an authentication challenge, in bytes.
-const LONGEST: usize = 8 << 10;
+const MAX_CHALLENGE_LEN: usize = 8 << 10;
 
 /// A username and password. The `Debug` output omits the password.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Challenge {
     /// Parses `WWW-Authenticate` headers. Bearer is preferred over Basic.
     pub fn read<'a>(values: impl Iterator<Item = &'a str>) -> Option<Self> {
         let mut basic = None;
-        for value in values.filter(|value| value.len() <= LONGEST) {
+        for value in values.filter(|value| value.len() <= MAX_CHALLENGE_LEN) {
             let (scheme, rest) = value.trim().split_once(' ').unwrap_or((value.trim(), ""));
             if scheme.eq_ignore_ascii_case("bearer") {
                 let of = |name: &str| parameter(rest, name).unwrap_or_default();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_login_comes_in_both_alphabets_and_is_not_shown() {
+    fn login_accepts_both_base64_alphabets_and_hides_the_password() {
         let json = r#"{"username":"ann","password":"p??>>w","serveraddress":"reg:5000"}"#;
         let login = Login { user: "ann".into(), password: "p??>>w".into() };
         for value in [STANDARD.encode(json), base64::engine::general_purpose::URL_SAFE.encode(json)] {

@@ -9,20 +9,20 @@ use hyper::body::Incoming;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
 
-use crate::connection::{Body, Request, Told, exchange, small};
+use crate::connection::{Body, ProgressFn, Request, exchange, read_body};
 use crate::error::{Error, Result};
 use crate::login::{Challenge, Login};
 use crate::manifest::{ACCEPTED, Descriptor, Manifest};
 use crate::server::{Server, is_loopback};
 
 /// The maximum manifest size in bytes, which matches the limit that registries use.
-const MANIFEST: usize = 4 << 20;
+const MAX_MANIFEST_SIZE: usize = 4 << 20;
 /// The maximum size of a token, error or tag list response, in bytes.
-const SMALL: usize = 1 << 20;
+const MAX_SMALL_RESPONSE_SIZE: usize = 1 << 20;
 /// The maximum number of HTTP requests per operation, counting redirects and authentication.
-const MOST_STEPS: usize = 8;
+const MAX_REQUESTS: usize = 8;
 /// The maximum number of pages in a tag list.
-const PAGES: usize = 100;
+const MAX_TAG_PAGES: usize = 100;
 
 /// A client for one repository, with optional credentials.
 pub struct Repository {
@@ -58,8 +58,8 @@ impl Repository {
             message: format!("login attempt to {address} failed with status: {status}"),
         };
         match self.send(request).await {
-            Ok(answer) if answer.status().is_success() => Ok(()),
-            Ok(answer) => Err(refused(answer.status())),
+            Ok(response) if response.status().is_success() => Ok(()),
+            Ok(response) => Err(refused(response.status())),
             Err(error) if error.is_unauthorized() => Err(refused(StatusCode::UNAUTHORIZED)),
             Err(error) => Err(error),
         }
@@ -72,10 +72,10 @@ impl Repository {
     pub async fn manifest(&self, reference: &str) -> Result<Manifest> {
         let mut request = self.of("manifests", reference)?;
         request.headers.insert(ACCEPT, HeaderValue::from_static(ACCEPTED));
-        let (request, answer) = self.send_checked(request).await?;
-        let kind = answer.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+        let (request, response) = self.send_checked(request).await?;
+        let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let media_type = kind.split(';').next().unwrap_or_default().trim().to_owned();
-        let bytes = small(&request, answer.into_body(), MANIFEST).await?.to_vec();
+        let bytes = read_body(&request, response.into_body(), MAX_MANIFEST_SIZE).await?.to_vec();
         let digest = digest(Sha256::digest(&bytes).as_slice());
         if reference.contains(':') && reference != digest {
             return Err(Error::Damaged(format!("manifest verification failed for digest {reference}")));
@@ -85,14 +85,14 @@ impl Repository {
 
     /// Downloads a small blob, such as an image configuration, into memory.
     pub async fn document(&self, blob: &Descriptor) -> Result<Vec<u8>> {
-        if blob.size > MANIFEST as u64 {
+        if blob.size > MAX_MANIFEST_SIZE as u64 {
             return Err(Error::Damaged(format!(
                 "{} is too large for an image configuration ({} bytes)",
                 blob.digest, blob.size
             )));
         }
-        let (request, answer) = self.send_checked(self.of("blobs", &blob.digest)?).await?;
-        let bytes = small(&request, answer.into_body(), blob.size as usize).await?.to_vec();
+        let (request, response) = self.send_checked(self.of("blobs", &blob.digest)?).await?;
+        let bytes = read_body(&request, response.into_body(), blob.size as usize).await?.to_vec();
         match digest(Sha256::digest(&bytes).as_slice()) == blob.digest {
             true => Ok(bytes),
             false => Err(Error::Damaged(format!("image config verification failed for digest {}", blob.digest))),
@@ -103,8 +103,9 @@ impl Repository {
     pub async fn has(&self, blob: &str) -> Result<Option<u64>> {
         let request = Request { method: Method::HEAD, ..self.of("blobs", blob)? };
         match self.send_checked(request).await {
-            Ok((_, answer)) => {
-                let length = answer.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
+            Ok((_, response)) => {
+                let length =
+                    response.headers().get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse().ok());
                 Ok(length)
             }
             Err(error) if error.is_not_found() => Ok(None),
@@ -117,20 +118,20 @@ impl Repository {
     pub async fn mount(&self, blob: &str, from: &str) -> Result<bool> {
         let request =
             self.request(Method::POST, &format!("/v2/{}/blobs/uploads/?mount={blob}&from={from}", self.name))?;
-        let (request, answer) = self.send_checked(request).await?;
-        if answer.status() == StatusCode::CREATED {
+        let (request, response) = self.send_checked(request).await?;
+        if response.status() == StatusCode::CREATED {
             return Ok(true);
         }
         // The registry started an upload session instead, so cancel it.
-        if let Ok(upload) = location(&request, &answer) {
+        if let Ok(upload) = location(&request, &response) {
             let _ = self.send(Request::new(Method::DELETE, upload)).await;
         }
         Ok(false)
     }
 
     /// Uploads a file as a blob, reporting the bytes sent to the callback.
-    pub async fn upload(&self, blob: &Descriptor, file: &Path, told: Told) -> Result<()> {
-        self.put_blob(&blob.digest, Body::File(file.into(), blob.size, told)).await
+    pub async fn upload(&self, blob: &Descriptor, file: &Path, progress: ProgressFn) -> Result<()> {
+        self.put_blob(&blob.digest, Body::File(file.into(), blob.size, progress)).await
     }
 
     /// Uploads a small blob from memory.
@@ -140,8 +141,8 @@ impl Repository {
 
     async fn put_blob(&self, blob: &str, body: Body) -> Result<()> {
         let begin = self.request(Method::POST, &format!("/v2/{}/blobs/uploads/", self.name))?;
-        let (begin, answer) = self.send_checked(begin).await?;
-        let upload = location(&begin, &answer)?;
+        let (begin, response) = self.send_checked(begin).await?;
+        let upload = location(&begin, &response)?;
         let mark = if upload.query().is_some() { '&' } else { '?' };
         let mut request = Request::new(Method::PUT, parse(&begin, &format!("{upload}{mark}digest={blob}"))?);
         request.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
@@ -166,11 +167,11 @@ impl Repository {
         }
         let mut tags = Vec::new();
         let mut next = Some(self.of("tags", "list")?);
-        for _ in 0..PAGES {
+        for _ in 0..MAX_TAG_PAGES {
             let Some(request) = next.take() else { break };
-            let (request, answer) = self.send_checked(request).await?;
-            let link = answer.headers().get(LINK).and_then(|link| link.to_str().ok()).map(str::to_owned);
-            let page = small(&request, answer.into_body(), SMALL).await?;
+            let (request, response) = self.send_checked(request).await?;
+            let link = response.headers().get(LINK).and_then(|link| link.to_str().ok()).map(str::to_owned);
+            let page = read_body(&request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await?;
             let page: List = serde_json::from_slice(&page).map_err(|error| request.failed(error))?;
             tags.extend(page.tags.unwrap_or_default());
             if let Some((address, _)) = link.as_deref().and_then(|link| link.trim().strip_prefix('<')?.split_once('>'))
@@ -194,18 +195,18 @@ impl Repository {
     /// Sends a request and treats a 4xx or 5xx status as an error. Returns a copy of the request, for error messages,
     /// and the response.
     pub(crate) async fn send_checked(&self, request: Request) -> Result<(Request, Response<Incoming>)> {
-        let told = Request::new(request.method.clone(), request.uri.clone());
-        let answer = self.send(request).await?;
-        if answer.status().as_u16() < 400 {
-            return Ok((told, answer));
+        let original = Request::new(request.method.clone(), request.uri.clone());
+        let response = self.send(request).await?;
+        if response.status().as_u16() < 400 {
+            return Ok((original, response));
         }
-        Err(refusal(&told, answer).await)
+        Err(refusal(&original, response).await)
     }
 
     /// Sends a request, following redirects and answering authentication challenges.
     async fn send(&self, mut request: Request) -> Result<Response<Incoming>> {
         let mut logged_in = false;
-        for _ in 0..MOST_STEPS {
+        for _ in 0..MAX_REQUESTS {
             let own = request.uri.scheme_str() == Some(self.server.scheme())
                 && request.uri.authority().is_some_and(|authority| authority.as_str() == self.server.authority);
             request.headers.remove(AUTHORIZATION);
@@ -214,24 +215,24 @@ impl Repository {
             if let Some(known) = known {
                 request.headers.insert(AUTHORIZATION, known);
             }
-            let answer = exchange(&request, self.server.tls.as_ref()).await?;
-            let status = answer.status();
+            let response = exchange(&request, self.server.tls.as_ref()).await?;
+            let status = response.status();
             if status == StatusCode::UNAUTHORIZED && own && !logged_in {
                 logged_in = true;
-                let authorization = self.authorize(&request, answer).await?;
+                let authorization = self.authorize(&request, response).await?;
                 *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = Some(authorization);
             } else if status.is_redirection() && matches!(request.method, Method::GET | Method::HEAD) {
-                request.uri = location(&request, &answer)?;
+                request.uri = location(&request, &response)?;
             } else {
-                return Ok(answer);
+                return Ok(response);
             }
         }
-        Err(request.failed(format_args!("stopped after {MOST_STEPS} redirects")))
+        Err(request.failed(format_args!("stopped after {MAX_REQUESTS} redirects")))
     }
 
     /// Returns the `Authorization` header that answers the registry's challenge.
-    async fn authorize(&self, request: &Request, answer: Response<Incoming>) -> Result<HeaderValue> {
-        let values = answer.headers().get_all(WWW_AUTHENTICATE);
+    async fn authorize(&self, request: &Request, response: Response<Incoming>) -> Result<HeaderValue> {
+        let values = response.headers().get_all(WWW_AUTHENTICATE);
         let challenge = Challenge::read(values.iter().filter_map(|value| value.to_str().ok()));
         let secret = |text: String| {
             let mut value = HeaderValue::try_from(text)
@@ -240,9 +241,9 @@ impl Repository {
             Ok(value)
         };
         let (realm, service, scope) = match challenge {
-            None => return Err(refusal(request, answer).await),
+            None => return Err(refusal(request, response).await),
             Some(Challenge::Basic) => {
-                let login = self.login.as_ref().ok_or_else(|| Error::NoLogin { request: request.told() })?;
+                let login = self.login.as_ref().ok_or_else(|| Error::NoLogin { request: request.describe() })?;
                 return secret(login.basic());
             }
             Some(Challenge::Bearer { realm, service, scope }) => (realm, service, scope),
@@ -250,30 +251,30 @@ impl Repository {
         let user = self.login.as_ref().map_or("", |login| &login.user);
         let query = query([("account", user), ("service", &service), ("scope", &scope)]);
         let mark = if realm.contains('?') { '&' } else { '?' };
-        let mut asking = Request::new(Method::GET, parse(request, &format!("{realm}{mark}{}", query))?);
-        let issuer = asking.uri.authority().map_or("", |authority| authority.as_str());
+        let mut token_request = Request::new(Method::GET, parse(request, &format!("{realm}{mark}{}", query))?);
+        let issuer = token_request.uri.authority().map_or("", |authority| authority.as_str());
         let near = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
-        if asking.uri.scheme_str() != Some("https") && !near {
-            return Err(asking.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
+        if token_request.uri.scheme_str() != Some("https") && !near {
+            return Err(token_request.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
         if let Some(login) = &self.login {
-            asking.headers.insert(AUTHORIZATION, secret(login.basic())?);
+            token_request.headers.insert(AUTHORIZATION, secret(login.basic())?);
         }
-        let answer = exchange(&asking, self.server.tls.as_ref()).await?;
-        if !answer.status().is_success() {
-            return Err(refusal(&asking, answer).await);
+        let response = exchange(&token_request, self.server.tls.as_ref()).await?;
+        if !response.status().is_success() {
+            return Err(refusal(&token_request, response).await);
         }
         #[derive(Deserialize)]
         struct Issued {
             token: Option<String>,
             access_token: Option<String>,
         }
-        let issued = small(&asking, answer.into_body(), SMALL).await?;
+        let issued = read_body(&token_request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await?;
         let issued: Option<Issued> = serde_json::from_slice(&issued).ok();
         let token = issued.and_then(|issued| issued.token.or(issued.access_token));
         secret(format!(
             "Bearer {}",
-            token.ok_or_else(|| asking.failed("authorization server did not include a token in the response"))?
+            token.ok_or_else(|| token_request.failed("authorization server did not include a token in the response"))?
         ))
     }
 }
@@ -294,22 +295,23 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 }
 
 /// Converts an error response into an `Error` with the registry's code and message.
-async fn refusal(request: &Request, answer: Response<Incoming>) -> Error {
+async fn refusal(request: &Request, response: Response<Incoming>) -> Error {
     #[derive(Deserialize)]
-    struct Complaints {
-        errors: Vec<Complaint>,
+    struct ErrorResponse {
+        errors: Vec<ErrorEntry>,
     }
     #[derive(Deserialize)]
-    struct Complaint {
+    struct ErrorEntry {
         #[serde(default)]
         code: String,
         #[serde(default)]
         message: String,
     }
-    let status = answer.status().as_u16();
-    let told = small(request, answer.into_body(), SMALL).await.unwrap_or_default();
-    let told = serde_json::from_slice::<Complaints>(&told).ok().and_then(|told| told.errors.into_iter().next());
-    let Complaint { mut code, mut message } = told.unwrap_or(Complaint { code: String::new(), message: String::new() });
+    let status = response.status().as_u16();
+    let body = read_body(request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await.unwrap_or_default();
+    let body = serde_json::from_slice::<ErrorResponse>(&body).ok().and_then(|body| body.errors.into_iter().next());
+    let ErrorEntry { mut code, mut message } =
+        body.unwrap_or(ErrorEntry { code: String::new(), message: String::new() });
     // A response to `HEAD` has no body.
     if code.is_empty() && message.is_empty() && status == 401 {
         (code, message) = ("UNAUTHORIZED".into(), "authentication required".into());
@@ -325,8 +327,8 @@ fn parse(request: &Request, text: &str) -> Result<Uri> {
     uri.ok_or_else(|| request.failed("the registry returned an invalid URL"))
 }
 
-fn location(request: &Request, answer: &Response<Incoming>) -> Result<Uri> {
-    let there = answer.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+fn location(request: &Request, response: &Response<Incoming>) -> Result<Uri> {
+    let there = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
     parse(request, &absolute(&request.uri, there.unwrap_or_default()))
 }
 

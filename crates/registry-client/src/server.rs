@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_names_of_this_machine_are_plain() {
+    fn only_loopback_names_use_plain_http() {
         for here in ["127.0.0.1:5000", "127.9.9.9", "localhost", "localhost:5000", "[::1]:5000"] {
             assert!(Trust::by_name(here).plain, "{here}");
         }

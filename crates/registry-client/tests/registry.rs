@@ -6,7 +6,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 
 use base64::Engine;
-use registry_client::{Descriptor, Error, Login, Repository, Server, Told, Trust};
+use registry_client::{Descriptor, Error, Login, ProgressFn, Repository, Server, Trust};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
@@ -17,10 +17,10 @@ type Seen = Arc<Mutex<Vec<String>>>;
 fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + 'static) -> (String, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (name, seen) = (listener.local_addr().unwrap().to_string(), Seen::default());
-    let told = seen.clone();
+    let log = seen.clone();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let _ = serve(stream, &answer, &told);
+            let _ = serve(stream, &answer, &log);
         }
     });
     (name, seen)
@@ -70,19 +70,19 @@ fn blob(content: &[u8]) -> Descriptor {
     }
 }
 
-fn nobody() -> Told {
+fn no_progress() -> ProgressFn {
     Arc::new(|_| {})
 }
 
 async fn fetch(registry: &str, blob: &Descriptor) -> Result<Vec<u8>, Error> {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("blob");
-    repository(registry, None).blob(blob, &file, &nobody()).await?;
+    repository(registry, None).blob(blob, &file, &no_progress()).await?;
     Ok(std::fs::read(file).unwrap())
 }
 
 #[tokio::test]
-async fn a_blob_goes_on_where_the_connection_broke_off() {
+async fn blob_download_resumes_after_a_broken_connection() {
     let content: Vec<u8> = (0..5000u32).flat_map(u32::to_le_bytes).collect();
     let all = content.clone();
     let (name, seen) = registry(move |_, head| {
@@ -100,7 +100,7 @@ async fn a_blob_goes_on_where_the_connection_broke_off() {
 }
 
 #[tokio::test]
-async fn a_blob_that_the_registry_has_only_in_part_is_given_up() {
+async fn download_of_a_truncated_blob_eventually_fails() {
     let (name, seen) = registry(|_, head| match head.to_lowercase().contains("range: bytes=4-") {
         true => http("416 Range Not Satisfiable", "", b""),
         false => b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf".to_vec(),
@@ -142,7 +142,7 @@ async fn secured(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> St
 }
 
 #[tokio::test]
-async fn a_certificate_is_needed_that_somebody_trusted_vouches_for() {
+async fn https_requires_a_trusted_certificate() {
     let own = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let (good, other) = (own(), own());
     let pem = good.cert.pem().into_bytes();
@@ -151,15 +151,15 @@ async fn a_certificate_is_needed_that_somebody_trusted_vouches_for() {
         Repository::new(server, "a", None).reach().await.map_err(|error| error.to_string())
     };
     assert_eq!(reach(&secured(Some(good)).await).await, Ok(()));
-    let told = reach(&secured(Some(other)).await).await.unwrap_err();
-    assert!(told.contains("tls: invalid peer certificate"), "{told}");
+    let message = reach(&secured(Some(other)).await).await.unwrap_err();
+    assert!(message.contains("tls: invalid peer certificate"), "{message}");
     let name = secured(None).await;
-    let told = format!("Get \"https://{name}/v2/\": http: server gave HTTP response to HTTPS client");
-    assert_eq!(reach(&name).await, Err(told));
+    let message = format!("Get \"https://{name}/v2/\": http: server gave HTTP response to HTTPS client");
+    assert_eq!(reach(&name).await, Err(message));
 }
 
 #[tokio::test]
-async fn what_a_registry_sends_must_be_what_the_digest_promises() {
+async fn content_must_match_its_digest() {
     let (name, _) = registry(|_, _| http("200 OK", "", b"other"));
     let error = fetch(&name, &blob(b"known")).await.unwrap_err().to_string();
     assert!(error.starts_with("filesystem layer verification failed for digest sha256:"), "{error}");
@@ -173,7 +173,7 @@ async fn what_a_registry_sends_must_be_what_the_digest_promises() {
 }
 
 #[tokio::test]
-async fn a_login_is_for_the_registry_and_for_nobody_that_it_points_to() {
+async fn credentials_are_not_sent_to_redirect_targets() {
     let content = b"content";
     let (elsewhere, seen_elsewhere) = registry(|_, _| http("200 OK", "", content));
     let target = elsewhere.clone();
@@ -183,14 +183,14 @@ async fn a_login_is_for_the_registry_and_for_nobody_that_it_points_to() {
     });
     let dir = tempfile::tempdir().unwrap();
     let repository = repository(&name, ann());
-    repository.blob(&blob(content), &dir.path().join("blob"), &nobody()).await.unwrap();
+    repository.blob(&blob(content), &dir.path().join("blob"), &no_progress()).await.unwrap();
     assert_eq!(seen.lock().unwrap().len(), 2);
     let seen = seen_elsewhere.lock().unwrap();
     assert!(seen.len() == 1 && !seen[0].to_lowercase().contains("authorization"), "{seen:?}");
 }
 
 #[tokio::test]
-async fn a_token_is_fetched_for_what_is_asked() {
+async fn token_is_fetched_for_the_challenged_scope() {
     let (issuer, asked) = registry(|_, _| http("200 OK", "", br#"{"token":"t0ken"}"#));
     let (name, _) = registry(move |_, head| match head.contains("Bearer t0ken") {
         true => http("200 OK", "", br#"{"tags":["1"]}"#),
@@ -208,7 +208,7 @@ async fn a_token_is_fetched_for_what_is_asked() {
 }
 
 #[tokio::test]
-async fn refusals_are_told_in_docker_s_words() {
+async fn errors_match_dockers_messages() {
     let (name, _) = registry(|line, _| match line {
         "GET /v2/" => http("401 Unauthorized", "WWW-Authenticate: Basic realm=\"x\"\r\n", b""),
         "GET /v2/a/tiny/manifests/no" => {
@@ -217,10 +217,10 @@ async fn refusals_are_told_in_docker_s_words() {
         "GET /v2/a/tiny/manifests/mad" => http("302 Found", "Location: /v2/a/tiny/manifests/mad\r\n", b""),
         _ => http("500 Internal Server Error", "", b"<html>"),
     });
-    let told = async |reference: &str| repository(&name, None).manifest(reference).await.unwrap_err().to_string();
-    assert_eq!(told("no").await, "manifest unknown: manifest unknown");
-    assert_eq!(told("1").await, "received unexpected HTTP status: 500 Internal Server Error");
-    assert!(told("mad").await.ends_with("stopped after 8 redirects"));
+    let message = async |reference: &str| repository(&name, None).manifest(reference).await.unwrap_err().to_string();
+    assert_eq!(message("no").await, "manifest unknown: manifest unknown");
+    assert_eq!(message("1").await, "received unexpected HTTP status: 500 Internal Server Error");
+    assert!(message("mad").await.ends_with("stopped after 8 redirects"));
     let error = repository(&name, None).try_login().await.unwrap_err().to_string();
     assert_eq!(error, format!("login attempt to http://{name}/v2/ failed with status: 401 Unauthorized"));
     let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
@@ -229,7 +229,7 @@ async fn refusals_are_told_in_docker_s_words() {
 }
 
 #[tokio::test]
-async fn an_upload_is_one_request_to_where_the_registry_says() {
+async fn upload_is_a_single_put_to_the_returned_location() {
     let (name, seen) = registry(|line, _| match line.split(' ').next() {
         Some("POST") => http("202 Accepted", "Location: /v2/a/tiny/blobs/uploads/1?state=x\r\n", b""),
         _ => http("201 Created", "", b""),
@@ -237,7 +237,7 @@ async fn an_upload_is_one_request_to_where_the_registry_says() {
     let dir = tempfile::tempdir().unwrap();
     let (file, sent) = (dir.path().join("blob"), blob(b"content"));
     std::fs::write(&file, "content").unwrap();
-    repository(&name, None).upload(&sent, &file, nobody()).await.unwrap();
+    repository(&name, None).upload(&sent, &file, no_progress()).await.unwrap();
     let seen = seen.lock().unwrap();
     assert!(
         seen[1].starts_with(&format!("PUT /v2/a/tiny/blobs/uploads/1?state=x&digest={} ", sent.digest)),

@@ -60,7 +60,7 @@ pub(super) struct Cache {
 impl Cache {
     pub fn of(images: &Store, secret: Secret, used: bool) -> Self {
         let all = if used { images.list() } else { Vec::new() };
-        Self { images: all.iter().map(|one| Draft::upon(&one.image)).collect(), secret }
+        Self { images: all.iter().map(|one| Draft::based_on(&one.image)).collect(), secret }
     }
 
     /// Computes the seal which proves that the step `key` produced `layer`, or produced no layer.
@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_is_found_only_upon_the_same_steps_and_layers_and_as_this_node_has_made_it() {
+    fn cache_hit_requires_same_history_layers_and_seal() {
         let dir = tempfile::tempdir().unwrap();
         let secret = Secret::open(&dir.path().join("secret")).unwrap();
         assert!(secret == Secret::open(&dir.path().join("secret")).unwrap());

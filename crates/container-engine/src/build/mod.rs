@@ -15,7 +15,7 @@ mod steps;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
-use container_runtime::image::Parcel;
+use container_runtime::image::ImageImport;
 use container_runtime::{Error, Kind, Result};
 use dockerfile::{Command, Dockerfile};
 use image_reference::ImageReference;
@@ -77,7 +77,7 @@ impl From<String> for BuildError {
 }
 
 /// The channel for a build's output, in the classic builder's format. Dropping the receiver cancels the build.
-pub type Told = mpsc::Sender<Value>;
+pub type BuildOutput = mpsc::Sender<Value>;
 
 /// A build that is ready to run, with its Dockerfile parsed.
 pub struct Build {
@@ -85,14 +85,14 @@ pub struct Build {
     request: BuildRequest,
     file: Dockerfile,
     /// Owns the directory that holds the extracted build context.
-    parcel: Parcel,
-    told: Told,
+    import: ImageImport,
+    output: BuildOutput,
     /// The build arguments that have been declared by an `ARG`.
     used: BTreeSet<String>,
     /// The images that were stored for steps and stages.
     stored: Vec<String>,
     /// The length of `stored` at the start of each stage.
-    begun: Vec<usize>,
+    stage_starts: Vec<usize>,
     cache: Cache,
 }
 
@@ -104,15 +104,15 @@ struct Stage {
 
 impl Engine {
     /// Extracts the build context and parses its Dockerfile. This function blocks.
-    pub fn prepare_build(&self, mut request: BuildRequest, context: impl Read, told: Told) -> Result<Build> {
-        let parcel = self.inner.runtime.images().parcel()?;
-        let folder = parcel.dir().join("context");
+    pub fn prepare_build(&self, mut request: BuildRequest, context: impl Read, output: BuildOutput) -> Result<Build> {
+        let import = self.inner.runtime.images().begin_import()?;
+        let folder = import.dir().join("context");
         self.inner.runtime.unpack_context(context, &folder)?;
         let text = self.inner.runtime.read_context(&folder, &request.dockerfile, dockerfile::MAX_DOCKERFILE)?;
         let invalid = |message: String| Error::new(Kind::InvalidArgument, message);
         let mut file = dockerfile::parse(&text, &request.dockerfile).map_err(|error| invalid(error.to_string()))?;
         request.target = request.target.to_lowercase();
-        cut(&mut file, &request.target).map_err(invalid)?;
+        truncate_to_target(&mut file, &request.target).map_err(invalid)?;
         if !request.labels.is_empty() {
             let labels = std::mem::take(&mut request.labels);
             let shown: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
@@ -128,18 +128,18 @@ impl Engine {
             engine,
             request,
             file,
-            parcel,
-            told,
+            import,
+            output,
             used: BTreeSet::new(),
             stored: Vec::new(),
-            begun: Vec::new(),
+            stage_starts: Vec::new(),
             cache,
         })
     }
 }
 
 /// Drops all steps after the target stage.
-fn cut(file: &mut Dockerfile, target: &str) -> std::result::Result<(), String> {
+fn truncate_to_target(file: &mut Dockerfile, target: &str) -> std::result::Result<(), String> {
     if target.is_empty() {
         return Ok(());
     }
@@ -165,23 +165,23 @@ impl Build {
         let kept = match &done {
             Ok((_, kept)) => kept.clone(),
             Err(BuildError { code: Some(_), .. }) => {
-                let ends = self.begun.iter().skip(1).copied().chain([self.stored.len()]);
-                let stages = self.begun.iter().copied().zip(ends);
+                let ends = self.stage_starts.iter().skip(1).copied().chain([self.stored.len()]);
+                let stages = self.stage_starts.iter().copied().zip(ends);
                 stages.filter_map(|(begin, end)| self.stored.get(begin..end)?.last().cloned()).collect()
             }
             Err(_) => Vec::new(),
         };
         for id in self.stored.iter().rev() {
-            self.engine.let_go(id, kept.contains(id));
+            self.engine.release_image(id, kept.contains(id));
         }
         match &done {
-            Ok(_) => self.engine.came_further(&kept),
+            Ok(_) => self.engine.remove_superseded_images(&kept),
             Err(_) => lock(&self.engine.inner.unfinished).extend(kept),
         }
         done.map(|(id, _)| id)
     }
 
-    async fn tell(&self, text: impl Into<String>) -> std::result::Result<(), BuildError> {
+    async fn print(&self, text: impl Into<String>) -> std::result::Result<(), BuildError> {
         match self.request.quiet {
             true => Ok(()),
             false => self.line(json!({ "stream": text.into() })).await,
@@ -189,45 +189,45 @@ impl Build {
     }
 
     async fn line(&self, line: Value) -> std::result::Result<(), BuildError> {
-        self.told.send(line).await.map_err(|_| "the build was cancelled".to_owned().into())
+        self.output.send(line).await.map_err(|_| "the build was cancelled".to_owned().into())
     }
 
     /// Runs all stages. Returns the image ID and the images to keep, which include each stage's image for the build
     /// cache.
     async fn stages(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
         let steps = std::mem::take(&mut self.file.steps);
-        let (mut stages, mut outer): (Vec<Stage>, BTreeMap<String, String>) = (Vec::new(), BTreeMap::new());
+        let (mut stages, mut global_args): (Vec<Stage>, BTreeMap<String, String>) = (Vec::new(), BTreeMap::new());
         let mut arguments = BTreeMap::new();
         for (number, step) in steps.iter().enumerate() {
-            self.tell(format!("Step {}/{} : {}\n", number + 1, steps.len(), step.text)).await?;
+            self.print(format!("Step {}/{} : {}\n", number + 1, steps.len(), step.text)).await?;
             match (&step.command, stages.is_empty()) {
                 (Command::From { image, name }, _) => {
-                    let mut draft = self.base(image, &stages, &outer).await?;
+                    let mut draft = self.base(image, &stages, &global_args).await?;
                     let is_scratch = draft.history.is_empty() && draft.layers.is_empty();
-                    self.begun.push(self.stored.len());
+                    self.stage_starts.push(self.stored.len());
                     arguments.clear();
-                    self.triggers(&mut draft, &stages, &outer, &mut arguments).await?;
-                    self.tell(if is_scratch { " ---> \n".to_owned() } else { arrow(&draft) }).await?;
+                    self.triggers(&mut draft, &stages, &global_args, &mut arguments).await?;
+                    self.print(if is_scratch { " ---> \n".to_owned() } else { arrow(&draft) }).await?;
                     stages.push(Stage { name: name.clone(), draft });
                 }
                 (Command::Arg(pairs), true) => {
                     for (name, default) in pairs {
-                        let known = |name: &str| outer.get(name).cloned();
+                        let known = |name: &str| global_args.get(name).cloned();
                         let value = self.argument(name, default.as_deref(), &known)?;
-                        outer.extend(value.map(|value| (name.clone(), value)));
+                        global_args.extend(value.map(|value| (name.clone(), value)));
                     }
                 }
                 (command, _) => {
                     let Some((stage, before)) = stages.split_last_mut() else { continue };
-                    self.step(&mut stage.draft, command, before, &outer, &mut arguments).await?;
-                    self.tell(arrow(&stage.draft)).await?;
+                    self.step(&mut stage.draft, command, before, &global_args, &mut arguments).await?;
+                    self.print(arrow(&stage.draft)).await?;
                 }
             }
         }
         let unused: Vec<&str> =
             self.request.arguments.keys().filter(|name| !self.used.contains(*name)).map(String::as_str).collect();
         if !unused.is_empty() {
-            self.tell(format!("[Warning] One or more build-args {unused:?} were not consumed\n")).await?;
+            self.print(format!("[Warning] One or more build-args {unused:?} were not consumed\n")).await?;
         }
         let mut kept = Vec::new();
         let Some((last, before)) = stages.split_last() else {
@@ -244,11 +244,11 @@ impl Build {
         if !self.request.quiet {
             self.line(json!({"aux": {"ID": id}})).await?;
         }
-        self.tell(format!("Successfully built {}\n", short(&id))).await?;
+        self.print(format!("Successfully built {}\n", short(&id))).await?;
         for name in self.request.names.clone() {
             let name = name.familiar();
             self.engine.runtime().tag_image(&id, &name)?;
-            self.tell(format!("Successfully tagged {name}\n")).await?;
+            self.print(format!("Successfully tagged {name}\n")).await?;
         }
         Ok((id, kept))
     }
@@ -258,9 +258,9 @@ impl Build {
         &self,
         image: &str,
         stages: &[Stage],
-        outer: &BTreeMap<String, String>,
+        global_args: &BTreeMap<String, String>,
     ) -> std::result::Result<Draft, BuildError> {
-        let name = dockerfile::expand(image, self.file.escape, &|name| outer.get(name).cloned())?;
+        let name = dockerfile::expand(image, self.file.escape, &|name| global_args.get(name).cloned())?;
         if name.trim().is_empty() {
             return Err(format!("base name ({image}) should not be blank").into());
         }
@@ -278,7 +278,7 @@ impl Build {
         &mut self,
         draft: &mut Draft,
         before: &[Stage],
-        outer: &BTreeMap<String, String>,
+        global_args: &BTreeMap<String, String>,
         arguments: &mut BTreeMap<String, String>,
     ) -> std::result::Result<(), BuildError> {
         let triggers = draft.settings.take_triggers();
@@ -287,9 +287,9 @@ impl Build {
             1 => "",
             _ => "s",
         };
-        self.tell(format!("# Executing {} build trigger{plural}\n", triggers.len())).await?;
+        self.print(format!("# Executing {} build trigger{plural}\n", triggers.len())).await?;
         for text in triggers {
-            self.step(draft, &dockerfile::trigger(&text)?, before, outer, arguments).await?;
+            self.step(draft, &dockerfile::trigger(&text)?, before, global_args, arguments).await?;
         }
         Ok(())
     }
@@ -297,13 +297,13 @@ impl Build {
     /// Returns a draft based on the named image, pulling it first if necessary.
     async fn image(&self, name: &str) -> Result<Draft> {
         let images = self.engine.runtime().images();
-        let far = ImageReference::tagged(name).ok().filter(|image| image.domain != DOCKER_HUB);
-        if let Some(image) = far.filter(|_| self.request.pull || images.resolve(name).is_err()) {
+        let remote = ImageReference::tagged(name).ok().filter(|image| image.domain != DOCKER_HUB);
+        if let Some(image) = remote.filter(|_| self.request.pull || images.resolve(name).is_err()) {
             let login = self.request.logins.get(&image.domain).cloned();
-            let progress = if self.request.quiet { Progress::default() } else { Progress::to(self.told.clone()) };
+            let progress = if self.request.quiet { Progress::default() } else { Progress::to(self.output.clone()) };
             self.engine.pull(&image, login, "", &progress).await?;
         }
-        Ok(Draft::upon(&*images.resolve(name)?))
+        Ok(Draft::based_on(&*images.resolve(name)?))
     }
 
     /// Returns a build argument's value from the request, falling back to the Dockerfile's default.
@@ -322,21 +322,21 @@ impl Build {
 
     /// Stores a draft as an image, so that containers can be created from it.
     fn store(&mut self, draft: &Draft) -> Result<String> {
-        let parcel = self.engine.runtime().images().parcel()?;
-        self.store_with(parcel, draft)
+        let import = self.engine.runtime().images().begin_import()?;
+        self.store_with(import, draft)
     }
 
     /// Like `store`, for a draft whose new layers are staged in a pending import.
-    fn store_with(&mut self, parcel: Parcel, draft: &Draft) -> Result<String> {
+    fn store_with(&mut self, import: ImageImport, draft: &Draft) -> Result<String> {
         let id = draft.id();
-        let mut underway = lock(&self.engine.inner.underway);
-        if !underway.contains_key(&id) {
+        let mut in_progress = lock(&self.engine.inner.in_progress);
+        if !in_progress.contains_key(&id) {
             if self.engine.runtime().images().resolve(&id).is_ok() {
                 return Ok(id);
             }
-            self.engine.store_image(parcel, draft, None)?;
+            self.engine.store_image(import, draft, None)?;
         }
-        *underway.entry(id.clone()).or_default() += 1;
+        *in_progress.entry(id.clone()).or_default() += 1;
         self.stored.push(id.clone());
         Ok(id)
     }
@@ -344,7 +344,7 @@ impl Build {
 
 impl Engine {
     /// Removes containers left behind by builds that were running when the daemon stopped.
-    pub(super) async fn forget_builds(&self) {
+    pub(super) async fn clean_up_builds(&self) {
         let left = self.inner.runtime.list().into_iter().filter(|one| one.labels.contains_key(LABEL));
         for container in left {
             if let Err(error) = self.inner.runtime.remove(&container.id, true).await {
@@ -354,39 +354,45 @@ impl Engine {
     }
 
     /// Returns whether an image is an intermediate image of a running build.
+    pub fn is_used_by_build(&self, image: &str) -> bool {
+        lock(&self.inner.in_progress).contains_key(image)
+    }
+
+    /// Deprecated alias for [`is_used_by_build`](Self::is_used_by_build).
+    #[deprecated(since = "0.2.0", note = "renamed to `is_used_by_build`")]
     pub fn is_underway(&self, image: &str) -> bool {
-        lock(&self.inner.underway).contains_key(image)
+        self.is_used_by_build(image)
     }
 
     /// Removes the images kept from failed builds that are superseded by `images`, which have the same steps and more.
-    fn came_further(&self, images: &[String]) {
+    fn remove_superseded_images(&self, images: &[String]) {
         let store = self.inner.runtime.images();
         let further = images.iter().filter_map(|id| store.resolve(id).ok());
-        let further: Vec<Draft> = further.map(|image| Draft::upon(&image)).collect();
+        let further: Vec<Draft> = further.map(|image| Draft::based_on(&image)).collect();
         lock(&self.inner.unfinished).retain(|id| {
             let Ok(old) = store.inspect(id) else { return false };
-            let draft = Draft::upon(&old.image);
+            let draft = Draft::based_on(&old.image);
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
-            let is_over = old.tags.is_empty() && !images.contains(id) && further.iter().any(is_part);
+            let superseded = old.tags.is_empty() && !images.contains(id) && further.iter().any(is_part);
             // Removal fails if a container now uses the image, so it stays in the list.
-            !(is_over && self.inner.runtime.remove_image(id, false).is_ok())
+            !(superseded && self.inner.runtime.remove_image(id, false).is_ok())
         });
     }
 
-    /// Releases a build's reference to an intermediate image. The image is removed unless `stays` is set or another
+    /// Releases a build's reference to an intermediate image. The image is removed unless `keep` is set or another
     /// build needs it.
-    fn let_go(&self, id: &str, stays: bool) {
-        let mut underway = lock(&self.inner.underway);
-        let Some(builds) = underway.get_mut(id) else { return };
+    fn release_image(&self, id: &str, keep: bool) {
+        let mut in_progress = lock(&self.inner.in_progress);
+        let Some(builds) = in_progress.get_mut(id) else { return };
         *builds -= 1;
-        if *builds > 0 && !stays {
+        if *builds > 0 && !keep {
             return;
         }
-        underway.remove(id);
+        in_progress.remove(id);
         let images = self.inner.runtime.images();
         // The image may have been tagged in the meantime.
-        if !stays
+        if !keep
             && images.inspect(id).is_ok_and(|image| image.tags.is_empty())
             && let Err(error) = images.remove(id, false, &BTreeMap::new())
         {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use container_runtime::image::Parcel;
+use container_runtime::image::ImageImport;
 use container_runtime::{ContainerConfig, ContainerId, Copying, Healthcheck, Output, Source};
 use dockerfile::{Call, Command};
 use serde_json::{Value, json};
@@ -20,22 +20,22 @@ impl Build {
         draft: &mut Draft,
         command: &Command,
         before: &[Stage],
-        outer: &BTreeMap<String, String>,
+        global_args: &BTreeMap<String, String>,
         arguments: &mut BTreeMap<String, String>,
     ) -> Done {
-        let told = match command {
+        let summary = match command {
             Command::Arg(pairs) => {
-                let mut told = Vec::new();
+                let mut summary = Vec::new();
                 for (name, default) in pairs {
                     let environment = draft.settings.clone();
                     let known = |name: &str| environment.variable(name).or_else(|| arguments.get(name).cloned());
                     let value = self.argument(name, default.as_deref(), &known)?;
-                    told.push(default.as_ref().map_or(name.clone(), |default| format!("{name}={default}")));
-                    if let Some(value) = value.or_else(|| outer.get(name).cloned()) {
+                    summary.push(default.as_ref().map_or(name.clone(), |default| format!("{name}={default}")));
+                    if let Some(value) = value.or_else(|| global_args.get(name).cloned()) {
                         arguments.insert(name.clone(), value);
                     }
                 }
-                format!("ARG {}", told.join(" "))
+                format!("ARG {}", summary.join(" "))
             }
             Command::Copy(copying) => return self.copy(draft, copying, before, arguments).await,
             Command::Run(call) => return self.command(draft, call, arguments).await,
@@ -44,28 +44,28 @@ impl Build {
                     draft.author.clone_from(author);
                 }
                 let value = |name: &str| arguments.get(name).cloned();
-                let told = draft.settings.apply(other, self.file.escape, &value)?.unwrap_or_default();
-                if let Some(signal) = told.strip_prefix("STOPSIGNAL ") {
+                let summary = draft.settings.apply(other, self.file.escape, &value)?.unwrap_or_default();
+                if let Some(signal) = summary.strip_prefix("STOPSIGNAL ") {
                     container_runtime::signal::parse(signal)?;
                 }
-                told
+                summary
             }
         };
-        let by = format!("/bin/sh -c #(nop)  {told}");
+        let by = format!("/bin/sh -c #(nop)  {summary}");
         let key = key_of(&[&by]);
         let created = match self.cache.find(draft, &key) {
             Some((created, None)) => {
-                self.tell(" ---> Using cache\n").await?;
+                self.print(" ---> Using cache\n").await?;
                 created
             }
             _ => now(),
         };
-        self.note(draft, created, &by, &key, None);
+        self.record_step(draft, created, &by, &key, None);
         Ok(())
     }
 
     /// Appends a step to the draft, with a seal that lets later builds reuse it.
-    fn note(&self, draft: &mut Draft, created: String, by: &str, key: &str, layer: Option<String>) {
+    fn record_step(&self, draft: &mut Draft, created: String, by: &str, key: &str, layer: Option<String>) {
         let seal = json!(self.cache.seal(key, layer.as_deref()));
         draft.step(created, by, "", layer, Some((SEAL, seal)));
     }
@@ -76,22 +76,22 @@ impl Build {
         if layer.as_ref().is_some_and(|layer| !self.engine.runtime().images().has_layer(layer)) {
             return Ok(false);
         }
-        self.note(draft, created, by, key, layer);
-        self.tell(" ---> Using cache\n").await?;
+        self.record_step(draft, created, by, key, layer);
+        self.print(" ---> Using cache\n").await?;
         Ok(true)
     }
 
     /// Commits a container's changes as the layer of a step.
     async fn layer(&mut self, draft: &mut Draft, id: &ContainerId, by: &str, key: &str, latest: Option<i64>) -> Done {
-        let parcel: Parcel = self.engine.runtime().images().parcel()?;
-        let (parcel, layer) = self.engine.runtime().add_layer(id, parcel, latest).await?;
-        self.note(draft, now(), by, key, layer.map(|layer| layer.diff_id));
+        let import: ImageImport = self.engine.runtime().images().begin_import()?;
+        let (import, layer) = self.engine.runtime().add_layer(id, import, latest).await?;
+        self.record_step(draft, now(), by, key, layer.map(|layer| layer.diff_id));
         // Store an image now, because the store only keeps layers that belong to an image.
-        self.store_with(parcel, draft).map(drop).map_err(Into::into)
+        self.store_with(import, draft).map(drop).map_err(Into::into)
     }
 
     /// Creates a container that is never started, to copy files from or to.
-    async fn still(&mut self, draft: &Draft) -> Done<ContainerId> {
+    async fn create_idle_container(&mut self, draft: &Draft) -> Done<ContainerId> {
         let image = self.store(draft)?;
         let cmd = Some(vec!["#(nop)".to_owned()]);
         let labels = BTreeMap::from([(LABEL.to_owned(), String::new())]);
@@ -99,7 +99,7 @@ impl Build {
         Ok(self.engine.runtime().create(config).await?.id)
     }
 
-    async fn forget(&self, id: &ContainerId) {
+    async fn remove_idle_container(&self, id: &ContainerId) {
         if let Err(error) = self.engine.runtime().remove(id, true).await {
             tracing::warn!(container = %id, "failed to remove a temporary build container: {error}");
         }
@@ -129,15 +129,16 @@ impl Build {
             },
         };
         let sources: Vec<String> = step.sources.iter().map(fill).collect::<Result<_, _>>()?;
-        if let Some(far) = sources.iter().find(|source| source.contains("://") || source.starts_with("git@")) {
-            return Err(
-                format!("{word} failed: this engine can't download {far}: put the file in the build context").into()
-            );
+        if let Some(remote) = sources.iter().find(|source| source.contains("://") || source.starts_with("git@")) {
+            return Err(format!(
+                "{word} failed: this engine can't download {remote}: put the file in the build context"
+            )
+            .into());
         }
         let to = absolute(settings.folder(), &fill(&step.to)?);
         let copying = Copying { sources, to, owner: fill(&step.chown)?, mode, unpacks: step.unpacks };
-        let (source, lent) = match step.from.as_str() {
-            "" => (Source::Folder(self.parcel.dir().join("context")), None),
+        let (source, temporary) = match step.from.as_str() {
+            "" => (Source::Folder(self.import.dir().join("context")), None),
             from => {
                 let name = from.to_lowercase();
                 let stage = before
@@ -151,13 +152,13 @@ impl Build {
                         image.map_err(|error| format!("invalid from flag value {from}: {error}"))?
                     }
                 };
-                let id = self.still(&stage).await?;
+                let id = self.create_idle_container(&stage).await?;
                 (Source::Container(id.clone()), Some(id))
             }
         };
         let done = self.copy_from(draft, &source, &copying, word).await;
-        if let Some(id) = lent {
-            self.forget(&id).await;
+        if let Some(id) = temporary {
+            self.remove_idle_container(&id).await;
         }
         done
     }
@@ -179,12 +180,12 @@ impl Build {
         if self.reuse(draft, &by, &key).await? {
             return Ok(());
         }
-        let id = self.still(draft).await?;
+        let id = self.create_idle_container(draft).await?;
         let done = match runtime.copy_files(source, copying, &id).await {
             Ok(newest) => self.layer(draft, &id, &by, &key, Some(newest)).await,
             Err(error) => Err(failed(error)),
         };
-        self.forget(&id).await;
+        self.remove_idle_container(&id).await;
         done
     }
 
@@ -219,7 +220,7 @@ impl Build {
         };
         let (id, _) = self.engine.create(request, None).await?;
         let done = async {
-            self.tell(format!(" ---> Running in {}\n", id.short())).await?;
+            self.print(format!(" ---> Running in {}\n", id.short())).await?;
             match self.follow(&id).await? {
                 0 => self.layer(draft, &id, &by, &key, None).await,
                 code => {
@@ -233,7 +234,7 @@ impl Build {
             tracing::warn!(container = %id, "failed to remove a build container: {error}");
         }
         if done.is_ok() {
-            self.tell(format!(
+            self.print(format!(
                 " ---> Removed intermediate container {}\n",
                 short(id.as_str()).get(..12).unwrap_or_default()
             ))
@@ -251,7 +252,7 @@ impl Build {
         loop {
             let output = tokio::select! {
                 output = attached.output.recv() => output,
-                () = self.told.closed() => return Err("the build was cancelled".to_owned().into()),
+                () = self.output.closed() => return Err("the build was cancelled".to_owned().into()),
             };
             let text: Value = match output {
                 Some(Output::Stdout(bytes)) => String::from_utf8_lossy(&bytes).into(),
@@ -278,7 +279,7 @@ mod tests {
     use super::absolute;
 
     #[test]
-    fn a_copy_goes_to_the_working_directory_unless_told_otherwise() {
+    fn relative_copy_destinations_resolve_against_the_working_directory() {
         for (to, expected) in
             [(".", "/app/"), ("./", "/app/"), ("a/b", "/app/a/b"), ("/a/", "/a/"), ("../x", "/x"), ("/", "/")]
         {

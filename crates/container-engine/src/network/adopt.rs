@@ -2,7 +2,7 @@
 //! back, and all other endpoints are discarded.
 
 use container_runtime::{ContainerId, Status};
-use overlay_network::{EndpointInfo, EndpointWish, Mac};
+use overlay_network::{EndpointInfo, EndpointRequest, Mac};
 
 use super::super::{Engine, Entry};
 
@@ -12,7 +12,7 @@ impl Engine {
         let live = |status: Status| matches!(status, Status::Running | Status::SetUp);
         let all = self.inner.runtime.list();
         let running: Vec<&ContainerId> = all.iter().filter(|one| live(one.state.status)).map(|one| &one.id).collect();
-        for (id, entry) in self.inner.runtime.all_kept() {
+        for (id, entry) in self.inner.runtime.all_metadata() {
             if !running.contains(&&id) {
                 let mut record = entry.record();
                 record.endpoints.clear();
@@ -23,7 +23,7 @@ impl Engine {
         for inspect in all.iter().filter(|one| live(one.state.status)) {
             let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
             if let (Ok(entry), Some(pid)) = (self.entry(&inspect.id), pid) {
-                self.take_over(&inspect.id, &entry, pid).await;
+                self.restore_networking(&inspect.id, &entry, pid).await;
             }
         }
         let driver = self.inner.networks.driver.lock().await;
@@ -44,16 +44,16 @@ impl Engine {
             for endpoint in endpoints.iter().filter(|endpoint| endpoint.driver == "bridge") {
                 let Some(info) = &endpoint.info else { continue };
                 // This has no effect unless the leases were lost.
-                if let Err(error) = driver.reserve(&endpoint.network_id, id.as_str(), &wish_of(info)) {
+                if let Err(error) = driver.reserve(&endpoint.network_id, id.as_str(), &request_for(info)) {
                     tracing::warn!(container = %id, "failed to reserve the container's address on {}: {error}", endpoint.network);
                 }
             }
         }
     }
 
-    async fn take_over(&self, id: &ContainerId, entry: &Entry, pid: u32) {
+    async fn restore_networking(&self, id: &ContainerId, entry: &Entry, pid: u32) {
         self.republish(id, entry);
-        self.lead_ports(id, entry).await;
+        self.sync_port_rules(id, entry).await;
         let record = entry.record().clone();
         let interface = |network: String| record.endpoints.iter().find(|one| one.network_id == network);
         let attachments: Vec<_> = record
@@ -66,7 +66,7 @@ impl Engine {
         {
             tracing::warn!(container = %id, "failed to restore the container's swarm networks: {error}");
         }
-        if let Err(error) = self.start_names(id, entry, pid).await {
+        if let Err(error) = self.start_dns(id, entry, pid).await {
             tracing::warn!(container = %id, "failed to restart the container's DNS server: {error}");
         }
         self.names_changed(id);
@@ -74,9 +74,9 @@ impl Engine {
 }
 
 /// Returns the endpoint request that reproduces these addresses.
-fn wish_of(info: &EndpointInfo) -> EndpointWish {
+fn request_for(info: &EndpointInfo) -> EndpointRequest {
     let derived = info.addresses.first().map(|cidr| Mac::of_ip(cidr.address));
-    EndpointWish {
+    EndpointRequest {
         ipv4: info.ipv4().map(|(ip, _)| ip),
         ipv6: info.ipv6().map(|(ip, _)| ip),
         mac: Some(info.mac).filter(|mac| derived != Some(*mac)),

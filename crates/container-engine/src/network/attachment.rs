@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use container_runtime::hex;
-use overlay_network::{EndpointInfo, EndpointWish, GATEWAY_BRIDGE};
+use overlay_network::{EndpointInfo, EndpointRequest, GATEWAY_BRIDGE};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use swarm_types::{PortProtocol, SwarmAttachment};
@@ -22,7 +22,7 @@ pub struct Attachment {
     /// Additional DNS names for the container on this network.
     pub aliases: Vec<String>,
     /// The requested addresses.
-    pub wish: EndpointWish,
+    pub wish: EndpointRequest,
     /// The network with the highest priority provides the default route.
     pub gateway_priority: i64,
 }

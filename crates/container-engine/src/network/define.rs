@@ -15,7 +15,7 @@ use super::registry::LocalNetwork;
 const PREFIX: &str = "com.docker.network.";
 
 /// The maximum length of an interface name, in bytes.
-const LONGEST_NAME: usize = 15;
+const MAX_INTERFACE_NAME_LEN: usize = 15;
 
 pub(super) fn invalid(message: impl Into<String>) -> Error {
     Error::new(Kind::InvalidArgument, message)
@@ -27,7 +27,7 @@ pub(super) fn forbidden(message: impl Into<String>) -> Error {
 
 /// A parsed subnet configuration from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Given {
+struct SubnetConfig {
     subnet: Cidr,
     range: Option<Cidr>,
     gateway: Option<IpAddr>,
@@ -39,8 +39,8 @@ struct Given {
 pub(super) struct Definition {
     network: LocalNetwork,
     bridge: BridgeNetwork,
-    v4: Option<Given>,
-    v6: Option<Given>,
+    v4: Option<SubnetConfig>,
+    v6: Option<SubnetConfig>,
 }
 
 impl Definition {
@@ -95,13 +95,13 @@ impl Definition {
     pub(super) fn complete(self, chosen: Option<Cidr>, random: &str, others: &[LocalNetwork]) -> Result<LocalNetwork> {
         let Self { mut network, mut bridge, v4, v6 } = self;
         let v4 = v4
-            .or(chosen.map(Given::chosen))
+            .or(chosen.map(SubnetConfig::chosen))
             .ok_or_else(|| invalid("all predefined address pools have been fully subnetted"))?;
         let mut wanted = vec![v4];
         match v6 {
             Some(v6) => wanted.push(v6),
             None if network.ipv6 => {
-                wanted.extend(unique_local(random).map(Given::chosen));
+                wanted.extend(unique_local(random).map(SubnetConfig::chosen));
             }
             None => {}
         }
@@ -118,7 +118,7 @@ impl Definition {
                 )));
             }
         }
-        bridge.pools = wanted.iter().map(Given::pool).collect::<Result<_>>()?;
+        bridge.pools = wanted.iter().map(SubnetConfig::pool).collect::<Result<_>>()?;
         network.ipam = wanted.iter().zip(&bridge.pools).map(|(given, pool)| given.shown(pool)).collect();
         network.bridge = Some(bridge);
         Ok(network)
@@ -135,7 +135,7 @@ impl Definition {
     }
 }
 
-fn single(mut given: Vec<Given>) -> Result<Option<Given>> {
+fn single(mut given: Vec<SubnetConfig>) -> Result<Option<SubnetConfig>> {
     match given.len() {
         0 | 1 => Ok(given.pop()),
         _ => Err(forbidden("bridge driver doesn't support multiple subnets")),
@@ -150,7 +150,7 @@ fn unique_local(random: &str) -> Option<Cidr> {
     format!("fd{first}:{}::/64", groups.join(":")).parse().ok().map(Cidr::network)
 }
 
-impl Given {
+impl SubnetConfig {
     fn chosen(subnet: Cidr) -> Self {
         Self { subnet, range: None, gateway: None, reserved: Vec::new() }
     }
@@ -174,7 +174,7 @@ impl Given {
 }
 
 /// Validates IPAM configurations as Docker does, reporting all errors together.
-fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<Given>> {
+fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<SubnetConfig>> {
     let (mut errors, mut given) = (Vec::new(), Vec::new());
     for config in configs {
         let nothing = config.subnet.is_empty() && config.range.is_empty() && config.gateway.is_empty();
@@ -208,7 +208,7 @@ fn check_ipam(configs: &[IpamConfig], ipv6: bool) -> Result<Vec<Given>> {
             .iter()
             .filter_map(|(name, text)| address(&format!("auxiliary address {name}"), text))
             .collect();
-        given.push(Given { subnet, range, gateway, reserved });
+        given.push(SubnetConfig { subnet, range, gateway, reserved });
     }
     match errors.is_empty() {
         true => Ok(given),
@@ -287,13 +287,13 @@ impl Options<'_> {
         bridge.icc = self.boolean("bridge.enable_icc", true)?;
         bridge.masquerade = self.boolean("bridge.enable_ip_masquerade", true)?;
         if let Some(name) = self.get("bridge.name").filter(|name| !name.is_empty()) {
-            let fits = name.len() <= LONGEST_NAME
+            let fits = name.len() <= MAX_INTERFACE_NAME_LEN
                 && !name.contains(|c: char| c == '/' || c.is_whitespace() || c.is_control())
                 && name != "."
                 && name != "..";
             if !fits {
                 return Err(invalid(format!(
-                    "invalid bridge name {name:?}: use at most {LONGEST_NAME} characters, without spaces or slashes"
+                    "invalid bridge name {name:?}: use at most {MAX_INTERFACE_NAME_LEN} characters, without spaces or slashes"
                 )));
             }
             bridge.bridge = name.to_owned();
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_network_without_wishes_gets_a_subnet_and_dockers_settings() {
+    fn default_network_gets_a_subnet_and_dockers_settings() {
         let network = define(spec(&[]), &[]).unwrap();
         let bridge = network.bridge.unwrap();
         assert_eq!((bridge.bridge.as_str(), bridge.mtu, bridge.icc), ("br-0123456789ab", 1500, true));
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn subnets_are_checked_in_dockers_words() {
+    fn invalid_subnets_produce_dockers_errors() {
         for (config, message) in [
             (("10.0.0.1/24", "", ""), "invalid subnet 10.0.0.1/24: it should be 10.0.0.0/24"),
             (("10.0.0.0", "", ""), "invalid subnet 10.0.0.0: invalid CIDR block notation"),

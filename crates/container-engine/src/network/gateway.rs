@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use container_runtime::Result;
 use overlay_network::rules::IngressRules;
 use overlay_network::{
-    EndpointInfo, EndpointWish, GATEWAY_BRIDGE, HostPorts, INGRESS_ENDPOINT, IngressLink, PortAllocator,
+    EndpointInfo, EndpointRequest, GATEWAY_BRIDGE, HostPorts, INGRESS_ENDPOINT, IngressLink, PortAllocator,
 };
 
 use super::super::{Engine, lock};
@@ -27,8 +27,8 @@ impl Networks {
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
         // Reserve the ingress address first, so that no container can take it.
         driver.reserve_ingress(&network.id).map_err(of_net)?;
-        let wish = EndpointWish::default();
-        driver.attach(&network.id, container, &wish, pid, interface).await.map_err(of_net)
+        let desired = EndpointRequest::default();
+        driver.attach(&network.id, container, &desired, pid, interface).await.map_err(of_net)
     }
 
     /// Removes a container's `docker_gwbridge` interface, if it has one.
@@ -85,7 +85,7 @@ impl Networks {
             }
         }
         match &mut *driver {
-            Ok(driver) => self.follow(driver).await.map_err(internal),
+            Ok(driver) => self.sync_rules(driver).await.map_err(internal),
             Err(reason) => Err(internal(no_bridge(reason))),
         }
     }
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_gateway_bridge_is_made_on_demand_with_the_ingress_networks_place_and_ports() {
+    async fn gateway_bridge_is_created_on_demand_and_reserves_ingress_address_and_ports() {
         // When running as root, use a separate network namespace to leave the machine's network untouched.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();

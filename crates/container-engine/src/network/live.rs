@@ -7,7 +7,7 @@ use super::super::{Engine, Entry};
 use super::attachment::{Attachment, Endpoint};
 use super::define::{forbidden, invalid};
 use super::internal;
-use super::plug::{Found, Wanted, free_interface};
+use super::plug::{PlannedEndpoint, ResolvedNetwork, free_interface};
 use super::registry::{LocalNetwork, PREDEFINED};
 
 const SHARED: &str =
@@ -37,8 +37,8 @@ impl Engine {
         check_endpoint(&name, local.as_ref(), &wanted)?;
         if !running {
             // As in Docker, accept an unknown network, because it may be created before the container starts.
-            let wanted = local.map_or(wanted.clone(), |local| Found::Local(local).named(&wanted));
-            return self.note(&id, &entry, wanted);
+            let wanted = local.map_or(wanted.clone(), |local| ResolvedNetwork::Local(local).named(&wanted));
+            return self.record_attachment(&id, &entry, wanted);
         }
         let on = |one: &&Endpoint| {
             one.network == name || one.network_id == name || local.as_ref().is_some_and(|l| l.id == one.network_id)
@@ -56,7 +56,7 @@ impl Engine {
     }
 
     /// Records an attachment for the next start. An existing attachment to the same network is left unchanged.
-    fn note(&self, id: &ContainerId, entry: &Entry, wanted: Attachment) -> Result<()> {
+    fn record_attachment(&self, id: &ContainerId, entry: &Entry, wanted: Attachment) -> Result<()> {
         {
             let mut record = entry.record();
             let mut attachments = record.attachments();
@@ -68,13 +68,13 @@ impl Engine {
         self.save(id)
     }
 
-    async fn join_one(&self, id: &ContainerId, entry: &Entry, pid: u32, mut new: Wanted) -> Result<()> {
+    async fn join_one(&self, id: &ContainerId, entry: &Entry, pid: u32, mut new: PlannedEndpoint) -> Result<()> {
         let before = entry.record().clone();
         let used: Vec<String> = before.endpoints.iter().map(|one| one.interface.clone()).collect();
         new.2 = free_interface(&used);
         let (wanted, network_id) = (new.0.clone(), new.1.id());
         let mut all = vec![new];
-        if matches!(all[0].1, Found::Swarm(_)) {
+        if matches!(all[0].1, ResolvedNetwork::Swarm(_)) {
             // Joining a swarm network requires the container's full list of swarm attachments.
             for endpoint in before.endpoints.iter().filter(|one| one.is_swarm()) {
                 let attachment = before.attachments().into_iter().find(|one| one.network_id == endpoint.network_id);
@@ -94,8 +94,8 @@ impl Engine {
             let mut endpoints = self.join_all(id, entry, pid, &all, self.is_serving(id)).await?;
             endpoints.retain(|new| !before.endpoints.iter().any(|old| old.network_id == new.network_id));
             entry.record().endpoints.extend(endpoints);
-            self.lead_out(id, entry, pid).await?;
-            self.write_names(id, entry, pid).await
+            self.update_default_route(id, entry, pid).await?;
+            self.configure_dns(id, entry, pid).await
         };
         if let Err(error) = joined.await {
             self.leave_one(id, entry, &network_id).await;
@@ -106,7 +106,7 @@ impl Engine {
         self.save(id)?;
         let endpoint = entry.record().endpoints.iter().find(|one| one.network_id == network_id).cloned();
         if let Some(endpoint) = endpoint {
-            self.tell_endpoint(id, &endpoint, "connect");
+            self.emit_endpoint_event(id, &endpoint, "connect");
         }
         Ok(())
     }
@@ -172,20 +172,20 @@ impl Engine {
             self.inner.networks.gateway_detach(id.as_str()).await;
         }
         if let Some(pid) = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok()) {
-            self.lead_out(&id, &entry, pid).await?;
-            self.write_names(&id, &entry, pid).await?;
+            self.update_default_route(&id, &entry, pid).await?;
+            self.configure_dns(&id, &entry, pid).await?;
         }
         if endpoint.has_names() && !endpoint.is_swarm() {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
         self.save(&id)?;
-        self.tell_endpoint(&id, &endpoint, "disconnect");
+        self.emit_endpoint_event(&id, &endpoint, "disconnect");
         Ok(())
     }
 
     /// Disconnects standalone containers from overlay networks after the node has left the swarm, as Docker does.
     pub async fn leave_overlays(&self) {
-        for (id, entry) in self.inner.runtime.all_kept() {
+        for (id, entry) in self.inner.runtime.all_metadata() {
             let record = entry.record().clone();
             for endpoint in record.endpoints.iter().filter(|one| record.task.is_none() && one.is_swarm()) {
                 if let Err(error) = self.disconnect_network(id.as_str(), &endpoint.network_id, true).await {

@@ -71,7 +71,7 @@ impl Engine {
         lock(&networks.registry).remove(&network.id);
         self.dns().update(|names| names.remove_network(&network.id));
         networks.apply_rules(driver).await;
-        networks.events.tell("network", "destroy", &network.id, &[("name", &network.name), ("type", &network.driver)]);
+        networks.events.emit("network", "destroy", &network.id, &[("name", &network.name), ("type", &network.driver)]);
         Ok(())
     }
 }
@@ -112,7 +112,7 @@ impl Networks {
             }
         }
         self.apply_rules(driver).await;
-        self.events.tell("network", "create", &network.id, &[("name", &network.name), ("type", &network.driver)]);
+        self.events.emit("network", "create", &network.id, &[("name", &network.name), ("type", &network.driver)]);
         Ok(network)
     }
 

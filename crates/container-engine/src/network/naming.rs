@@ -17,7 +17,7 @@ impl Engine {
     }
 
     /// Writes `hosts` and `resolv.conf`, and starts or updates the DNS server. Call this whenever the endpoints change.
-    pub(super) async fn write_names(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
+    pub(super) async fn configure_dns(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         let own = endpoints.iter().filter(|endpoint| endpoint.is_own_address());
         let addresses: Vec<IpAddr> = own.flat_map(Endpoint::addresses).collect();
@@ -26,7 +26,7 @@ impl Engine {
         }
         if endpoints.iter().any(Endpoint::has_server) {
             self.inner.runtime.set_name_service(id, NameService::Embedded)?;
-            self.start_names(id, entry, pid).await?;
+            self.start_dns(id, entry, pid).await?;
         } else if let Some(info) = endpoints.iter().find_map(|endpoint| endpoint.info.as_ref()) {
             let ipv6 = info.ipv6().is_some();
             self.dns().stop(id.as_str());
@@ -37,7 +37,7 @@ impl Engine {
     }
 
     /// Starts the container's DNS server, or updates it for the container's current networks.
-    pub(super) async fn start_names(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
+    pub(super) async fn start_dns(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         if !endpoints.iter().any(Endpoint::has_server) {
             return Ok(());
@@ -56,7 +56,7 @@ impl Engine {
     /// Rebuilds a local network's DNS records from the containers that are connected to it.
     pub(super) fn update_names(&self, network_id: &str, network: &str) {
         let mut entries = Vec::new();
-        for (id, entry) in self.inner.runtime.all_kept() {
+        for (id, entry) in self.inner.runtime.all_metadata() {
             let record = entry.record().clone();
             let Some(endpoint) = record.endpoints.iter().find(|one| one.network_id == network_id) else { continue };
             let Ok(inspect) = self.inner.runtime.inspect(&id) else { continue };
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_is_known_by_name_aliases_id_and_hostname_each_once() {
+    fn dns_names_list_name_aliases_id_and_hostname_without_duplicates() {
         let attachment = Attachment { aliases: vec!["db".into(), "web".into()], ..Attachment::default() };
         let names = dns_names("web", "0123456789ab", Some("host1"), Some(&attachment));
         assert_eq!(names, ["web", "db", "0123456789ab", "host1"]);

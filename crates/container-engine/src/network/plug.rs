@@ -27,15 +27,15 @@ pub struct NetworkMember {
 
 /// The network that an attachment resolves to. A swarm network includes the container's addresses on it.
 #[derive(Debug, Clone)]
-pub(in super::super) enum Found {
+pub(in super::super) enum ResolvedNetwork {
     Local(LocalNetwork),
     Swarm(SwarmAttachment),
 }
 
 /// An endpoint to create: the attachment, its network, and the interface name (empty if there is no interface).
-pub(in super::super) type Wanted = (Attachment, Found, String);
+pub(in super::super) type PlannedEndpoint = (Attachment, ResolvedNetwork, String);
 
-impl Found {
+impl ResolvedNetwork {
     pub(super) fn id(&self) -> String {
         match self {
             Self::Local(network) => network.id.clone(),
@@ -76,9 +76,14 @@ impl Found {
 impl Engine {
     /// Resolves an attachment to a local or swarm network. For a swarm network, this requests addresses from the
     /// managers unless the container already has some.
-    pub(super) async fn find_for(&self, id: &ContainerId, entry: &Entry, attachment: &Attachment) -> Result<Found> {
+    pub(super) async fn find_for(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        attachment: &Attachment,
+    ) -> Result<ResolvedNetwork> {
         if let Some(network) = self.find_network(attachment.key())? {
-            return Ok(Found::Local(network));
+            return Ok(ResolvedNetwork::Local(network));
         }
         let (v4, v6) = (attachment.wish.ipv4, attachment.wish.ipv6);
         let addresses = v4.iter().map(ToString::to_string).chain(v6.iter().map(ToString::to_string)).collect();
@@ -86,12 +91,16 @@ impl Engine {
         let new: Vec<String> =
             attachment.aliases.iter().filter(|alias| !found.aliases.contains(alias)).cloned().collect();
         found.aliases.extend(new);
-        Ok(Found::Swarm(found))
+        Ok(ResolvedNetwork::Swarm(found))
     }
 
     /// Resolves all of a container's attachments. This is the first step of a start, so that a missing network needs no
     /// cleanup.
-    pub(in super::super) async fn find_networks(&self, id: &ContainerId, entry: &Entry) -> Result<Vec<Wanted>> {
+    pub(in super::super) async fn find_networks(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+    ) -> Result<Vec<PlannedEndpoint>> {
         let mut wanted = Vec::new();
         let attachments = entry.record().attachments();
         for attachment in attachments {
@@ -112,7 +121,7 @@ impl Engine {
         id: &ContainerId,
         entry: &Entry,
         pid: i32,
-        wanted: Vec<Wanted>,
+        wanted: Vec<PlannedEndpoint>,
     ) -> Result<()> {
         let pid = u32::try_from(pid).map_err(internal)?;
         let plugged = async {
@@ -124,14 +133,14 @@ impl Engine {
             let serving = entry.record().task.is_none();
             let endpoints = self.join_all(id, entry, pid, &wanted, serving).await?;
             entry.record().endpoints = endpoints;
-            self.lead_out(id, entry, pid).await?;
-            self.write_names(id, entry, pid).await
+            self.update_default_route(id, entry, pid).await?;
+            self.configure_dns(id, entry, pid).await
         };
         plugged.await.map_err(setup_failed)?;
         self.save(id)?;
         let endpoints = entry.record().endpoints.clone();
         for endpoint in endpoints.iter().filter(|one| !one.is_added_gateway()) {
-            self.tell_endpoint(id, endpoint, "connect");
+            self.emit_endpoint_event(id, endpoint, "connect");
         }
         Ok(())
     }
@@ -143,21 +152,21 @@ impl Engine {
         id: &ContainerId,
         entry: &Entry,
         pid: u32,
-        wanted: &[Wanted],
+        wanted: &[PlannedEndpoint],
         serving: bool,
     ) -> Result<Vec<Endpoint>> {
         let mut endpoints = Vec::new();
         let mut swarm = Vec::new();
         for (attachment, found, interface) in wanted {
             let info = match found {
-                Found::Local(network) if network.driver == "bridge" => {
+                ResolvedNetwork::Local(network) if network.driver == "bridge" => {
                     let mut driver = self.inner.networks.driver.lock().await;
                     let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
                     let info = driver.attach(&network.id, id.as_str(), &attachment.wish, pid, interface).await;
                     Some(info.map_err(of_net)?)
                 }
-                Found::Local(_) => None,
-                Found::Swarm(attachment) => {
+                ResolvedNetwork::Local(_) => None,
+                ResolvedNetwork::Swarm(attachment) => {
                     swarm.push((attachment.clone(), interface.clone()));
                     info_of(attachment)
                 }
@@ -175,11 +184,11 @@ impl Engine {
         if swarm.is_empty() {
             return Ok(endpoints);
         }
-        let wants_way_out = swarm.iter().any(|(attachment, _)| !attachment.internal);
+        let needs_gateway = swarm.iter().any(|(attachment, _)| !attachment.internal);
         self.join_swarm(id, entry, pid, swarm, serving).await?;
         let before = entry.record().endpoints.clone();
-        let has_way_out = way_out(&endpoints).is_some() || way_out(&before).is_some();
-        if wants_way_out && !has_way_out {
+        let has_gateway = gateway_endpoint(&endpoints).is_some() || gateway_endpoint(&before).is_some();
+        if needs_gateway && !has_gateway {
             let used: Vec<String> = endpoints.iter().chain(&before).map(|one| one.interface.clone()).collect();
             let interface = free_interface(&used);
             let info = self.inner.networks.gateway_attach(id.as_str(), pid, &interface).await?;
@@ -199,13 +208,13 @@ impl Engine {
 
     /// Sets the default route and publishes the ports through the same endpoint. Call this whenever the endpoints
     /// change.
-    pub(super) async fn lead_out(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
+    pub(super) async fn update_default_route(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
-        let way_out = way_out(&endpoints);
-        if let Some(Endpoint { interface, info: Some(info), .. }) = way_out {
+        let gateway_endpoint = gateway_endpoint(&endpoints);
+        if let Some(Endpoint { interface, info: Some(info), .. }) = gateway_endpoint {
             BridgeDriver::route(pid, interface, info).await.map_err(internal)?;
         }
-        self.publish(id, entry, way_out).await
+        self.publish(id, entry, gateway_endpoint).await
     }
 
     /// Releases a stopped container's interfaces, addresses and ports, and emits `disconnect` events.
@@ -213,7 +222,7 @@ impl Engine {
         let endpoints = entry.record().endpoints.clone();
         self.release(id, entry).await;
         for endpoint in endpoints.iter().filter(|one| !one.is_added_gateway()) {
-            self.tell_endpoint(id, endpoint, "disconnect");
+            self.emit_endpoint_event(id, endpoint, "disconnect");
         }
     }
 
@@ -237,7 +246,7 @@ impl Engine {
             }
         }
         drop(driver);
-        self.lead_ports(id, entry).await;
+        self.sync_port_rules(id, entry).await;
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names() && !endpoint.is_swarm()) {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
@@ -252,7 +261,7 @@ impl Engine {
     /// Returns the containers that are currently connected to a network.
     pub fn network_endpoints(&self, network_id: &str) -> Vec<NetworkMember> {
         let mut members = Vec::new();
-        for (id, entry) in self.inner.runtime.all_kept() {
+        for (id, entry) in self.inner.runtime.all_metadata() {
             let found = entry.record().endpoints.iter().find(|one| one.network_id == network_id).cloned();
             let Some(endpoint) = found else { continue };
             let name = match endpoint.is_added_gateway() {
@@ -265,18 +274,18 @@ impl Engine {
     }
 
     /// Emits a network `connect` or `disconnect` event.
-    pub(super) fn tell_endpoint(&self, id: &ContainerId, endpoint: &Endpoint, action: &str) {
+    pub(super) fn emit_endpoint_event(&self, id: &ContainerId, endpoint: &Endpoint, action: &str) {
         let attributes = [("container", id.as_str()), ("name", &endpoint.network), ("type", &endpoint.driver)];
-        self.tell_of("network", action, &endpoint.network_id, &attributes);
+        self.emit_event("network", action, &endpoint.network_id, &attributes);
     }
 }
 
 /// Returns the endpoint for the default route: the highest-priority one that has a gateway, or the first of those in a
 /// tie.
-pub(super) fn way_out(endpoints: &[Endpoint]) -> Option<&Endpoint> {
-    let leads_out = |endpoint: &&Endpoint| endpoint.info.as_ref().is_some_and(|info| !info.gateways.is_empty());
+pub(super) fn gateway_endpoint(endpoints: &[Endpoint]) -> Option<&Endpoint> {
+    let has_gateway = |endpoint: &&Endpoint| endpoint.info.as_ref().is_some_and(|info| !info.gateways.is_empty());
     // `max_by_key` returns the last maximum, so iterate in reverse.
-    endpoints.iter().rev().filter(leads_out).max_by_key(|endpoint| endpoint.gateway_priority)
+    endpoints.iter().rev().filter(has_gateway).max_by_key(|endpoint| endpoint.gateway_priority)
 }
 
 /// Returns the first unused name of `eth0`, `eth1` and so on.
@@ -314,8 +323,8 @@ mod tests {
     }
 
     #[test]
-    fn the_way_out_is_the_first_with_a_gateway_unless_another_has_priority() {
-        let name = |endpoints: &[Endpoint]| way_out(endpoints).map(|one| one.network.clone());
+    fn default_route_uses_the_first_gateway_unless_another_has_priority() {
+        let name = |endpoints: &[Endpoint]| gateway_endpoint(endpoints).map(|one| one.network.clone());
         let gateway = Some("10.0.0.1");
         assert_eq!(name(&[]), None);
         assert_eq!(name(&[endpoint("internal", None, 9)]), None);

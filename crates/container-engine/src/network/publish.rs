@@ -10,7 +10,7 @@ use overlay_network::{BridgeDriver, EndpointInfo, HostPorts, PortAllocator};
 use super::super::{Engine, Entry, Record};
 use super::Networks;
 use super::attachment::{Endpoint, Published};
-use super::plug::way_out;
+use super::plug::gateway_endpoint;
 
 impl Engine {
     /// Returns the node's port allocator. Anything else that forwards node ports must reserve them here too.
@@ -20,13 +20,18 @@ impl Engine {
 
     /// Reserves the container's requested ports, keeping any that it already has, and forwards them to its
     /// default-route endpoint.
-    pub(super) async fn publish(&self, id: &ContainerId, entry: &Entry, way_out: Option<&Endpoint>) -> Result<()> {
-        let wishes = entry.record().ports.all();
-        let info = way_out.and_then(|endpoint| Some((endpoint, endpoint.info.as_ref()?)));
+    pub(super) async fn publish(
+        &self,
+        id: &ContainerId,
+        entry: &Entry,
+        gateway_endpoint: Option<&Endpoint>,
+    ) -> Result<()> {
+        let desired = entry.record().ports.all();
+        let info = gateway_endpoint.and_then(|endpoint| Some((endpoint, endpoint.info.as_ref()?)));
         match info {
-            Some((endpoint, info)) if !wishes.is_empty() => {
+            Some((endpoint, info)) if !desired.is_empty() => {
                 if entry.record().published.is_empty() {
-                    let taken = self.take_ports(id, entry, endpoint)?;
+                    let taken = self.reserve_ports(id, entry, endpoint)?;
                     entry.record().published = taken;
                 }
                 self.forward(id, &entry.record().published, info);
@@ -37,12 +42,12 @@ impl Engine {
                 entry.record().published.clear();
             }
         }
-        self.lead_ports(id, entry).await;
+        self.sync_port_rules(id, entry).await;
         Ok(())
     }
 
     /// Updates the node's firewall rules to match the container's published ports.
-    pub(super) async fn lead_ports(&self, id: &ContainerId, entry: &Entry) {
+    pub(super) async fn sync_port_rules(&self, id: &ContainerId, entry: &Entry) {
         let networks = &self.inner.networks;
         let mut driver = networks.driver.lock().await;
         if let Ok(driver) = &mut *driver {
@@ -54,25 +59,25 @@ impl Engine {
         }
     }
 
-    fn take_ports(&self, id: &ContainerId, entry: &Entry, endpoint: &Endpoint) -> Result<Vec<Published>> {
+    fn reserve_ports(&self, id: &ContainerId, entry: &Entry, endpoint: &Endpoint) -> Result<Vec<Published>> {
         let network = self.find_network(&endpoint.network_id)?;
         let binding = network.and_then(|network| network.host_binding());
         let mut taken = Vec::new();
-        for wish in entry.record().ports.all() {
-            let addresses = match wish.host_ip.filter(|ip| *ip != IpAddr::from([0, 0, 0, 0])).or(binding) {
+        for desired in entry.record().ports.all() {
+            let addresses = match desired.host_ip.filter(|ip| *ip != IpAddr::from([0, 0, 0, 0])).or(binding) {
                 Some(ip) => vec![ip],
                 // `-p 0.0.0.0:80:80` binds IPv4 only.
-                None if wish.host_ip.is_some() => vec![IpAddr::from([0, 0, 0, 0])],
+                None if desired.host_ip.is_some() => vec![IpAddr::from([0, 0, 0, 0])],
                 None => PortAllocator::any_address(),
             };
-            let wanted = match wish.host_ports {
+            let wanted = match desired.host_ports {
                 (0, _) => HostPorts::Any,
                 (first, last) => HostPorts::Range(first, last),
             };
-            match self.ports().reserve(id.as_str(), wish.port.protocol, &addresses, wanted) {
+            match self.ports().reserve(id.as_str(), desired.port.protocol, &addresses, wanted) {
                 Ok(host_port) => taken.extend(addresses.into_iter().map(|host_ip| Published {
-                    port: wish.port.number,
-                    protocol: wish.port.protocol,
+                    port: desired.port.number,
+                    protocol: desired.port.protocol,
                     host_ip,
                     host_port,
                 })),
@@ -110,7 +115,7 @@ impl Engine {
                 tracing::warn!(container = %id, "failed to restore a published port: {error}");
             }
         }
-        if let Some(Endpoint { info: Some(info), .. }) = way_out(&record.endpoints) {
+        if let Some(Endpoint { info: Some(info), .. }) = gateway_endpoint(&record.endpoints) {
             self.forward(id, &record.published, info);
         }
     }
@@ -124,7 +129,7 @@ impl Engine {
 impl Networks {
     /// Applies the node's firewall rules. The caller holds the driver's lock, so that a stale state can't overwrite a
     /// newer one.
-    pub(super) async fn follow(&self, driver: &BridgeDriver) -> std::result::Result<(), overlay_network::NetError> {
+    pub(super) async fn sync_rules(&self, driver: &BridgeDriver) -> std::result::Result<(), overlay_network::NetError> {
         let bridges = driver.networks().map(|network| BridgeRules {
             name: network.bridge.clone(),
             subnets: network.pools.iter().map(|pool| pool.subnet).collect(),
@@ -139,14 +144,16 @@ impl Networks {
     /// Applies the firewall rules and only logs errors. Without nftables, the userspace proxy still forwards what it
     /// can.
     pub(super) async fn apply_rules(&self, driver: &BridgeDriver) {
-        if let Err(error) = self.follow(driver).await {
+        if let Err(error) = self.sync_rules(driver).await {
             tracing::warn!("failed to update the node's firewall rules: {error}");
         }
     }
 }
 
 fn published_rules(record: &Record, driver: &BridgeDriver) -> Vec<PublishedPort> {
-    let Some(Endpoint { network_id, info: Some(info), .. }) = way_out(&record.endpoints) else { return Vec::new() };
+    let Some(Endpoint { network_id, info: Some(info), .. }) = gateway_endpoint(&record.endpoints) else {
+        return Vec::new();
+    };
     let Some(bridge) = driver.networks().find(|network| network.id == *network_id) else { return Vec::new() };
     let rule = |one: &Published| {
         Some(PublishedPort {

@@ -184,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_are_there_again_after_a_restart_and_found_by_id_name_and_prefix() {
+    fn networks_survive_a_restart_and_are_found_by_id_name_and_prefix() {
         let dir = tempfile::tempdir().unwrap();
         let mut registry = Registry::open(dir.path()).unwrap();
         let mut own = LocalNetwork::predefined("own", "bridge", None);
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ambiguous_prefix_and_a_damaged_file_are_told() {
+    fn ambiguous_prefix_is_an_error_and_corrupt_file_is_skipped() {
         let dir = tempfile::tempdir().unwrap();
         let mut registry = Registry::open(dir.path()).unwrap();
         for digit in ["1", "2"] {

@@ -38,15 +38,15 @@ impl Registries {
         Self { insecure, pulls: Mutex::default() }
     }
 
-    fn turn(&self, image: String) -> Arc<tokio::sync::Mutex<()>> {
+    fn pull_lock(&self, image: String) -> Arc<tokio::sync::Mutex<()>> {
         let mut pulls = self.pulls.lock().unwrap_or_else(PoisonError::into_inner);
-        pulls.retain(|_, turn| turn.strong_count() > 0);
-        if let Some(turn) = pulls.get(&image).and_then(Weak::upgrade) {
-            return turn;
+        pulls.retain(|_, pull_lock| pull_lock.strong_count() > 0);
+        if let Some(pull_lock) = pulls.get(&image).and_then(Weak::upgrade) {
+            return pull_lock;
         }
-        let turn = Arc::default();
-        pulls.insert(image, Arc::downgrade(&turn));
-        turn
+        let pull_lock = Arc::default();
+        pulls.insert(image, Arc::downgrade(&pull_lock));
+        pull_lock
     }
 }
 

@@ -3,12 +3,12 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use registry_client::Told;
+use registry_client::ProgressFn;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 /// The minimum time between updates of a progress bar.
-const PAUSE: Duration = Duration::from_millis(100);
+const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A destination for progress messages. The default value discards them.
 #[derive(Clone, Default)]
@@ -27,7 +27,7 @@ impl Progress {
         }
     }
 
-    pub(super) async fn say(&self, status: String) {
+    pub(super) async fn status(&self, status: String) {
         self.line(json!({"status": status})).await;
     }
 
@@ -38,12 +38,12 @@ impl Progress {
 
     /// Returns a callback that reports the bytes transferred for one layer. Updates are dropped if they arrive too
     /// quickly.
-    pub(super) fn bar(&self, id: &str, status: &'static str, total: u64) -> Told {
+    pub(super) fn bar(&self, id: &str, status: &'static str, total: u64) -> ProgressFn {
         let (lines, id, last) = (self.0.clone(), id.to_owned(), Mutex::new(None::<Instant>));
         Arc::new(move |current| {
             let Some(lines) = &lines else { return };
             let mut last = last.lock().unwrap_or_else(PoisonError::into_inner);
-            if last.is_none_or(|last| last.elapsed() >= PAUSE) {
+            if last.is_none_or(|last| last.elapsed() >= MIN_UPDATE_INTERVAL) {
                 *last = Some(Instant::now());
                 let detail = json!({"current": current, "total": total});
                 let _ = lines.try_send(json!({"status": status, "progressDetail": detail, "id": id}));

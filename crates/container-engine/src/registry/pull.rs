@@ -24,8 +24,8 @@ impl Engine {
         progress: &Progress,
     ) -> Result<()> {
         let platform = read_platform(platform)?;
-        let turn = self.registries().turn(image.to_string());
-        let _turn = turn.lock().await;
+        let pull_lock = self.registries().pull_lock(image.to_string());
+        let _guard = pull_lock.lock().await;
         let repository = self.repository(image, login).await?;
         self.pull_one(&repository, image, &platform, progress).await
     }
@@ -99,10 +99,10 @@ impl Engine {
             ));
         }
         let images = self.runtime().images();
-        let mut parcel = images.parcel()?;
+        let mut import = images.begin_import()?;
         // As in Docker, a pull by digest doesn't create a tag, because the tag may have moved to another image.
         let names = if image.digest.is_none() { std::slice::from_ref(image) } else { &[] };
-        let id = parcel.image(
+        let id = import.image(
             config_json,
             names,
             BTreeSet::from([format!("{}@{}", image.repository(), manifest.digest)]),
@@ -123,18 +123,18 @@ impl Engine {
             ));
         }
         for (layer, diff_id) in missing {
-            let (name, file) = (short(&layer.digest), parcel.dir().join("blob"));
+            let (name, file) = (short(&layer.digest), import.dir().join("blob"));
             let bar = progress.bar(&name, "Downloading", layer.size);
             repository.blob(layer, &file, &bar).await.map_err(refused)?;
             progress.step(&name, "Verifying Checksum").await;
             progress.step(&name, "Download complete").await;
             let unpacked;
-            (parcel, unpacked) = blocking(move || {
+            (import, unpacked) = blocking(move || {
                 let packed = File::open(&file)
                     .map_err(|error| Error::new(Kind::Internal, format!("reading a layer: {error}")))?;
-                let unpacked = parcel.layer(packed)?;
+                let unpacked = import.layer(packed)?;
                 let _ = std::fs::remove_file(file);
-                Ok((parcel, unpacked))
+                Ok((import, unpacked))
             })
             .await?;
             if unpacked.diff_id != *diff_id {
@@ -150,14 +150,14 @@ impl Engine {
         let (engine, seen) = (self.clone(), seen(image, &layers, &parsed.diff_ids));
         blocking(move || {
             let images = engine.runtime().images();
-            images.add(parcel)?;
+            images.add(import)?;
             images.saw_blobs(seen)
         })
         .await?;
-        self.runtime().tell_moved(&image.familiar(), false);
-        progress.say(format!("Digest: {}", manifest.digest)).await;
+        self.runtime().emit_transfer(&image.familiar(), false);
+        progress.status(format!("Digest: {}", manifest.digest)).await;
         let outcome = if newer { "Downloaded newer image" } else { "Image is up to date" };
-        progress.say(format!("Status: {outcome} for {}", image.familiar())).await;
+        progress.status(format!("Status: {outcome} for {}", image.familiar())).await;
         Ok(())
     }
 }
@@ -174,7 +174,7 @@ fn seen(image: &ImageReference, layers: &[Descriptor], diff_ids: &[String]) -> V
 /// Converts a registry error, using Docker's messages for missing or inaccessible images.
 fn refused(error: registry_client::Error, image: &ImageReference) -> Error {
     let registry_client::Error::Refused { code, .. } = &error else { return failed(error) };
-    let told = match code.as_str() {
+    let message = match code.as_str() {
         "MANIFEST_UNKNOWN" => format!("manifest for {} not found", image.familiar()),
         "NAME_UNKNOWN" => format!("repository {} not found", image.familiar_name()),
         "DENIED" => format!(
@@ -183,7 +183,7 @@ fn refused(error: registry_client::Error, image: &ImageReference) -> Error {
         ),
         _ => return failed(error),
     };
-    Error::new(Kind::NotFound, format!("{told}: {error}"))
+    Error::new(Kind::NotFound, format!("{message}: {error}"))
 }
 
 fn read_platform(text: &str) -> Result<Platform> {

@@ -30,7 +30,7 @@ impl Engine {
         login: Option<Login>,
         progress: &Progress,
     ) -> Result<()> {
-        progress.say(format!("The push refers to repository [{}]", image.repository())).await;
+        progress.status(format!("The push refers to repository [{}]", image.repository())).await;
         let mut tagged: Vec<(String, Arc<Image>)> = Vec::new();
         for one in self.runtime().images().list() {
             let names = one.tags.iter().filter_map(|tag| ImageReference::tagged(tag).ok());
@@ -95,14 +95,14 @@ impl Push<'_> {
         let (engine, config, seen) = (self.engine.clone(), image.config_json.clone(), seen.collect());
         blocking(move || {
             let images = engine.runtime().images();
-            let mut parcel = images.parcel()?;
-            parcel.image(config.into_bytes(), &[], BTreeSet::from([named]))?;
-            images.add(parcel)?;
+            let mut import = images.begin_import()?;
+            import.image(config.into_bytes(), &[], BTreeSet::from([named]))?;
+            images.add(import)?;
             images.saw_blobs(seen)
         })
         .await?;
-        self.engine.runtime().tell_moved(&format!("{}:{tag}", self.image.familiar_name()), true);
-        self.progress.say(format!("{tag}: digest: {digest} size: {size}")).await;
+        self.engine.runtime().emit_transfer(&format!("{}:{tag}", self.image.familiar_name()), true);
+        self.progress.status(format!("{tag}: digest: {digest} size: {size}")).await;
         let aux = json!({"Tag": tag, "Digest": digest, "Size": size});
         self.progress.line(json!({"progressDetail": {}, "aux": aux})).await;
         Ok(())
@@ -130,12 +130,12 @@ impl Push<'_> {
             }
         }
         let (engine, wanted) = (self.engine.clone(), diff_id.to_owned());
-        let (parcel, file, (digest, size)) = blocking(move || {
+        let (import, file, (digest, size)) = blocking(move || {
             let images = engine.runtime().images();
-            let parcel = images.parcel()?;
-            let file = parcel.dir().join("blob");
+            let import = images.begin_import()?;
+            let file = import.dir().join("blob");
             let packed = images.pack(&wanted, &file)?;
-            Ok((parcel, file, packed))
+            Ok((import, file, packed))
         })
         .await?;
         if self.repository.has(&digest).await.map_err(refused)?.is_some() {
@@ -144,7 +144,7 @@ impl Push<'_> {
         }
         let blob = Descriptor { media_type: LAYER.into(), size, digest: digest.clone(), platform: None };
         self.repository.upload(&blob, &file, self.progress.bar(&id, "Pushing", size)).await.map_err(refused)?;
-        drop(parcel);
+        drop(import);
         self.progress.step(&id, "Pushed").await;
         Ok((digest, size))
     }

@@ -17,17 +17,17 @@ use serde::Deserialize;
 use swarm_types::Cidr;
 
 /// The locations of the system's CA bundle on common distributions. The first one that exists is used.
-const MACHINE: [&str; 4] = [
+const SYSTEM_CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
-const OWN: &str = "/etc/docker/certs.d";
+const CERTS_DIR: &str = "/etc/docker/certs.d";
 const SETTINGS: &str = "/etc/docker/daemon.json";
 /// The maximum size of one file in bytes, and the maximum number of certificate files per registry.
-const LONGEST: u64 = 4 << 20;
-const MOST: usize = 16;
+const MAX_FILE_BYTES: u64 = 4 << 20;
+const MAX_CERT_FILES: usize = 16;
 
 /// The fields of `daemon.json` that are used here.
 #[derive(Deserialize, Default)]
@@ -39,8 +39,8 @@ struct Settings {
 /// Loads the trust settings for a registry. This function blocks.
 pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Result<Trust> {
     let (own, machine, settings) = on_host(host, || {
-        let machine = MACHINE.iter().find_map(|path| read(Path::new(path)));
-        (own(&Path::new(OWN).join(registry)), machine, read(Path::new(SETTINGS)))
+        let machine = SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path)));
+        (own(&Path::new(CERTS_DIR).join(registry)), machine, read(Path::new(SETTINGS)))
     })?;
     let settings: Settings = settings.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
@@ -53,7 +53,7 @@ pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Res
 fn own(folder: &Path) -> Option<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(folder).ok()?.flatten().map(|file| file.path());
     let files: Vec<PathBuf> =
-        files.filter(|path| path.extension().is_some_and(|end| end == "crt")).take(MOST).collect();
+        files.filter(|path| path.extension().is_some_and(|end| end == "crt")).take(MAX_CERT_FILES).collect();
     (!files.is_empty()).then(|| files.iter().filter_map(|path| read(path)).collect())
 }
 
@@ -62,7 +62,7 @@ fn read(path: &Path) -> Option<Vec<u8>> {
     let file = OpenOptions::new().read(true).custom_flags(O_NONBLOCK).open(path).ok()?;
     let mut text = Vec::new();
     file.metadata().ok()?.is_file().then_some(())?;
-    file.take(LONGEST).read_to_end(&mut text).ok()?;
+    file.take(MAX_FILE_BYTES).read_to_end(&mut text).ok()?;
     Some(text)
 }
 

@@ -17,7 +17,7 @@ use crate::Random;
 /// The number of concurrent workers. Each has its own containers.
 const LANES: u64 = 3;
 /// The maximum number of containers per worker.
-const MOST: usize = 3;
+const MAX_PER_LANE: usize = 3;
 
 pub fn main(args: &[String]) -> ExitCode {
     let [dir, seed] = args else { return ExitCode::from(2) };
@@ -43,14 +43,14 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
             "stopped": record.stopped_by_user,
             "address": info.and_then(|info| info.ipv4()).map(|(ip, _)| ip),
         });
-        say(&found.to_string());
+        print_line(&found.to_string());
     }
-    say("ready");
+    print_line("ready");
     if seed == 0 {
         for (inspect, ..) in engine.list() {
             engine.remove(&inspect.id, true, true).await?;
         }
-        say("all removed");
+        print_line("all removed");
         return Ok(());
     }
     let lanes =
@@ -61,7 +61,7 @@ async fn run(dir: &Path, seed: u64) -> Result<()> {
     Ok(())
 }
 
-fn say(line: &str) {
+fn print_line(line: &str) {
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}").and_then(|()| out.flush()).unwrap();
 }
@@ -72,11 +72,11 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
         let own = engine.list().into_iter().filter(|(one, ..)| one.name.starts_with(&format!("lane{lane}-")));
         let own: Vec<(ContainerId, String, Status)> =
             own.map(|(one, ..)| (one.id, one.name, one.state.status)).collect();
-        if own.is_empty() || own.len() < MOST && random.below(3) == 0 {
+        if own.is_empty() || own.len() < MAX_PER_LANE && random.below(3) == 0 {
             let name = format!("lane{lane}-{}", container_runtime::now_nanos());
-            say(&format!("begin create {name}"));
+            print_line(&format!("begin create {name}"));
             engine.create(container(&name), Some(name.clone())).await?;
-            say(&format!("end create {name}"));
+            print_line(&format!("end create {name}"));
             continue;
         }
         let (id, name, status) = &own[random.below(own.len() as u64) as usize];
@@ -87,14 +87,14 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
             (Status::Running, _) => "stop",
             _ => "start",
         };
-        say(&format!("begin {action} {name}"));
+        print_line(&format!("begin {action} {name}"));
         match action {
             "remove" => engine.remove(id, true, true).await?,
             "restart" => engine.restart(id, None, now).await?,
             "stop" => drop(engine.stop(id, None, now).await?),
             _ => drop(engine.start(id).await?),
         }
-        say(&format!("end {action} {name}"));
+        print_line(&format!("end {action} {name}"));
     }
 }
 

@@ -7,7 +7,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod daemon;
-mod earlier;
+mod migration;
 mod model;
 
 use std::io::{BufRead, BufReader};
@@ -51,12 +51,12 @@ fn main() -> ExitCode {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let seed = number("SEED").unwrap_or_else(|| container_runtime::now_nanos().unsigned_abs());
     println!("SEED={seed}");
-    earlier::a_record_in_two_files_is_taken_over();
-    a_killed_daemon_loses_no_container_and_leaves_no_half_one(seed, number("KILLS").unwrap_or(KILLS));
+    migration::legacy_two_file_record_is_migrated();
+    killed_daemon_leaves_no_lost_or_partial_containers(seed, number("KILLS").unwrap_or(KILLS));
     ExitCode::SUCCESS
 }
 
-fn a_killed_daemon_loses_no_container_and_leaves_no_half_one(seed: u64, kills: u64) {
+fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
     let dir = tempfile::tempdir().unwrap();
     let (mut random, mut model) = (Random(seed | 1), Model::default());
     for _ in 0..kills {
@@ -67,7 +67,7 @@ fn a_killed_daemon_loses_no_container_and_leaves_no_half_one(seed: u64, kills: u
         std::thread::sleep(Duration::from_micros(random.below(120_000)));
         child.kill().unwrap();
         assert_eq!(child.wait().unwrap().signal(), Some(9), "the daemon exited before it was killed");
-        lines.for_each(|line| model.told(&line));
+        lines.for_each(|line| model.apply(&line));
     }
     println!("killed {kills} times: {model}");
     let (mut child, lines) = start(dir.path(), 0);

@@ -19,20 +19,20 @@ enum Known {
 pub struct Model {
     containers: BTreeMap<String, Known>,
     /// The action in progress for each container.
-    underway: BTreeMap<String, String>,
+    in_progress: BTreeMap<String, String>,
     actions: usize,
 }
 
 impl Model {
     /// Applies one line of a daemon's output to the model.
-    pub fn told(&mut self, line: &str) {
+    pub fn apply(&mut self, line: &str) {
         let words: Vec<&str> = line.split(' ').collect();
         let [when, action, name] = words[..] else { panic!("unexpected daemon output: {line:?}") };
         if when == "begin" {
-            self.underway.insert(name.to_owned(), action.to_owned());
+            self.in_progress.insert(name.to_owned(), action.to_owned());
             return;
         }
-        self.underway.remove(name);
+        self.in_progress.remove(name);
         self.actions += 1;
         let known = match action {
             "create" => Known::Created,
@@ -53,7 +53,7 @@ impl Model {
         for line in lines {
             let one: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line}"));
             let name = one["name"].as_str().unwrap().to_owned();
-            let action = self.underway.get(&name).map(String::as_str);
+            let action = self.in_progress.get(&name).map(String::as_str);
             let known = self.containers.get(&name).copied();
             assert!(
                 known.is_some() || action == Some("create"),
@@ -84,11 +84,11 @@ impl Model {
             found.insert(name, state);
         }
         for (name, known) in &self.containers {
-            let going = self.underway.get(name).is_some_and(|action| action == "remove");
+            let going = self.in_progress.get(name).is_some_and(|action| action == "remove");
             assert!(found.contains_key(name) || going, "{name} is lost; it was {known:?}");
         }
         self.containers = found;
-        self.underway.clear();
+        self.in_progress.clear();
     }
 }
 

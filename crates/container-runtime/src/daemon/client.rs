@@ -21,7 +21,7 @@ pub(crate) async fn open(dir: &Path, request: &Request) -> Result<UnixStream> {
 }
 
 /// Sends one request and returns the shim's reply.
-pub(crate) async fn ask(dir: &Path, request: &Request) -> Result<Reply> {
+pub(crate) async fn call(dir: &Path, request: &Request) -> Result<Reply> {
     let mut stream = open(dir, request).await?;
     match next(&mut stream).await? {
         Some((Kind::Json, bytes)) => reply(&bytes),

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::events::EventKind;
 use super::record::Status;
 use super::stream::{Attached, attach};
-use super::{Kept, Runtime, client};
+use super::{ContainerMetadata, Runtime, client};
 use crate::durable;
 use crate::error::{Error, Result};
 use crate::id::{ContainerId, random_id};
@@ -75,7 +75,7 @@ impl Exec {
     }
 }
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Creates an exec instance in a running container and returns its ID.
     pub fn exec_create(&self, container: &ContainerId, config: ExecConfig) -> Result<String> {
         let entry = self.entry(container)?;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use super::events::EventKind;
 use super::record::Status;
 use super::stream::{Input, Output, attach};
-use super::{Entry, Kept, Runtime, client};
+use super::{ContainerMetadata, Entry, Runtime, client};
 use crate::config::Healthcheck;
 use crate::durable;
 use crate::program::ExecSpec;
@@ -76,7 +76,7 @@ impl Health {
     }
 
     /// Records a probe result. Returns the new status if it changed.
-    fn take(&mut self, probe: Probe, retries: u32, in_start_period: bool) -> Option<HealthStatus> {
+    fn record_probe(&mut self, probe: Probe, retries: u32, in_start_period: bool) -> Option<HealthStatus> {
         let ok = probe.exit_code == 0;
         self.log.push(probe);
         if self.log.len() > MAX_PROBES {
@@ -97,14 +97,14 @@ impl Health {
 }
 
 /// Starts probing a container that has just started or was rediscovered after a daemon restart.
-pub(super) fn spawn<K: Kept>(runtime: &Runtime<K>, entry: &Arc<Entry<K>>) -> Option<JoinHandle<()>> {
+pub(super) fn spawn<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Arc<Entry<K>>) -> Option<JoinHandle<()>> {
     let check = entry.record().health.clone()?;
     entry.state.send_modify(|s| s.health = Some(Health::new()));
     let (runtime, entry) = (runtime.clone(), entry.clone());
     Some(tokio::spawn(async move { run(&runtime, &entry, &check).await }))
 }
 
-async fn run<K: Kept>(runtime: &Runtime<K>, entry: &Entry<K>, check: &Healthcheck) {
+async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check: &Healthcheck) {
     let interval = check.interval.unwrap_or(Duration::from_secs(30));
     let timeout = check.timeout.unwrap_or(Duration::from_secs(30));
     let start_interval = check.start_interval.unwrap_or(Duration::from_secs(5));
@@ -131,7 +131,7 @@ async fn run<K: Kept>(runtime: &Runtime<K>, entry: &Entry<K>, check: &Healthchec
             if s.status != Status::Running {
                 return false;
             }
-            changed = s.health.get_or_insert_with(Health::new).take(probe, retries, in_start_period);
+            changed = s.health.get_or_insert_with(Health::new).record_probe(probe, retries, in_start_period);
             true
         });
         if let Some(status) = changed {
@@ -140,7 +140,7 @@ async fn run<K: Kept>(runtime: &Runtime<K>, entry: &Entry<K>, check: &Healthchec
     }
 }
 
-async fn probe<K: Kept>(entry: &Entry<K>, check: &Healthcheck, timeout: Duration) -> Probe {
+async fn probe<K: ContainerMetadata>(entry: &Entry<K>, check: &Healthcheck, timeout: Duration) -> Probe {
     let start = durable::now_nanos();
     let args: Vec<String> = match check.test.first().map(String::as_str) {
         Some("CMD") => check.test[1..].to_vec(),
@@ -193,18 +193,18 @@ mod tests {
     fn failures_in_the_start_period_do_not_count_and_retries_in_a_row_make_unhealthy() {
         let mut h = Health::new();
         for _ in 0..10 {
-            assert_eq!(h.take(probe(1), 2, true), None);
+            assert_eq!(h.record_probe(probe(1), 2, true), None);
         }
-        assert_eq!(h.take(probe(1), 2, false), None);
-        assert_eq!(h.take(probe(1), 2, false), Some(HealthStatus::Unhealthy));
-        assert_eq!(h.take(probe(0), 2, false), Some(HealthStatus::Healthy));
+        assert_eq!(h.record_probe(probe(1), 2, false), None);
+        assert_eq!(h.record_probe(probe(1), 2, false), Some(HealthStatus::Unhealthy));
+        assert_eq!(h.record_probe(probe(0), 2, false), Some(HealthStatus::Healthy));
         assert_eq!((h.failing_streak, h.log.len()), (0, MAX_PROBES));
     }
 
     #[test]
     fn a_success_ends_the_start_period() {
         let mut h = Health::new();
-        assert_eq!(h.take(probe(0), 1, true), Some(HealthStatus::Healthy));
-        assert_eq!(h.take(probe(1), 1, true), Some(HealthStatus::Unhealthy));
+        assert_eq!(h.record_probe(probe(0), 1, true), Some(HealthStatus::Healthy));
+        assert_eq!(h.record_probe(probe(1), 1, true), Some(HealthStatus::Unhealthy));
     }
 }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::events::EventKind;
-use super::{Kept, Runtime};
+use super::{ContainerMetadata, Runtime};
 use crate::error::{Error, Result};
 use crate::image::{Loaded, Removed};
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Loads an archive on a blocking thread; see [`crate::image::ChannelReader`] for uploads.
     pub async fn load_images(&self, archive: impl Read + Send + 'static) -> Result<Vec<Loaded>> {
         let this = self.clone();
@@ -46,8 +46,14 @@ impl<K: Kept> Runtime<K> {
     }
 
     /// Emits the event for an image that was pulled from or pushed to a registry.
-    pub fn tell_moved(&self, image: &str, pushed: bool) {
+    pub fn emit_transfer(&self, image: &str, pushed: bool) {
         self.emit_image(image, if pushed { EventKind::ImagePushed } else { EventKind::ImagePulled });
+    }
+
+    /// Deprecated alias for [`emit_transfer`](Self::emit_transfer).
+    #[deprecated(since = "0.2.0", note = "renamed to `emit_transfer`")]
+    pub fn tell_moved(&self, image: &str, pushed: bool) {
+        self.emit_transfer(image, pushed)
     }
 
     /// Adds a tag to an image.

@@ -13,7 +13,7 @@ use tokio::process::{Child, Command};
 
 use super::events::EventKind;
 use super::record::{Inspect, Record, State, Status};
-use super::{Entry, Kept, Runtime, client, names};
+use super::{ContainerMetadata, Entry, Runtime, client, names};
 use crate::config::{ContainerConfig, HostEntry, MountSource, Network};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
@@ -24,18 +24,18 @@ use crate::resolution::{NameService, Resolution, own_hosts, resolution};
 use crate::rootfs;
 use crate::shim::wire::Request;
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Creates a container without starting it. Everything that can be validated before the start is validated here.
     pub async fn create(&self, config: ContainerConfig) -> Result<Inspect> {
         self.record_container(config, None).await
     }
 
     /// Like [`create`](Self::create), but also stores the caller's metadata with the container.
-    pub async fn create_with(&self, config: ContainerConfig, kept: K) -> Result<Inspect> {
-        self.record_container(config, Some(kept)).await
+    pub async fn create_with(&self, config: ContainerConfig, metadata: K) -> Result<Inspect> {
+        self.record_container(config, Some(metadata)).await
     }
 
-    async fn record_container(&self, config: ContainerConfig, kept: Option<K>) -> Result<Inspect> {
+    async fn record_container(&self, config: ContainerConfig, metadata: Option<K>) -> Result<Inspect> {
         config.validate()?;
         let binds = config.mounts.iter().filter_map(|m| match &m.source {
             MountSource::Bind(path) => Some(path),
@@ -68,7 +68,7 @@ impl<K: Kept> Runtime<K> {
             let record = Record::new(config, name, id.clone(), &image)?;
             let dir = self.inner.setup.containers_dir.join(&id);
             std::fs::create_dir(&dir).context(|| format!("creating {}", dir.display()))?;
-            let entry = Entry::new(dir, record, kept);
+            let entry = Entry::new(dir, record, metadata);
             if let Err(e) = entry.save() {
                 let _ = std::fs::remove_dir_all(&entry.dir);
                 return Err(e);
@@ -188,7 +188,7 @@ impl<K: Kept> Runtime<K> {
             entry.save()?;
         }
         let mut state = entry.state.subscribe();
-        match client::ask(&entry.dir, &Request::Start).await {
+        match client::call(&entry.dir, &Request::Start).await {
             Ok(_) => {
                 // The monitor learns of the start on its own connection. Wait for it, so that callers see a consistent
                 // order.
@@ -196,9 +196,9 @@ impl<K: Kept> Runtime<K> {
                 Ok(())
             }
             Err(e) => {
-                let _ = client::ask(&entry.dir, &Request::Signal { signal: 9 }).await;
+                let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
                 let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
-                let e = refused_by_runtime(e);
+                let e = with_docker_context(e);
                 self.record_failure(&entry, &e);
                 Err(e)
             }
@@ -211,11 +211,11 @@ impl<K: Kept> Runtime<K> {
         if entry.status() != Status::Running {
             return Err(Error::conflict(format!("Container {id} is not running")));
         }
-        match client::ask(&entry.dir, &Request::Signal { signal }).await {
+        match client::call(&entry.dir, &Request::Signal { signal }).await {
             Ok(_) => {
                 self.emit(&entry, durable::now_nanos(), EventKind::Killed { signal });
                 // A paused container must be resumed to handle the signal.
-                self.go_on(&entry);
+                self.resume_if_paused(&entry);
                 Ok(())
             }
             // The container has just exited. Docker reports the same error in this case.
@@ -240,7 +240,7 @@ impl<K: Kept> Runtime<K> {
         match entry.status() {
             Status::Running => {}
             Status::SetUp => {
-                let _ = client::ask(&entry.dir, &Request::Signal { signal: 9 }).await;
+                let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 return Ok(());
             }
@@ -283,7 +283,7 @@ impl<K: Kept> Runtime<K> {
         }
         let _busy = entry.busy.lock().await;
         if matches!(entry.status(), Status::Running | Status::SetUp) {
-            let _ = client::ask(&entry.dir, &Request::Signal { signal: 9 }).await;
+            let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
         }
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
         // Rename the directory first. If the daemon crashes halfway, the next start finds leftovers to delete rather
@@ -345,7 +345,7 @@ impl<K: Kept> Runtime<K> {
     pub fn resolution(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
         let entry = self.entry(id)?;
         let record = entry.record();
-        Ok(resolution(&machines_resolv_conf(service), &record.config.dns, service))
+        Ok(resolution(&host_resolv_conf(service), &record.config.dns, service))
     }
 
     /// Selects the container's DNS service by rewriting its `/etc/resolv.conf`. The change is visible immediately.
@@ -361,7 +361,7 @@ impl<K: Kept> Runtime<K> {
     /// Sets the size of a container's terminal.
     pub async fn resize(&self, id: &ContainerId, height: u16, width: u16) -> Result<()> {
         let entry = self.entry(id)?;
-        client::ask(&entry.dir, &Request::Resize { height, width }).await.map(|_| ())
+        client::call(&entry.dir, &Request::Resize { height, width }).await.map(|_| ())
     }
 
     /// Attaches to a container's streams. Earlier output is not replayed.
@@ -384,7 +384,7 @@ impl<K: Kept> Runtime<K> {
 }
 
 /// Adds Docker 28's chain of context to the error for a command that can't be executed.
-fn refused_by_runtime(error: Error) -> Error {
+fn with_docker_context(error: Error) -> Error {
     match error.kind {
         Kind::CommandNotFound | Kind::CommandNotExecutable => Error::new(
             error.kind,
@@ -404,7 +404,7 @@ fn overwrite(path: &Path, text: &str) -> Result<()> {
 
 /// Writes the container's `hostname`, `hosts` and `resolv.conf`. If it shares the network namespace of `donor`, it also
 /// shares the last two files.
-fn write_etc<K: Kept>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
+fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
     let etc = entry.dir.join("etc");
     std::fs::create_dir_all(&etc).context(|| format!("creating {}", etc.display()))?;
     if let Some(donor) = donor {
@@ -422,16 +422,16 @@ fn write_etc<K: Kept>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> 
         Network::Host => NameService::Machine,
         Network::New | Network::Container(_) => NameService::Direct { ipv6: false },
     };
-    let made = resolution(&machines_resolv_conf(service), &record.config.dns, service);
+    let made = resolution(&host_resolv_conf(service), &record.config.dns, service);
     overwrite(&etc.join("resolv.conf"), &made.resolv_conf)
 }
 
 /// Builds the contents of `/etc/hosts`. As in Docker, host networking starts from the node's own file.
 fn hosts(record: &Record, own: &[HostEntry]) -> String {
-    const LONGEST: u64 = 256 * 1024;
+    const MAX_BYTES: u64 = 256 * 1024;
     let nodes = || {
         let mut text = String::new();
-        std::fs::File::open("/etc/hosts").ok()?.take(LONGEST).read_to_string(&mut text).ok()?;
+        std::fs::File::open("/etc/hosts").ok()?.take(MAX_BYTES).read_to_string(&mut text).ok()?;
         Some(text)
     };
     let mut text = matches!(record.config.network, Network::Host).then(nodes).flatten().unwrap_or_else(|| String::from(
@@ -448,12 +448,12 @@ fn hosts(record: &Record, own: &[HostEntry]) -> String {
 ///
 /// If the file lists only the systemd-resolved stub, which a container can't reach, this returns the file with the
 /// upstream servers instead, as Docker does.
-fn machines_resolv_conf(service: NameService) -> String {
-    const LONGEST: u64 = 64 * 1024;
+fn host_resolv_conf(service: NameService) -> String {
+    const MAX_BYTES: u64 = 64 * 1024;
     let read = |path: &str| {
         let mut text = Vec::new();
         let file = std::fs::File::open(path).ok()?;
-        file.take(LONGEST).read_to_end(&mut text).ok()?;
+        file.take(MAX_BYTES).read_to_end(&mut text).ok()?;
         Some(String::from_utf8_lossy(&text).into_owned())
     };
     let text = read("/etc/resolv.conf").unwrap_or_default();

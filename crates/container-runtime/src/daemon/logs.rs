@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tokio::sync::mpsc;
 
-use super::{Kept, Runtime, client};
+use super::{ContainerMetadata, Runtime, client};
 use crate::error::Result;
 use crate::id::ContainerId;
 use crate::log::{LogEntry, LogReader, Stream};
@@ -36,7 +36,7 @@ impl Default for LogOptions {
 /// A line of output. Lines longer than 16 KiB are split, and all parts but the last are marked `partial`.
 pub type LogLine = LogEntry;
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Streams a container's log. The channel closes at the end of the log or after delivering an error.
     pub async fn logs(&self, id: &ContainerId, options: LogOptions) -> Result<mpsc::Receiver<Result<LogLine>>> {
         let dir = self.entry(id)?.dir.clone();

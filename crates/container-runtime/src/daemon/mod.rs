@@ -31,7 +31,7 @@ use crate::id::ContainerId;
 use crate::image;
 use crate::lock;
 use crate::plan::Paths;
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 use events::{Event, EventKind};
 use record::{Inspect, Record, State, Status, StoredRef};
 
@@ -64,7 +64,7 @@ pub enum CgroupMode {
 #[derive(Debug)]
 pub(crate) struct Setup {
     pub exe: PathBuf,
-    pub powers: Powers,
+    pub privilege: Privilege,
     pub host: Option<Host>,
     /// The parent of the containers' cgroups, or `None` if limits aren't enforced.
     pub cgroup_parent: Option<String>,
@@ -82,9 +82,9 @@ impl Setup {
 /// Metadata that the runtime's caller stores with each container.
 ///
 /// It is stored in the same table entry and the same file as the container, so neither can exist without the other.
-pub trait Kept: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {}
+pub trait ContainerMetadata: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
-impl<K: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> Kept for K {}
+impl<K: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> ContainerMetadata for K {}
 
 /// The container runtime of one node. Clones share the same state.
 #[derive(Clone)]
@@ -108,7 +108,7 @@ pub(crate) struct Inner<K> {
 pub(crate) struct Entry<K> {
     pub dir: PathBuf,
     record: Mutex<Record>,
-    kept: OnceLock<K>,
+    metadata: OnceLock<K>,
     pub state: watch::Sender<State>,
     /// Serializes lifecycle operations on this container.
     pub busy: tokio::sync::Mutex<()>,
@@ -116,12 +116,12 @@ pub(crate) struct Entry<K> {
     pub shim_gone: watch::Sender<bool>,
 }
 
-impl<K: Kept> Entry<K> {
-    pub(crate) fn new(dir: PathBuf, record: Record, kept: Option<K>) -> Arc<Entry<K>> {
+impl<K: ContainerMetadata> Entry<K> {
+    pub(crate) fn new(dir: PathBuf, record: Record, metadata: Option<K>) -> Arc<Entry<K>> {
         Arc::new(Entry {
             dir,
             record: Mutex::new(record),
-            kept: kept.map_or_else(OnceLock::new, OnceLock::from),
+            metadata: metadata.map_or_else(OnceLock::new, OnceLock::from),
             state: watch::Sender::new(State::created()),
             busy: tokio::sync::Mutex::new(()),
             shim_gone: watch::Sender::new(true),
@@ -138,11 +138,11 @@ impl<K: Kept> Entry<K> {
 
     pub(crate) fn save(&self) -> Result<()> {
         let record = self.record().clone();
-        durable::write(&self.dir.join(Paths::RECORD), &StoredRef { record: &record, kept: self.kept.get() })
+        durable::write(&self.dir.join(Paths::RECORD), &StoredRef { record: &record, metadata: self.metadata.get() })
     }
 }
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Opens the state directory, rediscovers running shims and exited containers, and adds the built-in images.
     ///
     /// `listener` receives all later events, synchronously and in order. It must not call back into the runtime. This
@@ -152,7 +152,7 @@ impl<K: Kept> Runtime<K> {
         options: Options,
         listener: impl Fn(Event) + Send + Sync + 'static,
     ) -> Result<Self> {
-        let powers = Powers::ours();
+        let privilege = Privilege::current();
         let exe = std::fs::canonicalize(&options.shim_exe)
             .context(|| format!("finding the shim executable {}", options.shim_exe.display()))?;
         let cgroup_parent = match options.cgroups {
@@ -162,7 +162,7 @@ impl<K: Kept> Runtime<K> {
         let state_dir = std::path::absolute(state_dir).context(|| "finding the state directory".into())?;
         let setup = Setup {
             exe,
-            powers,
+            privilege,
             host: options.host,
             cgroup_parent,
             images_dir: state_dir.join("images"),
@@ -170,7 +170,7 @@ impl<K: Kept> Runtime<K> {
         };
         std::fs::create_dir_all(&setup.containers_dir)
             .context(|| format!("creating {}", setup.containers_dir.display()))?;
-        let images = image::Store::open(&setup.images_dir, powers)?;
+        let images = image::Store::open(&setup.images_dir, privilege)?;
         let inner = Inner {
             setup,
             images,
@@ -197,7 +197,7 @@ impl<K: Kept> Runtime<K> {
 
     /// Returns whether the daemon is root only within a user namespace.
     pub fn is_confined(&self) -> bool {
-        self.inner.setup.powers.is_confined()
+        self.inner.setup.privilege.is_confined()
     }
 
     /// Returns the host that containers are created on, or `None` if they use the daemon's own namespaces.
@@ -228,29 +228,53 @@ impl<K: Kept> Runtime<K> {
     }
 
     /// Returns the caller's metadata for a container. A container without metadata is reported as not found.
+    pub fn metadata(&self, id: &ContainerId) -> Result<K> {
+        let metadata = self.entry(id)?.metadata.get().cloned();
+        metadata.ok_or_else(|| Error::not_found(format!("No such container: {id}")))
+    }
+
+    /// Deprecated alias for [`metadata`](Self::metadata).
+    #[deprecated(since = "0.2.0", note = "renamed to `metadata`")]
     pub fn kept(&self, id: &ContainerId) -> Result<K> {
-        let kept = self.entry(id)?.kept.get().cloned();
-        kept.ok_or_else(|| Error::not_found(format!("No such container: {id}")))
+        self.metadata(id)
     }
 
     /// Returns the caller's metadata for every container that has any.
-    pub fn all_kept(&self) -> Vec<(ContainerId, K)> {
+    pub fn all_metadata(&self) -> Vec<(ContainerId, K)> {
         let entries = lock(&self.inner.entries);
-        entries.iter().filter_map(|(id, entry)| Some((id.clone(), entry.kept.get()?.clone()))).collect()
+        entries.iter().filter_map(|(id, entry)| Some((id.clone(), entry.metadata.get()?.clone()))).collect()
+    }
+
+    /// Deprecated alias for [`all_metadata`](Self::all_metadata).
+    #[deprecated(since = "0.2.0", note = "renamed to `all_metadata`")]
+    pub fn all_kept(&self) -> Vec<(ContainerId, K)> {
+        self.all_metadata()
     }
 
     /// Returns the first container whose metadata satisfies `test`.
-    pub fn find_kept(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
+    pub fn find_by_metadata(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
         // Release the table lock first, because `test` may block on a thread that is waiting for it.
         let entries: Vec<Arc<Entry<K>>> = self.entries().values().cloned().collect();
-        entries.iter().find(|entry| entry.kept.get().is_some_and(&test)).map(|entry| entry.record().id.clone())
+        entries.iter().find(|entry| entry.metadata.get().is_some_and(&test)).map(|entry| entry.record().id.clone())
+    }
+
+    /// Deprecated alias for [`find_by_metadata`](Self::find_by_metadata).
+    #[deprecated(since = "0.2.0", note = "renamed to `find_by_metadata`")]
+    pub fn find_kept(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
+        self.find_by_metadata(test)
     }
 
     /// Stores metadata for a container that has none yet.
-    pub fn keep(&self, id: &ContainerId, kept: K) -> Result<()> {
+    pub fn set_metadata(&self, id: &ContainerId, metadata: K) -> Result<()> {
         let entry = self.entry(id)?;
-        let _ = entry.kept.set(kept);
+        let _ = entry.metadata.set(metadata);
         entry.save()
+    }
+
+    /// Deprecated alias for [`set_metadata`](Self::set_metadata).
+    #[deprecated(since = "0.2.0", note = "renamed to `set_metadata`")]
+    pub fn keep(&self, id: &ContainerId, metadata: K) -> Result<()> {
+        self.set_metadata(id, metadata)
     }
 
     /// Writes a container's record and metadata to disk. Call this after changing the metadata.
@@ -320,7 +344,7 @@ impl<K: Kept> Runtime<K> {
     }
 }
 
-fn inspect<K: Kept>(e: &Entry<K>) -> Inspect {
+fn inspect<K: ContainerMetadata>(e: &Entry<K>) -> Inspect {
     let state = e.state.borrow().clone();
     let r = e.record();
     Inspect {

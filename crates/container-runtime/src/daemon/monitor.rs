@@ -10,14 +10,14 @@ use tokio::process::Child;
 
 use super::events::EventKind;
 use super::record::{Status, Stored};
-use super::{Entry, Kept, Runtime, client, health};
+use super::{ContainerMetadata, Entry, Runtime, client, health};
 use crate::durable;
 use crate::error::{Context, Result};
 use crate::id::ContainerId;
 use crate::plan::{ExitState, Paths, RunState};
 use crate::shim::wire::{Kind, Notice, Reply, Request};
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Monitors one run of a container. `child` is the shim process if this daemon spawned it.
     pub(super) fn monitor(&self, entry: Arc<Entry<K>>, mut stream: UnixStream, child: Option<Child>, started: bool) {
         let this = self.clone();
@@ -63,8 +63,8 @@ impl<K: Kept> Runtime<K> {
                 let _ = child.wait().await;
             }
             if exit.is_none() {
-                let e = lost(&entry.dir);
-                this.forget_cgroup(&entry).await;
+                let e = recover_exit_state(&entry.dir);
+                this.remove_cgroup(&entry).await;
                 this.ended(&entry, &e, started);
             }
             entry.shim_gone.send_replace(true);
@@ -89,7 +89,7 @@ impl<K: Kept> Runtime<K> {
     }
 
     /// Removes a container's cgroup when its shim was unable to.
-    async fn forget_cgroup(&self, entry: &Entry<K>) {
+    async fn remove_cgroup(&self, entry: &Entry<K>) {
         let Some(path) = self.inner.setup.cgroup(&entry.record().id) else { return };
         let _ = tokio::task::spawn_blocking(move || crate::shim::cgroup::remove(&path)).await;
     }
@@ -128,7 +128,7 @@ impl<K: Kept> Runtime<K> {
     async fn adopt(&self, path: std::path::PathBuf, stored: Stored<K>) {
         let id: ContainerId = stored.record.id.clone();
         let start_error = stored.record.start_error.clone();
-        let entry = Entry::new(path, stored.record, stored.kept);
+        let entry = Entry::new(path, stored.record, stored.metadata);
         self.entries().insert(id, entry.clone());
         let run = durable::read::<RunState>(&entry.dir.join(Paths::RUN)).unwrap_or_else(|e| {
             tracing::error!("{e}");
@@ -145,13 +145,13 @@ impl<K: Kept> Runtime<K> {
             // Open the watch stream before requesting the status, so that no change is missed. A change in between
             // shows up either on the stream or in the status.
             if let Ok((stream, pid)) = client::stream(&entry.dir, &Request::Watch).await {
-                let started = match client::ask(&entry.dir, &Request::Status).await {
+                let started = match client::call(&entry.dir, &Request::Status).await {
                     Ok(Reply::Status { started, .. }) => started,
                     _ => run.started_at.is_some(),
                 };
                 entry.shim_gone.send_replace(false);
                 let known_as = self.known_as(pid);
-                let paused = started && self.stands_still(&entry, pid);
+                let paused = started && self.is_paused(&entry, pid);
                 entry.state.send_modify(|s| {
                     s.paused = paused;
                     s.status = if started { Status::Running } else { Status::SetUp };
@@ -168,8 +168,8 @@ impl<K: Kept> Runtime<K> {
                 tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             }
         }
-        let exit = lost(&entry.dir);
-        self.forget_cgroup(&entry).await;
+        let exit = recover_exit_state(&entry.dir);
+        self.remove_cgroup(&entry).await;
         if run.started_at.is_some() {
             entry.state.send_modify(|s| {
                 s.status = Status::Exited;
@@ -182,7 +182,7 @@ impl<K: Kept> Runtime<K> {
 
 /// Returns the exit state of a run whose shim is gone. If the shim recorded none, it was killed along with the
 /// container.
-fn lost(dir: &Path) -> ExitState {
+fn recover_exit_state(dir: &Path) -> ExitState {
     if let Ok(Some(exit)) = durable::read::<ExitState>(&dir.join(Paths::EXIT)) {
         return exit;
     }

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use super::events::EventKind;
 use super::record::Status;
-use super::{Entry, Kept, Runtime, top};
+use super::{ContainerMetadata, Entry, Runtime, top};
 use crate::config::Resources;
 use crate::durable;
 use crate::error::{Error, Kind, Result};
@@ -18,9 +18,9 @@ use crate::id::ContainerId;
 use crate::shim::cgroup;
 
 /// How long to wait for processes to stop. A process that is blocked on disk I/O only stops once the I/O completes.
-const PATIENCE: Duration = Duration::from_secs(5);
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Pauses all processes in a running container.
     pub async fn pause(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
@@ -35,11 +35,11 @@ impl<K: Kept> Runtime<K> {
         if !group.is_some_and(|group| cgroup::freeze(&group, true)) {
             stop_all(init).await.inspect_err(|_| resume(init))?;
         }
-        let still = entry.state.send_if_modified(|state| {
+        let now_paused = entry.state.send_if_modified(|state| {
             state.paused = state.status == Status::Running;
             state.paused
         });
-        if still {
+        if now_paused {
             self.emit(&entry, durable::now_nanos(), EventKind::Paused);
         }
         Ok(())
@@ -48,20 +48,20 @@ impl<K: Kept> Runtime<K> {
     /// Resumes a paused container.
     pub async fn unpause(&self, id: &ContainerId) -> Result<()> {
         let entry = self.entry(id)?;
-        match self.go_on(&entry) {
+        match self.resume_if_paused(&entry) {
             true => Ok(()),
             false => Err(Error::conflict(format!("Container {id} is not paused"))),
         }
     }
 
     /// Resumes the container if it is paused, and returns whether it was.
-    pub(super) fn go_on(&self, entry: &Entry<K>) -> bool {
+    pub(super) fn resume_if_paused(&self, entry: &Entry<K>) -> bool {
         let mut init = None;
-        let stood = entry.state.send_if_modified(|state| {
+        let was_paused = entry.state.send_if_modified(|state| {
             init = state.pid;
             std::mem::take(&mut state.paused)
         });
-        if !stood {
+        if !was_paused {
             return false;
         }
         let group = self.inner.setup.cgroup(&entry.record().id);
@@ -74,7 +74,7 @@ impl<K: Kept> Runtime<K> {
     }
 
     /// Returns whether a rediscovered container is paused.
-    pub(super) fn stands_still(&self, entry: &Entry<K>, init: i32) -> bool {
+    pub(super) fn is_paused(&self, entry: &Entry<K>, init: i32) -> bool {
         let group = self.inner.setup.cgroup(&entry.record().id);
         group.is_some_and(|group| cgroup::is_frozen(&group)) || state_of(init) == Some('T')
     }
@@ -114,20 +114,20 @@ fn state_of(pid: i32) -> Option<char> {
 /// Stops all processes in a container. Parents are stopped first so that they don't see their children stop. A stopped
 /// process can't fork, so the loop converges.
 async fn stop_all(init: i32) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + PAUSE_TIMEOUT;
     loop {
-        let moving =
+        let running =
             top::members(init).into_iter().filter(|pid| !matches!(state_of(*pid), Some('T' | 'Z' | 'X') | None));
-        let moving: Vec<i32> = moving.collect();
-        if moving.is_empty() {
+        let running: Vec<i32> = running.collect();
+        if running.is_empty() {
             return Ok(());
         }
         if Instant::now() > deadline {
             return Err(Error::internal(format!(
-                "timed out waiting for these container processes to pause: {moving:?}"
+                "timed out waiting for these container processes to pause: {running:?}"
             )));
         }
-        for pid in moving {
+        for pid in running {
             let _ = kill(Pid::from_raw(pid), Signal::SIGSTOP);
         }
         tokio::time::sleep(Duration::from_millis(1)).await;

@@ -14,7 +14,7 @@ use crate::id::ContainerId;
 use crate::image::Image;
 use crate::image::builtin;
 use crate::plan::Plan;
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 use crate::{caps, signal};
 
 /// A container's lifecycle stage.
@@ -101,7 +101,8 @@ pub(crate) struct Record {
 pub(crate) struct StoredRef<'a, K> {
     #[serde(flatten)]
     pub record: &'a Record,
-    pub kept: Option<&'a K>,
+    #[serde(rename = "kept")]
+    pub metadata: Option<&'a K>,
 }
 
 /// The contents of a container's state file, as read from disk.
@@ -110,7 +111,8 @@ pub(crate) struct Stored<K> {
     #[serde(flatten)]
     pub record: Record,
     /// Absent in files written by earlier versions.
-    pub kept: Option<K>,
+    #[serde(rename = "kept")]
+    pub metadata: Option<K>,
 }
 
 /// A snapshot of a container's configuration and state.
@@ -231,14 +233,14 @@ impl Record {
             seccomp_unconfined: c.seccomp_unconfined,
             no_new_privileges: c.no_new_privileges.unwrap_or(!c.privileged),
             read_only: c.read_only,
-            sysctls: sysctls(c, setup.powers),
+            sysctls: sysctls(c, setup.privilege),
             ulimits: c.ulimits.clone(),
             resources: c.resources.clone(),
             cgroup: setup.cgroup(&self.id),
             oom_score_adj: c.oom_score_adj,
             network: c.network.clone(),
             network_path: None,
-            powers: setup.powers,
+            privilege: setup.privilege,
             host: setup.host,
             log: c.log.clone(),
             shm_size: c.shm_size.unwrap_or(64 << 20),
@@ -251,13 +253,13 @@ impl Record {
 }
 
 // As in Docker, a container with its own network namespace can bind low ports and ping without privileges.
-fn sysctls(config: &ContainerConfig, powers: Powers) -> BTreeMap<String, String> {
+fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, String> {
     let mut all = config.sysctls.clone();
     if config.network == Network::New {
         all.entry("net.ipv4.ip_unprivileged_port_start".into()).or_insert("0".into());
         // The range may only contain group IDs that are mapped in the user namespace.
-        if powers.has_users() {
-            let last = if powers.is_confined() { "65535" } else { "2147483647" };
+        if privilege.has_users() {
+            let last = if privilege.is_confined() { "65535" } else { "2147483647" };
             all.entry("net.ipv4.ping_group_range".into()).or_insert(format!("0 {last}"));
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use super::record::Status;
-use super::{Kept, Runtime};
+use super::{ContainerMetadata, Runtime};
 use crate::error::{Error, Result};
 use crate::id::ContainerId;
 use crate::shim::cgroup;
@@ -68,7 +68,7 @@ pub struct Counts {
     pub dropped: u64,
 }
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Lists the processes of a running container, starting with its init process.
     pub fn top(&self, id: &ContainerId) -> Result<Vec<Process>> {
         let entry = self.entry(id)?;
@@ -166,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interface_s_line_has_both_directions() {
+    fn parses_both_directions_of_an_interface_line() {
         let line = "  eth0: 1296 16 1 2 0 0 0 0 900 11 3 4 0 0 0 0";
         let received = Counts { bytes: 1296, packets: 16, errors: 1, dropped: 2 };
         let sent = Counts { bytes: 900, packets: 11, errors: 3, dropped: 4 };

@@ -13,7 +13,7 @@ use nix::fcntl::{AtFlags, OFlag};
 use nix::libc;
 use nix::sys::stat::{FileStat, SFlag, fstatat};
 
-use super::pack::{DEEPEST, Packer, enter, kind, names};
+use super::pack::{MAX_DEPTH, Packer, enter, kind, names};
 use crate::error::{Context, Error, Result};
 use crate::image::builtin;
 use crate::rootfs::Root;
@@ -54,18 +54,18 @@ pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer
         let path = path.ok_or_else(|| {
             Error::invalid(format!("cannot add a file with a non-UTF-8 name to a layer: {}", change.path.display()))
         })?;
-        let (above, name) = path.rsplit_once('/').unwrap_or(("", path));
+        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         if change.kind == ChangeKind::Deleted {
-            let slash = if above.is_empty() { "" } else { "/" };
-            packer.mark(format!("{above}{slash}.wh.{name}").as_bytes())?;
+            let slash = if parent.is_empty() { "" } else { "/" };
+            packer.mark(format!("{parent}{slash}.wh.{name}").as_bytes())?;
             continue;
         }
-        let folder = own.open_at(above, OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| reading(&change.path))?;
+        let folder = own.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| reading(&change.path))?;
         let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).context(|| reading(&change.path))?;
         packer.one(&folder, OsStr::new(name), path.as_bytes(), &stat)?;
         if kind(&stat) == SFlag::S_IFDIR {
             let folder = enter(&folder, OsStr::new(name)).context(|| reading(&change.path))?;
-            if change.kind == ChangeKind::Modified && hides_all(&folder) {
+            if change.kind == ChangeKind::Modified && is_opaque(&folder) {
                 packer.mark(format!("{path}/.wh..wh..opq").as_bytes())?;
             }
         }
@@ -74,7 +74,7 @@ pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer
 }
 
 /// Returns whether `path` is a mount point that the engine creates in the writable layer if the image lacks it.
-fn is_made(path: &Path) -> bool {
+fn is_engine_mount_point(path: &Path) -> bool {
     const MOUNT_POINTS: [&str; 6] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
     MOUNT_POINTS.iter().any(|mount_point| path == Path::new(mount_point)) || path.starts_with(builtin::OWN)
 }
@@ -90,14 +90,14 @@ struct Content {
     /// Whether anything inside changed.
     changed: bool,
     /// Whether the engine created a mount point inside. These are not reported as changes.
-    made: bool,
+    has_mount_point: bool,
 }
 
 impl Comparison<'_> {
     fn folder(&mut self, folder: &OwnedFd, path: &Path, depth: usize) -> Result<Content> {
-        if depth > DEEPEST {
+        if depth > MAX_DEPTH {
             return Err(Error::invalid(format!(
-                "the container's directories are nested more than {DEEPEST} levels deep"
+                "the container's directories are nested more than {MAX_DEPTH} levels deep"
             )));
         }
         let mut content = Content::default();
@@ -112,9 +112,9 @@ impl Comparison<'_> {
                 }
                 continue;
             }
-            let is_folder = kind(&stat) == SFlag::S_IFDIR;
-            if before.is_none() && is_made(&path) && (is_folder || stat.st_size == 0) {
-                content.made = true;
+            let is_dir = kind(&stat) == SFlag::S_IFDIR;
+            if before.is_none() && is_engine_mount_point(&path) && (is_dir || stat.st_size == 0) {
+                content.has_mount_point = true;
                 continue;
             }
             // A directory is listed before its contents. It is removed again below if it turns out to be unchanged.
@@ -122,15 +122,15 @@ impl Comparison<'_> {
             let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
             let mut counts = true;
-            if is_folder {
+            if is_dir {
                 let Ok(inner) = enter(folder, &name) else { continue };
                 let inside = self.folder(&inner, &path, depth + 1)?;
                 counts = inside.changed
                     || match before {
-                        Some(before) => differs(&before, &stat) || hides_all(&inner),
-                        None => !inside.made,
+                        Some(before) => differs(&before, &stat) || is_opaque(&inner),
+                        None => !inside.has_mount_point,
                     };
-                content.made |= !counts;
+                content.has_mount_point |= !counts;
             }
             if counts {
                 content.changed = true;
@@ -143,8 +143,8 @@ impl Comparison<'_> {
 
     fn before(&self, path: &Path) -> Option<FileStat> {
         // In the image, the parent may not be a directory.
-        let above = path.parent()?.to_str()?;
-        let folder = self.below.open_at(above, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;
+        let parent = path.parent()?.to_str()?;
+        let folder = self.below.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;
         fstatat(&folder, path.file_name()?, AtFlags::AT_SYMLINK_NOFOLLOW).ok()
     }
 }
@@ -156,7 +156,7 @@ fn differs(before: &FileStat, now: &FileStat) -> bool {
 }
 
 /// Returns whether a directory is opaque, meaning that overlayfs hides its contents in lower layers.
-fn hides_all(folder: &OwnedFd) -> bool {
+fn is_opaque(folder: &OwnedFd) -> bool {
     [c"trusted.overlay.opaque", c"user.overlay.opaque"].into_iter().any(|name| {
         let mut value = [0u8; 1];
         let room = value.as_mut_ptr().cast();

@@ -10,15 +10,15 @@ use nix::fcntl::{AtFlags, OFlag};
 use nix::sys::stat::{Mode, SFlag, fstatat};
 use sha2::{Digest, Sha256};
 
-use super::own_layer::scratch;
 use super::pack::{Packer, enter, kind, names};
 use super::tree::Scope;
+use super::writable_layer::scratch;
 use super::{blocking, paths};
 use crate::confined;
-use crate::daemon::{Kept, Runtime};
+use crate::daemon::{ContainerMetadata, Runtime};
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::ContainerId;
-use crate::image::{Limits, Placing, decompress, unpack_files};
+use crate::image::{ExtractOptions, Limits, decompress, unpack_files};
 use crate::rootfs::{self, Root};
 
 /// The source of a copy.
@@ -48,12 +48,12 @@ pub struct Copying {
 /// A file or directory to copy. A directory contributes its contents, and a file may be renamed.
 struct Item {
     /// The parent directory. `name` is relative to it.
-    above: String,
+    parent: String,
     name: String,
-    is_folder: bool,
+    is_dir: bool,
 }
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Returns a content digest of the files to copy, prefixed with `file:`, `dir:` or `multi:`. Timestamps are
     /// ignored.
     ///
@@ -74,7 +74,7 @@ impl<K: Kept> Runtime<K> {
                 pack(root, item, &item.name, &mut packer)?;
             }
             let what = match items.as_slice() {
-                [one] if one.is_folder => "dir",
+                [one] if one.is_dir => "dir",
                 [_] => "file",
                 _ => "multi",
             };
@@ -87,12 +87,12 @@ impl<K: Kept> Runtime<K> {
     pub async fn copy_files(&self, from: &Source, copying: &Copying, to: &ContainerId) -> Result<i64> {
         // The target names depend on whether the destination is an existing directory.
         let wanted = copying.to.clone();
-        let is_there = move |_: &_, root: &Root| {
+        let dir_exists = move |_: &_, root: &Root| {
             let folder = root.open_at(&paths::follow(root, &wanted)?, OFlag::O_PATH | OFlag::O_DIRECTORY);
             Ok(folder.is_ok())
         };
-        let is_there = self.with_files(to, Scope::Layers, is_there).await?;
-        let is_folder = is_there || copying.to.ends_with('/');
+        let dir_exists = self.with_files(to, Scope::Layers, dir_exists).await?;
+        let is_dir = dir_exists || copying.to.ends_with('/');
         let (ours, folder) = (copying.clone(), self.inner.setup.containers_dir.clone());
         let gather = move |root: &Root| {
             let items = choose(root, &ours.sources)?;
@@ -100,35 +100,35 @@ impl<K: Kept> Runtime<K> {
             let mut archives = Vec::new();
             for item in &items {
                 if ours.unpacks
-                    && !item.is_folder
+                    && !item.is_dir
                     && let Some(archive) = archive(root, item)?
                 {
                     archives.push(archive);
                     continue;
                 }
-                let name = if is_folder || item.is_folder { &item.name } else { last(&ours.to) };
+                let name = if is_dir || item.is_dir { &item.name } else { last(&ours.to) };
                 pack(root, item, name, &mut packer)?;
             }
             let newest = packer.newest;
             let packed = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
-            let one_file = matches!(items.as_slice(), [item] if !item.is_folder) && archives.is_empty();
+            let one_file = matches!(items.as_slice(), [item] if !item.is_dir) && archives.is_empty();
             archives.push(packed.context(|| "writing the files".into())?);
-            Ok((archives, newest, one_file && !is_folder))
+            Ok((archives, newest, one_file && !is_dir))
         };
         let (archives, newest, is_file) = self.with_source(from, gather).await?;
-        let (copying, powers) = (copying.clone(), self.inner.setup.powers);
+        let (copying, privilege) = (copying.clone(), self.inner.setup.privilege);
         let put = move |_: &_, root: &Root| {
             let owner = match copying.owner.as_str() {
                 // If only one user is mapped, root owns everything regardless of the requested owner.
-                owner if owner.is_empty() || !powers.has_users() => (0, 0),
+                owner if owner.is_empty() || !privilege.has_users() => (0, 0),
                 owner => {
-                    let user = rootfs::resolve_user(root, owner, &[], powers)?;
+                    let user = rootfs::resolve_user(root, owner, &[], privilege)?;
                     // As in Docker, a bare number is used as both the UID and the GID.
                     let gid = if owner.bytes().all(|byte| byte.is_ascii_digit()) { user.uid } else { user.gid };
                     (user.uid, gid)
                 }
             };
-            let to = if is_file { copying.to.rsplit_once('/').map_or("/", |(above, _)| above) } else { &copying.to };
+            let to = if is_file { copying.to.rsplit_once('/').map_or("/", |(parent, _)| parent) } else { &copying.to };
             let below = paths::follow(root, to)?;
             root.mkdir_all(&below, 0o755)?;
             for mut archive in archives {
@@ -136,14 +136,14 @@ impl<K: Kept> Runtime<K> {
                 let top = root
                     .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
                     .context(|| "opening the container's root".into())?;
-                let placing = Placing {
+                let options = ExtractOptions {
                     below: below.clone(),
                     owner: Some(owner),
                     mode: copying.mode,
                     same_kind: true,
                     no_devices: false,
                 };
-                unpack_files(decompress(archive)?, top, placing, powers, &Limits::default())?;
+                unpack_files(decompress(archive)?, top, options, privilege, &Limits::default())?;
             }
             Ok(())
         };
@@ -160,8 +160,8 @@ impl<K: Kept> Runtime<K> {
         let unpacked = unpack_files(
             decompress(archive)?,
             top.into(),
-            Placing { no_devices: true, ..Placing::default() },
-            self.inner.setup.powers,
+            ExtractOptions { no_devices: true, ..ExtractOptions::default() },
+            self.inner.setup.privilege,
             &limits,
         );
         unpacked.map(drop).map_err(|error| {
@@ -173,7 +173,7 @@ impl<K: Kept> Runtime<K> {
     ///
     /// # Errors
     /// Fails if the file doesn't exist, isn't UTF-8 or exceeds the size limit.
-    pub fn read_context(&self, folder: &Path, path: &str, most: usize) -> Result<String> {
+    pub fn read_context(&self, folder: &Path, path: &str, max_bytes: usize) -> Result<String> {
         let missing = || Error::invalid(format!("Cannot locate specified Dockerfile: {path}"));
         let root = Root::open(folder)?;
         let file = root.open_at(path, OFlag::O_RDONLY | OFlag::O_NONBLOCK).map(File::from).map_err(|_| missing())?;
@@ -181,9 +181,9 @@ impl<K: Kept> Runtime<K> {
             return Err(missing());
         }
         let mut text = Vec::new();
-        file.take(most as u64 + 1).read_to_end(&mut text).context(|| format!("reading {path}"))?;
-        if text.len() > most {
-            return Err(Error::invalid(format!("{path} is longer than {most} bytes")));
+        file.take(max_bytes as u64 + 1).read_to_end(&mut text).context(|| format!("reading {path}"))?;
+        if text.len() > max_bytes {
+            return Err(Error::invalid(format!("{path} is longer than {max_bytes} bytes")));
         }
         String::from_utf8(text).map_err(|_| Error::invalid(format!("{path} is not UTF-8")))
     }
@@ -219,16 +219,16 @@ fn last(path: &str) -> &str {
 
 fn pack<W: Write>(root: &Root, item: &Item, name: &str, packer: &mut Packer<W>) -> Result<()> {
     let what = || format!("reading {}", item.name);
-    let above = root.open_at(&item.above, OFlag::O_PATH | OFlag::O_DIRECTORY).context(what)?;
-    match item.is_folder {
-        true => packer.below(&enter(&above, item.name.as_ref()).context(what)?, b"", 0),
-        false => packer.all(&above, item.name.as_ref(), name.as_bytes(), 0),
+    let parent = root.open_at(&item.parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(what)?;
+    match item.is_dir {
+        true => packer.below(&enter(&parent, item.name.as_ref()).context(what)?, b"", 0),
+        false => packer.all(&parent, item.name.as_ref(), name.as_bytes(), 0),
     }
 }
 
 /// Opens the file if it is a tar archive that can be extracted.
 fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
-    let path = format!("{}/{}", item.above, item.name);
+    let path = format!("{}/{}", item.parent, item.name);
     let flags = OFlag::O_RDONLY | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
     let file =
         confined::open(root, path.as_str(), flags, Mode::empty()).map_err(|error| paths::missing(&path, error))?;
@@ -243,7 +243,7 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
             .enumerate()
             .map(|(at, byte)| if (148..156).contains(&at) { 32 } else { u32::from(*byte) })
             .sum();
-        Some(block.iter().any(|byte| *byte != 0) && header.cksum().is_ok_and(|told| told == sum))
+        Some(block.iter().any(|byte| *byte != 0) && header.cksum().is_ok_and(|stored| stored == sum))
     };
     let is_archive = begins(&file) == Some(true);
     file.rewind().context(|| format!("reading {path}"))?;
@@ -265,16 +265,16 @@ fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
         let mut found = vec![String::new()];
         for part in source.split('/').filter(|part| !part.is_empty() && *part != ".") {
             let mut next = Vec::new();
-            for above in found {
+            for parent in found {
                 if part == ".." {
-                    next.push(above.rsplit_once('/').map_or("", |(above, _)| above).to_owned());
+                    next.push(parent.rsplit_once('/').map_or("", |(parent, _)| parent).to_owned());
                 } else if part.contains(['*', '?', '[']) {
-                    let folder = root.open_at(&paths::follow(root, &above)?, OFlag::O_RDONLY | OFlag::O_DIRECTORY);
+                    let folder = root.open_at(&paths::follow(root, &parent)?, OFlag::O_RDONLY | OFlag::O_DIRECTORY);
                     let names = folder.map_or(Ok(Vec::new()), names)?;
                     let fits = |name: &&std::ffi::OsString| matches(part.as_bytes(), name.as_bytes());
-                    next.extend(names.iter().filter(fits).map(|name| format!("{above}/{}", name.to_string_lossy())));
+                    next.extend(names.iter().filter(fits).map(|name| format!("{parent}/{}", name.to_string_lossy())));
                 } else {
-                    next.push(format!("{above}/{part}"));
+                    next.push(format!("{parent}/{part}"));
                 }
             }
             found = next;
@@ -285,12 +285,12 @@ fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
         }
         for path in found {
             let full = paths::follow(root, &path)?;
-            let (above, name) = full.rsplit_once('/').unwrap_or(("", &full));
+            let (parent, name) = full.rsplit_once('/').unwrap_or(("", &full));
             let name = if name.is_empty() { "." } else { name };
-            let folder = root.open_at(above, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|_| missing())?;
+            let folder = root.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|_| missing())?;
             let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(|_| missing())?;
-            let is_folder = kind(&stat) == SFlag::S_IFDIR;
-            items.push(Item { above: above.to_owned(), name: name.to_owned(), is_folder });
+            let is_dir = kind(&stat) == SFlag::S_IFDIR;
+            items.push(Item { parent: parent.to_owned(), name: name.to_owned(), is_dir });
         }
     }
     Ok(items)
@@ -343,7 +343,7 @@ mod tests {
     use super::matches;
 
     #[test]
-    fn patterns_are_gos() {
+    fn patterns_match_like_go() {
         for (pattern, name) in
             [("*.rs", "a.rs"), ("[a-c]?", "bx"), ("a*b*", "aXbY"), ("[^x]", "a"), ("\\*", "*"), ("*", "")]
         {

@@ -6,10 +6,10 @@
 
 mod changes;
 mod copy;
-mod own_layer;
 mod pack;
 mod paths;
 mod tree;
+mod writable_layer;
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
 use crate::confined;
-use crate::daemon::{Entry, Kept, Runtime};
+use crate::daemon::{ContainerMetadata, Entry, Runtime};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::id::ContainerId;
-use crate::image::{Limits, Placing, unpack_files};
+use crate::image::{ExtractOptions, Limits, unpack_files};
 use crate::plan::{Paths, RunState};
 use crate::rootfs::{self, Root};
 pub use changes::{Change, ChangeKind};
@@ -37,10 +37,10 @@ pub use paths::PathStat;
 use tree::Scope;
 
 /// The timeout for a stalled reader, which would otherwise block the container from starting indefinitely.
-const STALL: Duration = Duration::from_secs(300);
+const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for an exiting container to release its filesystem.
-const ENDING: Duration = Duration::from_secs(5);
-const PIECE: usize = 64 << 10;
+const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
+const CHUNK_SIZE: usize = 64 << 10;
 
 /// A streamed archive. It is complete only if none of the items is an error.
 pub type Pieces = mpsc::Receiver<Result<Bytes>>;
@@ -54,7 +54,7 @@ pub struct Unpacking {
     pub same_kind: bool,
 }
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Returns the metadata of a path in a container. A final symlink is followed only if the path ends with a slash.
     pub async fn stat_path(&self, id: &ContainerId, path: &str) -> Result<PathStat> {
         let path = path.to_owned();
@@ -105,7 +105,7 @@ impl<K: Kept> Runtime<K> {
         unpacking: Unpacking,
         archive: impl Read + Send + 'static,
     ) -> Result<()> {
-        let (path, powers) = (path.to_owned(), self.inner.setup.powers);
+        let (path, privilege) = (path.to_owned(), self.inner.setup.privilege);
         let write = move |entry: &Entry<K>, root: &Root| {
             let below = paths::follow(root, &path)?;
             let folder = match root.open_at(&below, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
@@ -121,19 +121,20 @@ impl<K: Kept> Runtime<K> {
                 return Err(Error::new(Kind::Forbidden, format!("{what} is marked read-only")));
             }
             let owner = match unpacking.users {
-                true if powers.has_users() => {
+                true if privilege.has_users() => {
                     let user = entry.record().user.clone();
-                    let user = rootfs::resolve_user(root, &user, &[], powers)?;
+                    let user = rootfs::resolve_user(root, &user, &[], privilege)?;
                     Some((user.uid, user.gid))
                 }
                 _ => None,
             };
-            let placing = Placing { below, owner, mode: None, same_kind: unpacking.same_kind, no_devices: false };
+            let options =
+                ExtractOptions { below, owner, mode: None, same_kind: unpacking.same_kind, no_devices: false };
             let top = root
                 .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
                 .context(|| "opening the container's root".into())?;
             let archive = crate::image::decompress(archive)?;
-            unpack_files(archive, top, placing, powers, &Limits::default())
+            unpack_files(archive, top, options, privilege, &Limits::default())
                 .map(drop)
                 .map_err(|error| Error::new(error.kind, error.message.replacen("invalid layer", "invalid archive", 1)))
         };
@@ -161,17 +162,17 @@ impl<K: Kept> Runtime<K> {
 
     /// Lists the paths that differ between a container and its image.
     pub async fn changes(&self, id: &ContainerId) -> Result<Vec<Change>> {
-        self.own_layer(id, |_, changes| Ok(changes)).await
+        self.with_writable_layer(id, |_, changes| Ok(changes)).await
     }
 
     /// Calls `work` with a container's writable layer and its list of changes.
-    async fn own_layer<T: Send + 'static>(
+    async fn with_writable_layer<T: Send + 'static>(
         &self,
         id: &ContainerId,
         work: impl FnOnce(&Root, Vec<Change>) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let (this, entry) = (self.clone(), self.entry(id)?);
-        let look = move || {
+        let task = move || {
             let _busy = entry.busy.blocking_lock();
             let plan = entry.record().plan(&this.inner.setup)?;
             let own = entry.dir.join("upper");
@@ -181,7 +182,7 @@ impl<K: Kept> Runtime<K> {
             let changes = changes::compare(&own, &tree::below(&plan)?)?;
             work(&own, changes)
         };
-        blocking(look).await
+        blocking(task).await
     }
 
     /// Calls `work` with a container's filesystem on a blocking thread.
@@ -192,12 +193,12 @@ impl<K: Kept> Runtime<K> {
         work: impl FnOnce(&Entry<K>, &Root) -> Result<T> + Send + 'static,
     ) -> Result<T> {
         let (this, entry) = (self.clone(), self.entry(id)?);
-        let look = move || {
+        let task = move || {
             let _busy = entry.busy.blocking_lock();
             let root = this.open_files(&entry, scope)?;
             work(&entry, &root)
         };
-        blocking(look).await
+        blocking(task).await
     }
 
     /// Opens a container's filesystem. The caller must hold `entry.busy`, so that the container can't start meanwhile.
@@ -212,7 +213,7 @@ impl<K: Kept> Runtime<K> {
             }
             // The container may be in the middle of exiting.
             let mut gone = entry.shim_gone.subscribe();
-            let ended = Handle::current().block_on(tokio::time::timeout(ENDING, gone.wait_for(|gone| *gone)));
+            let ended = Handle::current().block_on(tokio::time::timeout(EXIT_TIMEOUT, gone.wait_for(|gone| *gone)));
             if let (Err(_), Some(Err(error))) = (ended, shown) {
                 return Err(error);
             }
@@ -243,7 +244,7 @@ impl Pipe {
         }
         let piece = Bytes::from(std::mem::take(&mut self.piece));
         // This always runs on a blocking thread, so `block_on` is allowed.
-        let sent = Handle::current().block_on(self.sender.send_timeout(Ok(piece), STALL));
+        let sent = Handle::current().block_on(self.sender.send_timeout(Ok(piece), STALL_TIMEOUT));
         sent.map_err(|_| std::io::Error::new(std::io::ErrorKind::BrokenPipe, "the client stopped reading"))
     }
 }
@@ -251,7 +252,7 @@ impl Pipe {
 impl Write for Pipe {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
         self.piece.extend_from_slice(bytes);
-        if self.piece.len() >= PIECE {
+        if self.piece.len() >= CHUNK_SIZE {
             self.send()?;
         }
         Ok(bytes.len())

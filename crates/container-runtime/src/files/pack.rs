@@ -19,11 +19,11 @@ use crate::confined;
 use crate::error::{Context, Error, Result};
 
 /// The maximum directory depth. Each level holds a file descriptor open.
-pub(super) const DEEPEST: usize = 256;
+pub(super) const MAX_DEPTH: usize = 256;
 /// The maximum number of entries in one directory or one archive.
-const MOST: usize = 2_000_000;
+const MAX_ENTRIES: usize = 2_000_000;
 /// The maximum length of a name that fits in a tar header.
-const SHORT: usize = 100;
+const MAX_HEADER_NAME_LEN: usize = 100;
 
 /// Returns the file type bits of `stat`.
 pub(super) fn kind(stat: &FileStat) -> SFlag {
@@ -46,8 +46,8 @@ pub(super) fn names(folder: impl AsFd) -> Result<Vec<OsString>> {
     let mut names = Vec::new();
     for entry in entries {
         names.push(entry.context(what)?.file_name());
-        if names.len() > MOST {
-            return Err(Error::invalid(format!("a directory in the container has more than {MOST} entries")));
+        if names.len() > MAX_ENTRIES {
+            return Err(Error::invalid(format!("a directory in the container has more than {MAX_ENTRIES} entries")));
         }
     }
     names.sort();
@@ -75,33 +75,33 @@ impl<W: Write> Packer<W> {
         Packer { out, entries: 0, linked: BTreeMap::new(), latest: None, newest: 0 }
     }
 
-    /// Archives the entry `name` of a directory recursively, under the path `shown`.
-    pub(super) fn all(&mut self, folder: impl AsFd, name: &OsStr, shown: &[u8], depth: usize) -> Result<()> {
+    /// Archives the entry `name` of a directory recursively, under the path `archive_path`.
+    pub(super) fn all(&mut self, folder: impl AsFd, name: &OsStr, archive_path: &[u8], depth: usize) -> Result<()> {
         let stat = match fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
             // The entry was deleted after its directory was listed.
             Err(Errno::ENOENT) if depth > 0 => return Ok(()),
-            stat => stat.context(|| reading(shown))?,
+            stat => stat.context(|| reading(archive_path))?,
         };
-        self.one(&folder, name, shown, &stat)?;
+        self.one(&folder, name, archive_path, &stat)?;
         if kind(&stat) != SFlag::S_IFDIR {
             return Ok(());
         }
         match enter(&folder, name) {
-            Ok(folder) => self.below(&folder, shown, depth + 1),
+            Ok(folder) => self.below(&folder, archive_path, depth + 1),
             Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) if depth > 0 => Ok(()),
-            Err(error) => Err(error).context(|| reading(shown)),
+            Err(error) => Err(error).context(|| reading(archive_path)),
         }
     }
 
-    /// Archives the contents of a directory under the path prefix `shown`.
-    pub(super) fn below(&mut self, folder: &OwnedFd, shown: &[u8], depth: usize) -> Result<()> {
-        if depth > DEEPEST {
+    /// Archives the contents of a directory under the path prefix `archive_path`.
+    pub(super) fn below(&mut self, folder: &OwnedFd, archive_path: &[u8], depth: usize) -> Result<()> {
+        if depth > MAX_DEPTH {
             return Err(Error::invalid(format!(
-                "the container's directories are nested more than {DEEPEST} levels deep"
+                "the container's directories are nested more than {MAX_DEPTH} levels deep"
             )));
         }
         for name in names(folder)? {
-            let mut path = shown.to_owned();
+            let mut path = archive_path.to_owned();
             if !path.is_empty() && !path.ends_with(b"/") {
                 path.push(b'/');
             }
@@ -112,7 +112,7 @@ impl<W: Write> Packer<W> {
     }
 
     /// Archives a single file, directory, link or device without recursing. Sockets are skipped.
-    pub(super) fn one(&mut self, folder: impl AsFd, name: &OsStr, shown: &[u8], stat: &FileStat) -> Result<()> {
+    pub(super) fn one(&mut self, folder: impl AsFd, name: &OsStr, archive_path: &[u8], stat: &FileStat) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_mode(stat.st_mode & 0o7777);
         header.set_uid(stat.st_uid.into());
@@ -127,56 +127,56 @@ impl<W: Write> Packer<W> {
             let number = (stat.st_dev, stat.st_ino);
             if let Some(first) = self.linked.get(&number).cloned() {
                 header.set_entry_type(tar::EntryType::Link);
-                return self.write(header, shown, &first, None);
+                return self.write(header, archive_path, &first, None);
             }
-            self.linked.insert(number, shown.to_owned());
+            self.linked.insert(number, archive_path.to_owned());
         }
         match kind {
             SFlag::S_IFDIR => {
                 header.set_entry_type(tar::EntryType::Directory);
-                let mut shown = shown.to_owned();
-                if !shown.ends_with(b"/") {
-                    shown.push(b'/');
+                let mut archive_path = archive_path.to_owned();
+                if !archive_path.ends_with(b"/") {
+                    archive_path.push(b'/');
                 }
-                self.write(header, &shown, b"", None)
+                self.write(header, &archive_path, b"", None)
             }
             SFlag::S_IFLNK => {
                 header.set_entry_type(tar::EntryType::Symlink);
-                let aim = readlinkat(&folder, name).context(|| reading(shown))?.into_vec();
-                self.write(header, shown, &aim, None)
+                let target = readlinkat(&folder, name).context(|| reading(archive_path))?.into_vec();
+                self.write(header, archive_path, &target, None)
             }
             SFlag::S_IFREG => {
                 // The file's type may have changed since the stat. `O_NONBLOCK` keeps a FIFO from blocking, and the
                 // tree is mounted `nodev`.
                 let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
-                let file = confined::open(&folder, name, flags, Mode::empty()).context(|| reading(shown))?;
+                let file = confined::open(&folder, name, flags, Mode::empty()).context(|| reading(archive_path))?;
                 let size = u64::try_from(stat.st_size).unwrap_or(0);
                 header.set_entry_type(tar::EntryType::Regular);
                 header.set_size(size);
-                self.write(header, shown, b"", Some((&mut File::from(file), size)))
+                self.write(header, archive_path, b"", Some((&mut File::from(file), size)))
             }
             SFlag::S_IFIFO => {
                 header.set_entry_type(tar::EntryType::Fifo);
-                self.write(header, shown, b"", None)
+                self.write(header, archive_path, b"", None)
             }
             SFlag::S_IFCHR | SFlag::S_IFBLK => {
                 let char = kind == SFlag::S_IFCHR;
                 header.set_entry_type(if char { tar::EntryType::Char } else { tar::EntryType::Block });
                 let numbers = (libc::major(stat.st_rdev), libc::minor(stat.st_rdev));
                 let set = header.set_device_major(numbers.0).and_then(|()| header.set_device_minor(numbers.1));
-                set.context(|| reading(shown))?;
-                self.write(header, shown, b"", None)
+                set.context(|| reading(archive_path))?;
+                self.write(header, archive_path, b"", None)
             }
             _ => Ok(()),
         }
     }
 
     /// Adds an empty marker file, such as a whiteout.
-    pub(super) fn mark(&mut self, shown: &[u8]) -> Result<()> {
+    pub(super) fn mark(&mut self, archive_path: &[u8]) -> Result<()> {
         let mut header = tar::Header::new_gnu();
         header.set_entry_type(tar::EntryType::Regular);
         header.set_size(0);
-        self.write(header, shown, b"", None)
+        self.write(header, archive_path, b"", None)
     }
 
     /// Writes the end-of-archive marker and returns the underlying writer.
@@ -194,16 +194,16 @@ impl<W: Write> Packer<W> {
         content: Option<(&mut File, u64)>,
     ) -> Result<()> {
         self.entries += 1;
-        if self.entries > MOST {
-            return Err(Error::invalid(format!("the container has more than {MOST} files")));
+        if self.entries > MAX_ENTRIES {
+            return Err(Error::invalid(format!("the container has more than {MAX_ENTRIES} files")));
         }
         for (kind, text) in [(b'K', link), (b'L', path)] {
-            if text.len() > SHORT {
+            if text.len() > MAX_HEADER_NAME_LEN {
                 self.long(kind, text)?;
             }
         }
         let gnu = header.as_old_mut();
-        let (path, link) = (&path[..path.len().min(SHORT)], &link[..link.len().min(SHORT)]);
+        let (path, link) = (&path[..path.len().min(MAX_HEADER_NAME_LEN)], &link[..link.len().min(MAX_HEADER_NAME_LEN)]);
         gnu.name[..path.len()].copy_from_slice(path);
         gnu.linkname[..link.len()].copy_from_slice(link);
         header.set_cksum();

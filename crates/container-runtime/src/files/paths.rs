@@ -15,7 +15,7 @@ use crate::error::{Context, Error, Result};
 use crate::rootfs::Root;
 
 /// The maximum number of symlinks in one path. This matches the kernel's limit.
-const LINKS: usize = 40;
+const MAX_SYMLINKS: usize = 40;
 
 /// The metadata of a path in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,9 +47,9 @@ fn parts(path: &str) -> Vec<&str> {
 
 /// Resolves all symlinks in `path` and returns it relative to the root. Missing components are kept unchanged.
 pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
-    let mut ahead: Vec<String> = parts(path).into_iter().rev().map(str::to_owned).collect();
+    let mut remaining: Vec<String> = parts(path).into_iter().rev().map(str::to_owned).collect();
     let (mut done, mut links) = (Vec::new(), 0);
-    while let Some(part) = ahead.pop() {
+    while let Some(part) = remaining.pop() {
         match part.as_str() {
             "" | "." => continue,
             ".." => {
@@ -59,19 +59,19 @@ pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
             _ => {}
         }
         let folder = root.open_at(&done.join("/"), OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW);
-        let Ok(aim) = folder.and_then(|folder| readlinkat(&folder, part.as_str())) else {
+        let Ok(target) = folder.and_then(|folder| readlinkat(&folder, part.as_str())) else {
             done.push(part);
             continue;
         };
         links += 1;
-        if links > LINKS {
+        if links > MAX_SYMLINKS {
             return Err(Error::invalid(format!("too many links in {path}")));
         }
-        let aim = aim.to_string_lossy();
-        if aim.starts_with('/') {
+        let target = target.to_string_lossy();
+        if target.starts_with('/') {
             done.clear();
         }
-        ahead.extend(aim.split('/').rev().map(str::to_owned));
+        remaining.extend(target.split('/').rev().map(str::to_owned));
     }
     Ok(done.join("/"))
 }
@@ -79,7 +79,7 @@ pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
 /// A resolved path.
 struct Found {
     /// The parent directory. `name` is relative to it, and is `.` for the root.
-    above: String,
+    parent: String,
     name: String,
     stat: FileStat,
 }
@@ -89,12 +89,12 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     let follows = path.ends_with('/') || path.ends_with("/.");
     let named = parts(path);
     let full = match named.split_last() {
-        Some((last, above)) if !follows => format!("{}/{last}", follow(root, &above.join("/"))?),
+        Some((last, parent)) if !follows => format!("{}/{last}", follow(root, &parent.join("/"))?),
         _ => follow(root, path)?,
     };
-    let (above, name) = full.rsplit_once('/').unwrap_or(("", &full));
+    let (parent, name) = full.rsplit_once('/').unwrap_or(("", &full));
     let name = if name.is_empty() { "." } else { name };
-    let folder = root.open_at(above, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
+    let folder = root.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).map_err(|error| missing(path, error))?;
     if !confined::has_data(&folder) {
         return Err(missing(path, Errno::ENOENT));
@@ -102,7 +102,7 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     if follows && kind(&stat) != SFlag::S_IFDIR && !named.is_empty() {
         return Err(missing(path, Errno::ENOTDIR));
     }
-    Ok(Found { above: above.to_owned(), name: name.to_owned(), stat })
+    Ok(Found { parent: parent.to_owned(), name: name.to_owned(), stat })
 }
 
 /// Returns the last component of a path, which names its top-level archive entry.
@@ -132,8 +132,8 @@ pub(super) fn stat(root: &Root, path: &str) -> Result<PathStat> {
 
 /// Archives a path recursively.
 pub(super) fn pack<W: Write>(root: &Root, path: &str, packer: &mut Packer<W>) -> Result<()> {
-    let Found { above, name, .. } = find(root, path)?;
-    let folder = root.open_at(&above, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
+    let Found { parent, name, .. } = find(root, path)?;
+    let folder = root.open_at(&parent, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|error| missing(path, error))?;
     packer.all(&folder, OsStr::new(&name), last(path).as_bytes(), 0)
 }
 
@@ -172,9 +172,9 @@ mod tests {
     }
 
     #[test]
-    fn links_lead_nowhere_but_inside() {
+    fn symlinks_resolve_inside_the_root() {
         let dir = tempfile::tempdir().unwrap();
-        let link = |aim: &str, name: &str| std::os::unix::fs::symlink(aim, dir.path().join(name)).unwrap();
+        let link = |target: &str, name: &str| std::os::unix::fs::symlink(target, dir.path().join(name)).unwrap();
         std::fs::create_dir_all(dir.path().join("etc")).unwrap();
         std::fs::write(dir.path().join("etc/passwd"), "inside").unwrap();
         link("../../../../../../etc", "up");

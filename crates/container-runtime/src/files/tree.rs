@@ -31,13 +31,13 @@ pub(crate) enum Scope {
 /// Builds the mount tree. `shim` is the process that has the container's overlay mounted, if any. Its mount must be
 /// reused, because overlayfs forbids a second mount of the same upper layer and would show inconsistent contents.
 pub(crate) fn open(plan: &Plan, dir: &Path, shim: Option<i32>, scope: Scope) -> Result<Root> {
-    let above = match scope {
+    let submounts = match scope {
         Scope::Mounted => mounts(plan, dir)?,
         Scope::Layers => Vec::new(),
     };
     let made = std::thread::scope(|threads| {
         // Use a separate thread, so that the temporary mount namespace goes away when it exits.
-        threads.spawn(|| assemble(plan, dir, shim, above)).join()
+        threads.spawn(|| assemble(plan, dir, shim, submounts)).join()
     });
     made.map_err(|_| Error::internal("the thread mounting the container's files panicked"))?
 }
@@ -68,7 +68,7 @@ pub(crate) fn below(plan: &Plan) -> Result<Root> {
         .map(|tree| Root::at(OwnedFd::from(tree)))
 }
 
-fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, above: Vec<(String, Tree)>) -> Result<Root> {
+fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, Tree)>) -> Result<Root> {
     let what = || "mounting the container's files".to_owned();
     let mount_point = match shim {
         None => mount_overlay(plan, dir)?,
@@ -82,19 +82,19 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, above: Vec<(String, Tree
             dir.join(Paths::ROOTFS)
         }
     };
-    let tree = show(&mount_point, &above, plan.read_only);
+    let tree = attach_submounts(&mount_point, &submounts, plan.read_only);
     // Unmount explicitly instead of relying on thread exit. This guarantees that the overlay is gone once the tree is
     // closed.
-    drop(above);
+    drop(submounts);
     let _ = umount2(&mount_point, MntFlags::MNT_DETACH);
     Ok(Root::at(OwnedFd::from(tree?)))
 }
 
-fn show(mount_point: &Path, above: &[(String, Tree)], read_only: bool) -> Result<Tree> {
+fn attach_submounts(mount_point: &Path, submounts: &[(String, Tree)], read_only: bool) -> Result<Tree> {
     let root = Root::open(mount_point)?;
-    for (target, tree) in above {
+    for (target, tree) in submounts {
         let what = || format!("mounting {target} in the container");
-        tree.attach(root.mount_point(target, tree.is_folder().context(what)?)?).context(what)?;
+        tree.attach(root.mount_point(target, tree.is_dir().context(what)?)?).context(what)?;
     }
     let tree = Tree::copy(mount_point).context(|| "mounting the container's files".into())?;
     if read_only {

@@ -204,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_that_lead_out_are_refused() {
+    fn escaping_paths_are_rejected() {
         assert_eq!(normal(Path::new("./a//b/")), Some("a/b".into()));
         assert_eq!(normal(Path::new("a/../b")), None);
         assert_eq!(normal(Path::new("/a")), None);

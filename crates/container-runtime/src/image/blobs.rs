@@ -15,7 +15,7 @@ use crate::error::{Context, Result};
 use crate::lock;
 
 /// The maximum number of repositories remembered per layer.
-const MOST: usize = 8;
+const MAX_REPOSITORIES: usize = 8;
 
 /// A gzip-compressed layer in a registry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl Store {
             let known = next.blobs.entry(diff_id).or_default();
             known.retain(|one| *one != blob);
             known.insert(0, blob);
-            known.truncate(MOST);
+            known.truncate(MAX_REPOSITORIES);
         }
         if next.blobs != index.blobs {
             self.save(&next)?;

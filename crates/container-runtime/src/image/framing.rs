@@ -29,7 +29,7 @@ use crate::confined;
 const BYTES: u8 = 0;
 const FILE: u8 = 1;
 /// The maximum length of a record. A longer one means that the framing file is corrupt.
-const LONGEST: u32 = 1 << 20;
+const MAX_RECORD_LEN: u32 = 1 << 20;
 
 /// Records the framing of an archive while it is extracted.
 pub(super) struct Recorder {
@@ -104,8 +104,8 @@ fn create(path: &Path) -> io::Result<Out> {
     Ok(GzEncoder::new(BufWriter::new(File::create(path)?), Compression::fast()))
 }
 
-fn bytes(out: &mut Out, noted: &[u8]) -> io::Result<()> {
-    for part in noted.chunks(LONGEST as usize) {
+fn bytes(out: &mut Out, data: &[u8]) -> io::Result<()> {
+    for part in data.chunks(MAX_RECORD_LEN as usize) {
         out.write_all(&[BYTES])?;
         out.write_all(&(part.len() as u32).to_le_bytes())?;
         out.write_all(part)?;
@@ -130,7 +130,7 @@ impl<R: Read> Read for Recorded<'_, R> {
 }
 
 /// A reader for the records in a framing file.
-struct Notes(BufReader<GzDecoder<BufReader<File>>>);
+struct RecordReader(BufReader<GzDecoder<BufReader<File>>>);
 
 enum Record {
     /// This many literal bytes follow in the framing file.
@@ -139,14 +139,14 @@ enum Record {
     File(String, u64),
 }
 
-impl Notes {
-    fn open(path: &Path) -> io::Result<Notes> {
-        Ok(Notes(BufReader::new(GzDecoder::new(BufReader::new(File::open(path)?)))))
+impl RecordReader {
+    fn open(path: &Path) -> io::Result<RecordReader> {
+        Ok(RecordReader(BufReader::new(GzDecoder::new(BufReader::new(File::open(path)?)))))
     }
 
     /// Reads the next record, or returns `None` at the end.
     fn next(&mut self) -> io::Result<Option<Record>> {
-        let senseless = || damaged("its framing file has an invalid record");
+        let invalid_record = || damaged("its framing file has an invalid record");
         let mut kind = [0];
         if self.0.read(&mut kind)? == 0 {
             return Ok(None);
@@ -157,22 +157,22 @@ impl Notes {
         }
         self.0.read_exact(&mut short)?;
         let length = u32::from_le_bytes(short);
-        if length > LONGEST || kind[0] > FILE {
-            return Err(senseless());
+        if length > MAX_RECORD_LEN || kind[0] > FILE {
+            return Err(invalid_record());
         }
         if kind == [BYTES] {
             return Ok(Some(Record::Bytes(length.into())));
         }
         let mut path = vec![0; length as usize];
         self.0.read_exact(&mut path)?;
-        Ok(Some(Record::File(String::from_utf8(path).map_err(|_| senseless())?, u64::from_le_bytes(long))))
+        Ok(Some(Record::File(String::from_utf8(path).map_err(|_| invalid_record())?, u64::from_le_bytes(long))))
     }
 }
 
 /// A reader for a layer's original uncompressed archive. The final read fails if the data doesn't match the layer's
 /// digest.
 pub struct Archive {
-    notes: Notes,
+    framing: RecordReader,
     length: u64,
     layer: OwnedFd,
     /// The file being read. `left` is the number of bytes remaining in the current record.
@@ -184,8 +184,8 @@ pub struct Archive {
 
 impl Archive {
     /// Opens an archive. If `expected` is given, the data is verified against this hexadecimal digest.
-    pub(super) fn open(notes: &Path, layer: OwnedFd, expected: Option<&str>) -> io::Result<Archive> {
-        let (mut all, mut length) = (Notes::open(notes)?, 0);
+    pub(super) fn open(framing: &Path, layer: OwnedFd, expected: Option<&str>) -> io::Result<Archive> {
+        let (mut all, mut length) = (RecordReader::open(framing)?, 0);
         while let Some(record) = all.next()? {
             length += match record {
                 Record::Bytes(bytes) => io::copy(&mut (&mut all.0).take(bytes), &mut io::sink())?,
@@ -193,7 +193,7 @@ impl Archive {
             };
         }
         Ok(Archive {
-            notes: Notes::open(notes)?,
+            framing: RecordReader::open(framing)?,
             length,
             layer,
             file: None,
@@ -209,7 +209,7 @@ impl Archive {
 
     /// Advances to the next record. Returns `false` at the end.
     fn next(&mut self) -> io::Result<bool> {
-        self.left = match self.notes.next()? {
+        self.left = match self.framing.next()? {
             None => return Ok(false),
             Some(Record::Bytes(length)) => length,
             Some(Record::File(path, length)) => {
@@ -239,12 +239,12 @@ impl Read for Archive {
                 return self.check().map(|()| 0);
             }
         }
-        let most = buffer.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
+        let limit = buffer.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
         let count = match &mut self.file {
-            Some(file) => file.read(&mut buffer[..most])?,
-            None => self.notes.0.read(&mut buffer[..most])?,
+            Some(file) => file.read(&mut buffer[..limit])?,
+            None => self.framing.0.read(&mut buffer[..limit])?,
         };
-        if count == 0 && most > 0 {
+        if count == 0 && limit > 0 {
             return Err(damaged("a file is shorter than expected"));
         }
         self.left -= count as u64;
@@ -268,7 +268,7 @@ mod tests {
     use super::*;
     use crate::image::archive::Limits;
     use crate::image::layer;
-    use crate::powers::Powers;
+    use crate::privilege::Privilege;
 
     const KINDS: &[u8] = b"00000557127xgLKS";
     const NAMES: [&str; 8] = ["a", "b", "d", "d/a", "d/e/a", ".wh.a", "d/.wh..wh..opq", "l/a"];
@@ -297,55 +297,58 @@ mod tests {
         tar
     }
 
-    fn there_and_back(tar: &[u8]) -> Option<Vec<u8>> {
+    fn round_trip(tar: &[u8]) -> Option<Vec<u8>> {
         let dir = tempfile::tempdir().unwrap();
-        let (files, notes) = (dir.path().join("files"), dir.path().join("notes"));
+        let (files, framing) = (dir.path().join("files"), dir.path().join("notes"));
         std::fs::create_dir(&files).unwrap();
-        let recorder = Recorder::create(&notes).unwrap();
-        layer::unpack(tar, &files, &recorder, Powers::ours(), &Limits::default()).ok()?;
+        let recorder = Recorder::create(&framing).unwrap();
+        layer::unpack(tar, &files, &recorder, Privilege::current(), &Limits::default()).ok()?;
         recorder.finish().unwrap();
         let mut back = Vec::new();
         let expected = crate::id::hex(&Sha256::digest(tar));
-        let mut archive = Archive::open(&notes, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
+        let mut archive = Archive::open(&framing, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
         archive.read_to_end(&mut back).unwrap();
         Some(back)
     }
 
     proptest! {
         #[test]
-        fn whatever_can_be_unpacked_comes_back_byte_for_byte(
+        fn extractable_archives_round_trip_byte_for_byte(
             entries in proptest::collection::vec((0..KINDS.len(), 0..8usize, 0..8usize, prop_oneof![Just(0), 1..2000usize]), 0..8),
             end in 0..700usize,
         ) {
             let tar = tar(&entries, end);
-            if let Some(back) = there_and_back(&tar) {
+            if let Some(back) = round_trip(&tar) {
                 prop_assert!(back == tar);
             }
         }
     }
 
     #[test]
-    fn a_file_that_comes_twice_is_given_back_twice() {
+    fn duplicate_entries_round_trip() {
         let tar = tar(&[(0, 0, 0, 700), (0, 1, 0, 5), (0, 0, 0, 900), (0, 3, 0, 5), (0, 0, 0, 0)], 3);
-        assert!(there_and_back(&tar).unwrap() == tar);
+        assert!(round_trip(&tar).unwrap() == tar);
     }
 
     #[test]
-    fn a_layer_that_was_changed_on_the_disk_is_not_given_back_as_the_one_that_came() {
+    fn layer_modified_on_disk_fails_verification() {
         let dir = tempfile::tempdir().unwrap();
-        let (files, notes) = (dir.path().join("files"), dir.path().join("notes"));
+        let (files, framing) = (dir.path().join("files"), dir.path().join("notes"));
         std::fs::create_dir(&files).unwrap();
         let tar = tar(&[(0, 0, 0, 700)], 0);
-        let recorder = Recorder::create(&notes).unwrap();
-        layer::unpack(tar.as_slice(), &files, &recorder, Powers::ours(), &Limits::default()).unwrap();
+        let recorder = Recorder::create(&framing).unwrap();
+        layer::unpack(tar.as_slice(), &files, &recorder, Privilege::current(), &Limits::default()).unwrap();
         recorder.finish().unwrap();
         let read = || {
             let expected = crate::id::hex(&Sha256::digest(&tar));
-            let mut archive = Archive::open(&notes, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
+            let mut archive = Archive::open(&framing, File::open(&files).unwrap().into(), Some(&expected)).unwrap();
             archive.read_to_end(&mut Vec::new()).map_err(|error| error.to_string())
         };
         assert_eq!(read(), Ok(tar.len()));
-        assert_eq!(Archive::open(&notes, File::open(&files).unwrap().into(), None).unwrap().length(), tar.len() as u64);
+        assert_eq!(
+            Archive::open(&framing, File::open(&files).unwrap().into(), None).unwrap().length(),
+            tar.len() as u64
+        );
         File::options().write(true).open(files.join("a")).unwrap().write_all(b"x").unwrap();
         assert!(read().unwrap_err().contains("no longer"), "{:?}", read());
         File::options().write(true).open(files.join("a")).unwrap().set_len(3).unwrap();

@@ -20,14 +20,14 @@ use super::archive::Limits;
 use super::framing::Recorder;
 use crate::confined;
 use crate::error::{Context, Error, Result};
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 
 const WHITEOUT: &str = ".wh.";
 const OPAQUE: &str = ".wh..wh..opq";
 
 /// Options for extracting files into an existing directory.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Placing {
+pub(crate) struct ExtractOptions {
     /// The destination directory relative to the root, without leading or trailing slashes.
     pub below: String,
     /// The UID and GID that override the owner of every file.
@@ -45,40 +45,46 @@ enum Purpose<'a> {
     /// An image layer, whose framing is recorded.
     Layer(&'a Recorder),
     /// Plain files. Whiteouts have no special meaning, and device nodes are skipped.
-    Files(Placing),
+    Files(ExtractOptions),
 }
 
 /// Extracts a layer and records its framing. Returns the total size of its files.
-pub(super) fn unpack(tar: impl Read, to: &Path, notes: &Recorder, powers: Powers, limits: &Limits) -> Result<u64> {
+pub(super) fn unpack(
+    tar: impl Read,
+    to: &Path,
+    recorder: &Recorder,
+    privilege: Privilege,
+    limits: &Limits,
+) -> Result<u64> {
     let root = File::open(to).context(|| format!("opening {}", to.display()))?;
-    Unpacker::new(root.into(), Purpose::Layer(notes), powers, limits).all(notes.reading(tar), limits)
+    Unpacker::new(root.into(), Purpose::Layer(recorder), privilege, limits).all(recorder.reading(tar), limits)
 }
 
 /// Extracts files under an open directory, resolving symlinks as if it were `/`. Returns the total size of the files.
 pub(crate) fn unpack_files(
     tar: impl Read,
     root: OwnedFd,
-    placing: Placing,
-    powers: Powers,
+    options: ExtractOptions,
+    privilege: Privilege,
     limits: &Limits,
 ) -> Result<u64> {
-    Unpacker::new(root, Purpose::Files(placing), powers, limits).all(tar, limits)
+    Unpacker::new(root, Purpose::Files(options), privilege, limits).all(tar, limits)
 }
 
 struct Unpacker<'a> {
     root: OwnedFd,
     purpose: Purpose<'a>,
-    powers: Powers,
+    privilege: Privilege,
     bytes: u64,
     /// The limit for `bytes`. The archive itself can be far smaller because of sparse files.
-    most: u64,
+    max_bytes: u64,
     /// Directory mtimes. They are applied last, because adding entries changes a directory's mtime.
     times: BTreeMap<String, u64>,
 }
 
 impl<'a> Unpacker<'a> {
-    fn new(root: OwnedFd, purpose: Purpose<'a>, powers: Powers, limits: &Limits) -> Self {
-        Unpacker { root, purpose, powers, bytes: 0, most: limits.layer_bytes, times: BTreeMap::new() }
+    fn new(root: OwnedFd, purpose: Purpose<'a>, privilege: Privilege, limits: &Limits) -> Self {
+        Unpacker { root, purpose, privilege, bytes: 0, max_bytes: limits.layer_bytes, times: BTreeMap::new() }
     }
 
     fn all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
@@ -96,15 +102,15 @@ impl<'a> Unpacker<'a> {
         Ok(self.bytes)
     }
 
-    fn placing(&self) -> Option<&Placing> {
+    fn options(&self) -> Option<&ExtractOptions> {
         match &self.purpose {
             Purpose::Layer(_) => None,
-            Purpose::Files(placing) => Some(placing),
+            Purpose::Files(options) => Some(options),
         }
     }
 
     fn placed(&self, path: String) -> String {
-        match self.placing().map_or("", |placing| &placing.below) {
+        match self.options().map_or("", |options| &options.below) {
             "" => path,
             below if path.is_empty() => below.to_owned(),
             below => format!("{below}/{path}"),
@@ -112,8 +118,8 @@ impl<'a> Unpacker<'a> {
     }
 
     fn may_replace(&self, path: &str, old: &str, new: &str) -> Result<()> {
-        match self.placing() {
-            Some(Placing { same_kind: true, below, .. }) => {
+        match self.options() {
+            Some(ExtractOptions { same_kind: true, below, .. }) => {
                 Err(Error::invalid(format!("cannot overwrite {old} \"/{path}\" with {new} \"/{below}\"")))
             }
             _ => Ok(()),
@@ -124,14 +130,14 @@ impl<'a> Unpacker<'a> {
         let bad = |err: std::io::Error| Error::invalid(format!("invalid layer: {err}"));
         let raw = e.path_bytes().into_owned();
         let path = clean(&raw)?;
-        let is_folder_itself = path.is_empty();
+        let is_root_entry = path.is_empty();
         let path = self.placed(path);
-        if is_folder_itself {
+        if is_root_entry {
             return self.attributes(if path.is_empty() { "." } else { &path }, e, true);
         }
         let (dir, name) = path.rsplit_once('/').unwrap_or((".", &path));
         let parent = self.parent(dir)?;
-        let is_layer = self.placing().is_none();
+        let is_layer = self.options().is_none();
         if !is_layer && !confined::has_data(&parent) {
             return Err(Error::invalid(format!("cannot write to /{path}: it is on a kernel pseudo-filesystem")));
         }
@@ -178,13 +184,16 @@ impl<'a> Unpacker<'a> {
                 let mode = Mode::S_IRUSR | Mode::S_IWUSR;
                 let mut file = File::from(confined::open(&parent, name, flags, mode).context(what)?);
                 let size = e.size();
-                if self.bytes.saturating_add(size) > self.most {
-                    return Err(Error::invalid(format!("the files of a layer total more than {} bytes", self.most)));
+                if self.bytes.saturating_add(size) > self.max_bytes {
+                    return Err(Error::invalid(format!(
+                        "the files of a layer total more than {} bytes",
+                        self.max_bytes
+                    )));
                 }
                 // The archive holds only parts of a sparse file, so those are recorded inline in the framing file.
                 let n = match &self.purpose {
-                    Purpose::Layer(notes) if kind != tar::EntryType::GNUSparse => {
-                        notes.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
+                    Purpose::Layer(recorder) if kind != tar::EntryType::GNUSparse => {
+                        recorder.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
                     }
                     _ => std::io::copy(e, &mut file),
                 };
@@ -210,10 +219,10 @@ impl<'a> Unpacker<'a> {
             }
             tar::EntryType::Fifo => mknodat(parent.as_fd(), name, SFlag::S_IFIFO, mode, 0).context(what)?,
             tar::EntryType::Char | tar::EntryType::Block => {
-                if self.placing().is_some_and(|placing| placing.no_devices) {
+                if self.options().is_some_and(|options| options.no_devices) {
                     return Err(Error::invalid(format!("invalid layer: {path} is a device")));
                 }
-                if self.powers.is_confined() || !is_layer {
+                if self.privilege.is_confined() || !is_layer {
                     return Ok(()); // Device nodes need real root, and each container gets a fresh /dev anyway.
                 }
                 let number = |r: std::io::Result<Option<u32>>| r.ok().flatten().unwrap_or(0);
@@ -252,8 +261,8 @@ impl<'a> Unpacker<'a> {
         if fstatat(parent, name, AtFlags::AT_SYMLINK_NOFOLLOW).is_err() {
             return Ok(());
         }
-        if let Purpose::Layer(notes) = &self.purpose {
-            notes.keep_contents(&self.root).context(|| format!("replacing {name}"))?;
+        if let Purpose::Layer(recorder) = &self.purpose {
+            recorder.keep_contents(&self.root).context(|| format!("replacing {name}"))?;
         }
         match unlinkat(parent.as_fd(), name, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
@@ -270,9 +279,9 @@ impl<'a> Unpacker<'a> {
         let (dir, name) = path.rsplit_once('/').unwrap_or((".", path));
         let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("entering {dir}"))?;
         let what = || format!("setting the attributes of {path}");
-        if self.powers.has_users() {
+        if self.privilege.has_users() {
             let id = |r: std::io::Result<u64>| r.map_err(|e| Error::invalid(format!("invalid layer: {e}")));
-            let (uid, gid) = match self.placing().and_then(|placing| placing.owner) {
+            let (uid, gid) = match self.options().and_then(|options| options.owner) {
                 Some(owner) => owner,
                 None => (id(h.uid())? as u32, id(h.gid())? as u32),
             };
@@ -287,7 +296,7 @@ impl<'a> Unpacker<'a> {
         }
         let link = h.entry_type() == tar::EntryType::Symlink;
         if !link {
-            let mode = self.placing().and_then(|placing| placing.mode).or(h.mode().ok()).unwrap_or(0o644);
+            let mode = self.options().and_then(|options| options.mode).or(h.mode().ok()).unwrap_or(0o644);
             let mode = Mode::from_bits_truncate(mode & 0o7777);
             fchmodat(parent.as_fd(), name, mode, FchmodatFlags::FollowSymlink).context(what)?;
         }
@@ -316,7 +325,7 @@ impl<'a> Unpacker<'a> {
             Errno::result(r).map(drop)
         };
         let needed =
-            if self.powers.is_confined() { set(c"user.overlay.opaque") } else { set(c"trusted.overlay.opaque") };
+            if self.privilege.is_confined() { set(c"user.overlay.opaque") } else { set(c"trusted.overlay.opaque") };
         needed.context(|| {
             "marking a directory as opaque (the state directory's filesystem must support extended attributes)".into()
         })
@@ -356,7 +365,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_is_mostly_empty_counts_with_all_its_length() {
+    fn sparse_file_counts_at_its_full_size() {
         let mut header = tar::Header::new_gnu();
         header.set_path("hole").unwrap();
         header.set_entry_type(tar::EntryType::GNUSparse);
@@ -369,8 +378,9 @@ mod tests {
         header.set_cksum();
         let dir = tempfile::tempdir().unwrap();
         let limits = Limits { layer_bytes: 1 << 20, ..Limits::default() };
-        let notes = Recorder::create(&dir.path().join("notes")).unwrap();
-        let refused = unpack(header.as_bytes().as_slice(), dir.path(), &notes, Powers::ours(), &limits).unwrap_err();
+        let recorder = Recorder::create(&dir.path().join("notes")).unwrap();
+        let refused =
+            unpack(header.as_bytes().as_slice(), dir.path(), &recorder, Privilege::current(), &limits).unwrap_err();
         assert!(refused.message.contains("more than 1048576 bytes"), "{refused}");
         assert_eq!(std::fs::metadata(dir.path().join("hole")).map_or(0, |file| file.len()), 0);
     }

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
 use super::archive::{Contents, Limits};
-use super::{ImageConfig, Parcel};
+use super::{ImageConfig, ImageImport};
 use crate::error::{Context, Error, Result};
 use crate::image::check_digest;
 
@@ -64,14 +64,14 @@ struct OciManifest {
 /// Stages the images of an archive for import. Layers for which `known` returns `true` are not extracted.
 pub(super) fn read(
     archive: impl Read,
-    parcel: &mut Parcel,
+    import: &mut ImageImport,
     limits: &Limits,
     known: &dyn Fn(&str) -> bool,
 ) -> Result<()> {
-    let blobs = parcel.dir().join("blobs");
+    let blobs = import.dir().join("blobs");
     std::fs::create_dir(&blobs).context(|| format!("creating {}", blobs.display()))?;
     let contents = Contents::unpack(archive, &blobs, limits)?;
-    let mut loader = Loader { contents, parcel, known };
+    let mut loader = Loader { contents, import, known };
     if loader.contents.has("manifest.json") {
         loader.docker()
     } else if loader.contents.has("index.json") {
@@ -83,7 +83,7 @@ pub(super) fn read(
 
 struct Loader<'a> {
     contents: Contents,
-    parcel: &'a mut Parcel,
+    import: &'a mut ImageImport,
     known: &'a dyn Fn(&str) -> bool,
 }
 
@@ -188,10 +188,10 @@ impl Loader<'_> {
             )));
         }
         // Stage the image before extracting its layers, so that a platform mismatch fails early.
-        self.parcel.image(config_json, names, digests)?;
+        self.import.image(config_json, names, digests)?;
         for (diff_id, (name, descriptor)) in config.diff_ids.iter().zip(sources) {
             // Skip layers whose digest is already known. The archive may even omit them.
-            if !self.parcel.has(diff_id) && !(self.known)(diff_id) {
+            if !self.import.has(diff_id) && !(self.known)(diff_id) {
                 self.layer(diff_id, &name, descriptor)?;
             }
         }
@@ -201,7 +201,7 @@ impl Loader<'_> {
     fn layer(&mut self, diff_id: &str, name: &str, descriptor: Option<(String, u64)>) -> Result<()> {
         let (file, size) = self.contents.open(name)?;
         let mut packed = Hashing::new(file, u64::MAX);
-        let got = self.parcel.layer(&mut packed)?.diff_id;
+        let got = self.import.layer(&mut packed)?.diff_id;
         if got != *diff_id {
             return Err(Error::invalid(format!(
                 "layer {name} is damaged: its digest is {got}, but the configuration says {diff_id}"
@@ -255,8 +255,8 @@ pub(super) struct Hashing<R> {
 }
 
 impl<R> Hashing<R> {
-    pub(super) fn new(inner: R, most: u64) -> Self {
-        Hashing { inner, hash: Sha256::new(), left: most }
+    pub(super) fn new(inner: R, max_bytes: u64) -> Self {
+        Hashing { inner, hash: Sha256::new(), left: max_bytes }
     }
 
     /// Returns the `sha256:` digest of the data read so far.

@@ -10,15 +10,15 @@
 //!   tmp/                  imports in progress; cleared at startup
 //! ```
 
-mod adding;
 mod archive;
 mod blobs;
 pub mod builtin;
 mod framing;
 mod image_config;
+mod import;
 mod layer;
 mod load;
-mod removing;
+mod remove;
 mod save;
 mod zstd;
 
@@ -29,25 +29,29 @@ use std::sync::{Arc, Mutex};
 use image_reference::{ImageReference, familiar};
 use serde::{Deserialize, Serialize};
 
-pub use adding::Parcel;
 pub use archive::Limits;
 pub(crate) use archive::decompress;
 pub use blobs::Blob;
 pub use framing::Archive;
 pub use image_config::ImageConfig;
-pub(crate) use layer::{Placing, unpack_files};
+pub use import::ImageImport;
+pub(crate) use layer::{ExtractOptions, unpack_files};
 pub use load::architecture;
 pub use load::{ChannelReader, Loaded};
-pub use removing::Removed;
+pub use remove::Removed;
 pub use save::Saving;
 
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::lock;
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 
 /// The name of the empty directory that is stacked below every image's layers.
 pub(crate) const EMPTY_LAYER: &str = "empty";
+
+/// Deprecated alias for [`ImageImport`].
+#[deprecated(since = "0.2.0", note = "renamed to `ImageImport`")]
+pub type Parcel = ImageImport;
 
 /// An image.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -127,7 +131,7 @@ struct Index {
 /// The image store of one node.
 pub struct Store {
     dir: PathBuf,
-    powers: Powers,
+    privilege: Privilege,
     limits: Limits,
     index: Mutex<Index>,
     /// Serializes the adding and removing of layer files.
@@ -135,7 +139,7 @@ pub struct Store {
 }
 
 impl Store {
-    pub(crate) fn open(dir: &Path, powers: Powers) -> Result<Store> {
+    pub(crate) fn open(dir: &Path, privilege: Privilege) -> Result<Store> {
         let tmp = dir.join("tmp");
         let _ = std::fs::remove_dir_all(&tmp);
         for d in [tmp, dir.join("archives"), dir.join("layers").join(EMPTY_LAYER)] {
@@ -156,7 +160,7 @@ impl Store {
         }
         let store = Store {
             dir: dir.into(),
-            powers,
+            privilege,
             limits: Limits::default(),
             index: Mutex::new(index),
             files: Mutex::default(),
@@ -213,9 +217,9 @@ impl Store {
 
     /// Loads a `docker save` or OCI archive atomically. This function blocks, so call it on a blocking thread.
     pub fn load(&self, archive: impl std::io::Read) -> Result<Vec<Loaded>> {
-        let mut parcel = self.parcel()?;
-        load::read(archive, &mut parcel, &self.limits, &|diff_id| self.has_layer(diff_id))?;
-        self.add(parcel)
+        let mut import = self.begin_import()?;
+        load::read(archive, &mut import, &self.limits, &|diff_id| self.has_layer(diff_id))?;
+        self.add(import)
     }
 
     fn save(&self, index: &Index) -> Result<()> {

@@ -74,7 +74,7 @@ impl Saving<'_> {
     /// # Errors
     /// Fails if the output is closed or a layer has changed on disk. The archive is then truncated.
     pub fn write(&self, out: impl Write) -> Result<()> {
-        let mut archive = Writer { tar: tar::Builder::new(out), there: BTreeSet::new() };
+        let mut archive = Writer { tar: tar::Builder::new(out), written: BTreeSet::new() };
         let (mut manifests, mut old) = (Vec::new(), Vec::new());
         for (image, names) in &self.images {
             let config = archive.small("application/vnd.oci.image.config.v1+json", image.config_json.as_bytes())?;
@@ -129,7 +129,7 @@ fn blob(digest: &str) -> String {
 struct Writer<W: Write> {
     tar: tar::Builder<W>,
     /// The paths already written, so that shared layers are stored only once.
-    there: BTreeSet<String>,
+    written: BTreeSet<String>,
 }
 
 impl<W: Write> Writer<W> {
@@ -138,7 +138,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn entry(&mut self, path: &str, length: u64, content: impl Read) -> Result<()> {
-        if !self.there.insert(path.to_owned()) {
+        if !self.written.insert(path.to_owned()) {
             return Ok(());
         }
         let mut header = tar::Header::new_ustar();

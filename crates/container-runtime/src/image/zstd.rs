@@ -7,7 +7,7 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 
 /// The maximum window size, which limits how much memory an archive can make the decoder use.
-const LARGEST_WINDOW: u64 = 128 << 20;
+const MAX_WINDOW_SIZE: u64 = 128 << 20;
 
 /// A reader for the concatenated contents of all frames.
 pub(super) struct Frames<R: Read> {
@@ -19,7 +19,7 @@ pub(super) struct Frames<R: Read> {
 impl<R: Read> Frames<R> {
     pub(super) fn new(input: R) -> Self {
         let mut decoder = FrameDecoder::new();
-        decoder.set_max_window_size(LARGEST_WINDOW);
+        decoder.set_max_window_size(MAX_WINDOW_SIZE);
         Self { source: BufReader::new(input), decoder, in_frame: false }
     }
 
@@ -64,8 +64,8 @@ impl<R: Read> Read for Frames<R> {
                 return Ok(count);
             }
             self.in_frame = false;
-            let (told, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
-            if told.is_some() && told != found {
+            let (expected, found) = (self.decoder.get_checksum_from_data(), self.decoder.get_calculated_checksum());
+            if expected.is_some() && expected != found {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "zstd: frame checksum mismatch"));
             }
         }
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_follow_each_other_and_notes_are_left_out() {
+    fn concatenates_frames_and_ignores_skippable_ones() {
         let text: Vec<u8> = (0..300_000u32).flat_map(|n| (n / 7).to_le_bytes()).collect();
         let (first, second) = text.split_at(700_001);
         let mut stream = compress_to_vec(first, CompressionLevel::Fastest);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_cut_or_spoilt_is_an_error() {
+    fn truncated_or_corrupt_stream_is_an_error() {
         let stream = compress_to_vec(&b"two leaves and a bud"[..], CompressionLevel::Fastest);
         for length in 1..stream.len() {
             assert!(read(&stream[..length]).is_err(), "cut to {length} of {}", stream.len());

@@ -158,11 +158,11 @@ pub(crate) fn read_number(path: &str, files: &[&str]) -> Option<u64> {
 
 /// How long to wait for a cgroup to empty. Killed processes must be scheduled once more to exit, which takes time on a
 /// busy machine.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REMOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Removes a cgroup's directories once its last process has exited.
 pub(crate) fn remove(path: &str) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + REMOVE_TIMEOUT;
     for dir in directories(path) {
         while fs::remove_dir(&dir).is_err_and(|e| e.raw_os_error() == Some(nix::libc::EBUSY))
             && Instant::now() < deadline

@@ -17,7 +17,7 @@ use nix::unistd::{ForkResult, fork};
 
 use super::cgroup;
 use super::inside::{self, Streams};
-use super::link::{self, Expected, ToShim};
+use super::link::{self, ToChild, ToShim};
 use crate::config::Network;
 use crate::error::{Context, Error, Result};
 use crate::host::{Host, open_process};
@@ -30,47 +30,47 @@ const OWN: CloneFlags = CloneFlags::CLONE_NEWPID
     .union(CloneFlags::CLONE_NEWIPC)
     .union(CloneFlags::CLONE_NEWUTS);
 
-/// Creates the container and its init process, which waits for [`Expected::start`].
-pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Streams) -> Result<Expected> {
+/// Creates the container and its init process, which waits for [`ToChild::start`].
+pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Streams) -> Result<ToChild> {
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New);
-    begin(plan, |shim, groups| {
+    fork_and_run(plan, |shim, groups| {
         let what = || "creating the container's namespaces".to_owned();
         if let Some(host) = plan.host {
             host.enter().context(what)?;
-            go_on_as_child(CloneFlags::empty()).context(what)?;
-            Host::settle().context(what)?;
+            continue_in_child(CloneFlags::empty()).context(what)?;
+            Host::set_up_mounts().context(what)?;
         }
-        go_on_as_child(spaces).context(what)?;
+        continue_in_child(spaces).context(what)?;
         cgroup::join(groups)?;
-        inside::first(plan, dir, program, streams, shim)
+        inside::run_init(plan, dir, program, streams, shim)
     })
 }
 
 /// Starts a program in the namespaces of the container's init process.
-pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams) -> Result<Expected> {
+pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams) -> Result<ToChild> {
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New || plan.network_path.is_some());
     spaces.set(CloneFlags::CLONE_NEWUSER, plan.host.is_some());
-    begin(plan, |shim, groups| {
+    fork_and_run(plan, |shim, groups| {
         let what = || "joining the container".to_owned();
         let first = open_process(first).context(what)?;
         setns(first, spaces).context(what)?;
-        go_on_as_child(CloneFlags::empty()).context(what)?;
+        continue_in_child(CloneFlags::empty()).context(what)?;
         cgroup::join(groups)?;
-        inside::further(plan, program, streams, shim)
+        inside::run_exec(plan, program, streams, shim)
     })
 }
 
 /// Runs `work` in a fork and reports any failure to the shim. `work` receives the cgroups that the final process must
 /// join.
-fn begin(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible>) -> Result<Expected> {
-    let (expected, shim) = link::pair()?;
+fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible>) -> Result<ToChild> {
+    let (child_link, shim) = link::pair()?;
     // SAFETY: the shim is single-threaded, so the child can safely run arbitrary code after the fork.
     if let ForkResult::Parent { .. } = unsafe { fork() }.context(|| "forking the shim".into())? {
-        return Ok(expected);
+        return Ok(child_link);
     }
-    drop(expected);
+    drop(child_link);
     // A panic must terminate the child here instead of unwinding into the shim's event loop.
     let done = catch_unwind(AssertUnwindSafe(|| {
         // Open the cgroups and set the OOM score while this process still has the shim's privileges and mounts.
@@ -96,7 +96,7 @@ fn begin(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible
 }
 
 /// Continues in a new sibling process that has new namespaces of the given kinds. The current process exits.
-fn go_on_as_child(spaces: CloneFlags) -> nix::Result<()> {
+fn continue_in_child(spaces: CloneFlags) -> nix::Result<()> {
     let flags = spaces.bits() | libc::CLONE_PARENT | libc::SIGCHLD;
     // SAFETY: no new stack or pointers are passed, so the child continues with a copy of the process, as after `fork`.
     match Errno::result(unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) })? {

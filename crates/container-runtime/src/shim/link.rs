@@ -16,7 +16,7 @@ use crate::error::{Context, Error, Result};
 const MAX_MESSAGE: usize = 64 << 10;
 
 /// The shim's end of the socket.
-pub(super) struct Expected(OwnedFd);
+pub(super) struct ToChild(OwnedFd);
 
 /// The container process's end of the socket.
 pub(super) struct ToShim(OwnedFd);
@@ -30,18 +30,18 @@ pub(super) struct Ready {
 }
 
 /// Creates both ends of the socket.
-pub(super) fn pair() -> Result<(Expected, ToShim)> {
+pub(super) fn pair() -> Result<(ToChild, ToShim)> {
     let what = || "creating a socket pair".to_owned();
     let (ours, theirs) =
         socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC).context(what)?;
     setsockopt(&ours, sockopt::PassCred, &true).context(what)?;
-    Ok((Expected(ours), ToShim(theirs)))
+    Ok((ToChild(ours), ToShim(theirs)))
 }
 
-impl Expected {
+impl ToChild {
     /// Waits for the next message, which is either readiness or an error. Returns `None` once the process has called
     /// `exec` or died.
-    pub(super) fn hear(&self) -> Result<Option<Ready>> {
+    pub(super) fn receive(&self) -> Result<Option<Ready>> {
         let what = || "reading a message from the container's process".to_owned();
         let mut bytes = vec![0; MAX_MESSAGE];
         let mut space = nix::cmsg_space!(UnixCredentials, RawFd);
@@ -67,9 +67,9 @@ impl Expected {
         if length == 0 {
             return Ok(None);
         }
-        let said: Result<()> = serde_json::from_slice(&bytes[..length])
+        let result: Result<()> = serde_json::from_slice(&bytes[..length])
             .map_err(|error| Error::internal(format!("decoding a message from the container's process: {error}")))?;
-        said.map(|()| Some(Ready { pid, terminal }))
+        result.map(|()| Some(Ready { pid, terminal }))
     }
 
     /// Tells the init process to execute its program.
@@ -80,7 +80,7 @@ impl Expected {
     }
 }
 
-impl AsFd for Expected {
+impl AsFd for ToChild {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
     }
@@ -91,22 +91,22 @@ impl ToShim {
     pub(super) fn ready(&self, terminal: Option<&OwnedFd>) -> Result<()> {
         let terminal: Vec<RawFd> = terminal.iter().map(|terminal| terminal.as_raw_fd()).collect();
         let rights = [ControlMessage::ScmRights(&terminal)];
-        self.tell(&Ok(()), if terminal.is_empty() { &[] } else { &rights })
+        self.send_result(&Ok(()), if terminal.is_empty() { &[] } else { &rights })
     }
 
     /// Reports why the program can't be started.
     pub(super) fn failed(&self, error: Error) -> Result<()> {
-        self.tell(&Err(error), &[])
+        self.send_result(&Err(error), &[])
     }
 
-    fn tell(&self, what: &Result<()>, with: &[ControlMessage<'_>]) -> Result<()> {
+    fn send_result(&self, what: &Result<()>, with: &[ControlMessage<'_>]) -> Result<()> {
         let bytes = serde_json::to_vec(what).map_err(|error| Error::internal(error.to_string()))?;
         sendmsg::<()>(self.0.as_raw_fd(), &[IoSlice::new(&bytes)], with, MsgFlags::MSG_NOSIGNAL, None)
             .map(drop)
             .context(|| "sending a message to the shim".into())
     }
 
-    /// Waits for [`Expected::start`].
+    /// Waits for [`ToChild::start`].
     pub(super) fn wait_for_start(&self) -> Result<()> {
         loop {
             match recv(self.0.as_raw_fd(), &mut [0; 8], MsgFlags::empty()) {

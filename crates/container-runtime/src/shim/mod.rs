@@ -36,7 +36,7 @@ use crate::plan::{Paths, Plan, ProcessId, RunState};
 use crate::program::Program;
 use crate::rootfs;
 use inside::Streams;
-use link::Expected;
+use link::ToChild;
 use process::Process;
 
 /// The entry point of `swarmlab shim DIR`. It must be called before any thread is spawned.
@@ -81,7 +81,7 @@ struct Created {
     init: Process,
     run: RunState,
     /// The connection to the init process, which is waiting to be started.
-    expected: Expected,
+    child_link: ToChild,
     listener: UnixListener,
     log: LogWriter,
 }
@@ -96,14 +96,14 @@ fn create(dir: &Path) -> Result<Created> {
     rootfs::take_from_host(&mut plan, dir)?;
     let program = {
         let root = rootfs::Root::open(&rootfs)?;
-        let user = rootfs::resolve_user(&root, &plan.user, &plan.groups, plan.powers)?;
+        let user = rootfs::resolve_user(&root, &plan.user, &plan.groups, plan.privilege)?;
         root.mkdir_all(&plan.cwd, 0o755)?;
         rootfs::fill_volumes(&plan, &root)?;
-        Program::first(&plan, user)
+        Program::for_init(&plan, user)
     };
     let mut init = Process::default();
-    match start_first(&plan, dir, &program, &mut init) {
-        Ok((expected, listener, run)) => Ok(Created { plan, init, run, expected, listener, log }),
+    match start_init(&plan, dir, &program, &mut init) {
+        Ok((child_link, listener, run)) => Ok(Created { plan, init, run, child_link, listener, log }),
         Err(e) => {
             if init.pid > 0 {
                 let pid = nix::unistd::Pid::from_raw(init.pid);
@@ -118,22 +118,22 @@ fn create(dir: &Path) -> Result<Created> {
 
 /// Creates the container and its init process. `init` is filled in as soon as the process exists, so that the caller
 /// can clean up after a later failure.
-fn start_first(
+fn start_init(
     plan: &Plan,
     dir: &Path,
     program: &Program,
     init: &mut Process,
-) -> Result<(Expected, UnixListener, RunState)> {
+) -> Result<(ToChild, UnixListener, RunState)> {
     if let Some(group) = &plan.cgroup {
         cgroup::create(group)?;
         cgroup::limit(group, &plan.resources)?;
     }
     let (ours, theirs) = streams(plan.tty, plan.open_stdin)?;
     *init = ours;
-    let expected = launch::create(plan, dir, program, theirs)?;
+    let child_link = launch::create(plan, dir, program, theirs)?;
     let gone = || Error::internal("the container's process exited before it was started");
-    let ready = expected.hear()?.ok_or_else(gone)?;
-    init.expect(ready)?;
+    let ready = child_link.receive()?.ok_or_else(gone)?;
+    init.set_ready(ready)?;
     let listener = listen(dir, Paths::SOCKET)?;
     let run = RunState {
         shim: ProcessId::of(std::process::id() as i32).ok_or_else(gone)?,
@@ -141,7 +141,7 @@ fn start_first(
         started_at: None,
     };
     durable::write(&dir.join(Paths::RUN), &run)?;
-    Ok((expected, listener, run))
+    Ok((child_link, listener, run))
 }
 
 /// Creates the pipes for the standard streams and returns the shim's and the child's ends. A terminal is opened by the

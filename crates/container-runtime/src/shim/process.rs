@@ -26,7 +26,7 @@ pub(super) struct Process {
 
 impl Process {
     /// Records the PID and terminal from a process's ready message. A terminal is used for both input and output.
-    pub(super) fn expect(&mut self, ready: Ready) -> Result<()> {
+    pub(super) fn set_ready(&mut self, ready: Ready) -> Result<()> {
         self.pid = ready.pid;
         let Some(master) = ready.terminal else { return Ok(()) };
         let master = super::nonblocking(master)?;

@@ -14,7 +14,7 @@ use nix::unistd::Pid;
 
 use super::conn::{BACKLOG, Conn, Role};
 use super::launch;
-use super::link::Expected;
+use super::link::ToChild;
 use super::process::{INPUT_BACKLOG, Process};
 use super::wire::{Kind, Notice, Reply, Request};
 use super::{Created, cgroup};
@@ -35,7 +35,7 @@ pub(super) struct Shim {
     run: RunState,
     init: Process,
     /// The connection to the init process. Set until the container is started.
-    expected: Option<Expected>,
+    child_link: Option<ToChild>,
     log: LogWriter,
     listener: UnixListener,
     signals: SignalFd,
@@ -55,7 +55,7 @@ struct Exec {
     spec: ExecSpec,
     process: Process,
     /// The connection to the process. Set until the process has called `exec`.
-    starting: Option<Expected>,
+    starting: Option<ToChild>,
 }
 
 #[derive(Clone, Copy)]
@@ -72,14 +72,14 @@ enum Token {
 
 impl Shim {
     pub(super) fn new(dir: &Path, created: Created, signals: SignalFd) -> Shim {
-        let Created { plan, init, run, expected, listener, log } = created;
+        let Created { plan, init, run, child_link, listener, log } = created;
         let _ = listener.set_nonblocking(true);
         Shim {
             dir: dir.into(),
             plan,
             run,
             init,
-            expected: Some(expected),
+            child_link: Some(child_link),
             log,
             listener,
             signals,
@@ -104,7 +104,7 @@ impl Shim {
             for (token, ready) in self.wait()? {
                 self.handle(token, ready);
             }
-            self.settle();
+            self.clean_up();
         }
     }
 
@@ -138,8 +138,8 @@ impl Shim {
             add(Token::Conn(*id), c.stream.as_fd(), flags);
         }
         for (n, e) in &self.execs {
-            if let Some(expected) = &e.starting {
-                add(Token::ExecStarting(*n), expected.as_fd(), PollFlags::POLLIN);
+            if let Some(child_link) = &e.starting {
+                add(Token::ExecStarting(*n), child_link.as_fd(), PollFlags::POLLIN);
                 // Don't read any output yet, because the acknowledgement must reach the client first.
                 continue;
             }
@@ -202,7 +202,7 @@ impl Shim {
     }
 
     /// Removes closed connections and finished execs.
-    fn settle(&mut self) {
+    fn clean_up(&mut self) {
         let gone: Vec<u64> =
             self.conns.iter().filter(|(_, c)| c.dead || (c.finish && c.backlog() == 0)).map(|(id, _)| *id).collect();
         for id in gone {
@@ -356,13 +356,13 @@ impl Shim {
             (Kind::Eof, Some(p)) if self.plan.stdin_once || matches!(role, Role::Exec(_)) => p.end_input(),
             (Kind::Json, _) => match serde_json::from_slice::<Request>(&payload) {
                 Ok(r) => self.request(id, role, r),
-                Err(e) => self.answer(id, Reply::Error(Error::internal(format!("invalid request: {e}")))),
+                Err(e) => self.send_reply(id, Reply::Error(Error::internal(format!("invalid request: {e}")))),
             },
             _ => {}
         }
     }
 
-    fn answer(&mut self, id: u64, reply: Reply) {
+    fn send_reply(&mut self, id: u64, reply: Reply) {
         if let Some(c) = self.conns.get_mut(&id) {
             c.send_json(&reply);
             c.finish |= c.role == Role::New;
@@ -377,18 +377,18 @@ impl Shim {
                     Ok(()) => ok,
                     Err(e) => Reply::Error(e),
                 };
-                self.answer(id, reply);
+                self.send_reply(id, reply);
             }
             (Role::New, Request::Status) => {
                 let started = self.run.started_at.is_some();
-                self.answer(id, Reply::Status { pid: self.init.pid, started });
+                self.send_reply(id, Reply::Status { pid: self.init.pid, started });
             }
             (Role::New, Request::Signal { signal }) => {
                 let reply = match send_signal(self.init.pid, signal) {
                     Ok(()) => ok,
                     Err(e) => Reply::Error(e),
                 };
-                self.answer(id, reply);
+                self.send_reply(id, reply);
             }
             (Role::Exec(n), Request::Signal { signal }) => {
                 if let Some(pid) = self.execs.get(&n).map(|e| e.process.pid).filter(|p| *p > 0) {
@@ -397,7 +397,7 @@ impl Shim {
             }
             (Role::New, Request::Resize { height, width }) => {
                 self.init.resize(height, width);
-                self.answer(id, ok);
+                self.send_reply(id, ok);
             }
             (Role::Exec(n), Request::Resize { height, width }) => {
                 if let Some(e) = self.execs.get_mut(&n) {
@@ -416,9 +416,10 @@ impl Shim {
                         c.role = Role::Exec(id);
                     }
                 }
-                Err(e) => self.answer(id, Reply::Error(e)),
+                Err(e) => self.send_reply(id, Reply::Error(e)),
             },
-            _ => self.answer(id, Reply::Error(Error::internal("this request is not allowed on this shim connection"))),
+            _ => self
+                .send_reply(id, Reply::Error(Error::internal("this request is not allowed on this shim connection"))),
         }
     }
 
@@ -432,12 +433,12 @@ impl Shim {
     }
 
     fn start(&mut self) -> Result<()> {
-        let Some(expected) = self.expected.take() else {
+        let Some(child_link) = self.child_link.take() else {
             return Err(Error::conflict("the container has already been started"));
         };
-        expected.start()?;
+        child_link.start()?;
         // The socket closes on a successful `exec`. Otherwise, the process sends an error.
-        expected.hear()?;
+        child_link.receive()?;
         let at = durable::now_nanos();
         self.run.started_at = Some(at);
         durable::write(&self.dir.join(Paths::RUN), &self.run)?;
@@ -455,9 +456,9 @@ impl Shim {
         }
         let user = {
             let root = rootfs::Root::open(&self.dir.join(Paths::ROOTFS))?;
-            rootfs::resolve_user(&root, exec.user.as_deref().unwrap_or(&self.plan.user), &[], self.plan.powers)?
+            rootfs::resolve_user(&root, exec.user.as_deref().unwrap_or(&self.plan.user), &[], self.plan.privilege)?
         };
-        let program = Program::further(&self.plan, &exec, user)?;
+        let program = Program::for_exec(&self.plan, &exec, user)?;
         let (process, theirs) = super::streams(exec.tty, exec.stdin)?;
         let starting = Some(launch::exec(&self.plan, self.init.pid, &program, theirs)?);
         self.execs.insert(n, Exec { spec: exec, process, starting });
@@ -466,9 +467,9 @@ impl Shim {
 
     fn exec_starting(&mut self, n: u64) {
         let Some(exec) = self.execs.get_mut(&n) else { return };
-        let Some(expected) = &exec.starting else { return };
-        let reply = match expected.hear() {
-            Ok(Some(ready)) => match exec.process.expect(ready) {
+        let Some(child_link) = &exec.starting else { return };
+        let reply = match child_link.receive() {
+            Ok(Some(ready)) => match exec.process.set_ready(ready) {
                 Ok(()) => return,
                 Err(error) => Err(error),
             },
@@ -491,7 +492,7 @@ impl Shim {
                 Reply::Error(error)
             }
         };
-        self.answer(n, reply);
+        self.send_reply(n, reply);
         // Reap any children that were skipped while this exec was starting.
         self.reap();
     }

@@ -24,9 +24,9 @@ pub async fn open(dir: &Path, rootless: bool) -> Lab {
     // `RUNTIME_TEST_EXE` allows benchmarking the shim of another binary.
     let shim_exe = std::env::var_os("RUNTIME_TEST_EXE").unwrap_or("/proc/self/exe".into()).into();
     let events = broadcast::Sender::new(1024);
-    let told = events.clone();
+    let sender = events.clone();
     // Sending fails if there are no subscribers, which is fine.
-    let listener = move |event| drop(told.send(event));
+    let listener = move |event| drop(sender.send(event));
     let runtime = Runtime::open(dir, Options { shim_exe, cgroups, host: None }, listener).await.unwrap();
     Lab { runtime, events, dir: dir.to_owned(), rootless }
 }

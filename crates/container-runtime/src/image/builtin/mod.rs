@@ -35,7 +35,7 @@ struct Builtin {
     program: Option<&'static str>,
     /// The port that the program listens on.
     port: Option<u16>,
-    says: &'static str,
+    description: &'static str,
 }
 
 const PROBE: &[&str] = &["CMD", EXE, "lab-image", "probe", "http://127.0.0.1/health"];
@@ -47,7 +47,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: None,
         port: None,
-        says: "a shell and the machine's own tools",
+        description: "a shell and the machine's own tools",
     },
     Builtin {
         name: "swarmlab/proxy:1.0",
@@ -55,7 +55,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: Some("proxy"),
         port: Some(80),
-        says: "a load balancer in front of the addresses in BACKENDS",
+        description: "a load balancer in front of the addresses in BACKENDS",
     },
     Builtin {
         name: "swarmlab/monitor:1.0",
@@ -63,7 +63,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: Some("monitor"),
         port: Some(9090),
-        says: "a small Prometheus, with its configuration and its queries",
+        description: "a small Prometheus, with its configuration and its queries",
     },
     Builtin {
         name: "swarmlab/registry:1.0",
@@ -71,7 +71,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: Some("registry"),
         port: Some(5000),
-        says: "a small registry for images, set up and used as Docker's own",
+        description: "a small registry for images, set up and used as Docker's own",
     },
     Builtin {
         name: "swarmlab/redeploy:1.0",
@@ -79,7 +79,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: Some("redeploy"),
         port: None,
-        says: "updates services when their tags mean something new",
+        description: "updates services when their tags mean something new",
     },
     Builtin {
         name: "swarmlab/console:1.0",
@@ -87,7 +87,7 @@ const ALL: [Builtin; 12] = [
         healthy: None,
         program: Some("console"),
         port: Some(8080),
-        says: "shows a swarm in the browser",
+        description: "shows a swarm in the browser",
     },
     web("swarmlab/web:1.0", &["--version", "1.0"], Some(PROBE), "a web server that tells who answers"),
     web("swarmlab/web:2.0", &["--version", "2.0"], Some(PROBE), "a web server that tells who answers"),
@@ -116,9 +116,9 @@ const fn web(
     name: &'static str,
     args: &'static [&'static str],
     healthy: Option<&'static [&'static str]>,
-    says: &'static str,
+    description: &'static str,
 ) -> Builtin {
-    Builtin { name, args, healthy, program: Some("web"), port: Some(80), says }
+    Builtin { name, args, healthy, program: Some("web"), port: Some(80), description }
 }
 
 /// Returns the built-in images and their names. Their only layer is the [`skeleton`].
@@ -162,7 +162,7 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         "Entrypoint": entrypoint,
         "Cmd": cmd,
         "WorkingDir": "/",
-        "Labels": {"org.opencontainers.image.title": b.name, "org.opencontainers.image.description": b.says},
+        "Labels": {"org.opencontainers.image.title": b.name, "org.opencontainers.image.description": b.description},
     });
     if let Some(port) = b.port {
         config["ExposedPorts"] = json!({format!("{port}/tcp"): {}});
@@ -195,7 +195,7 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         "author": "swarmlab",
         "config": config,
         "rootfs": {"type": "layers", "diff_ids": [layer.diff_id]},
-        "history": [{"created": "2026-01-01T00:00:00Z", "created_by": format!("swarmlab built-in: {}", b.says)}],
+        "history": [{"created": "2026-01-01T00:00:00Z", "created_by": format!("swarmlab built-in: {}", b.description)}],
     });
     let text = file.to_string();
     Image {
@@ -205,19 +205,19 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         config_json: text,
         layers: vec![layer.clone()],
         digests: BTreeSet::new(),
-        loaded_at: MADE as i64,
+        loaded_at: CREATED_AT as i64,
         machine_userland: true,
     }
 }
 
 /// 2026-01-01T00:00:00Z, in seconds since the Unix epoch.
-const MADE: u64 = 1_767_225_600;
+const CREATED_AT: u64 = 1_767_225_600;
 
 const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n";
 const GROUP: &str = "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n";
 
 /// Returns the base layer's archive. It is identical on every machine, so image digests are too. Machine-specific files
-/// are added by [`furnish`].
+/// are added by [`add_machine_files`].
 pub(crate) fn skeleton() -> Vec<u8> {
     let mut tar = Vec::new();
     let mut entry = |kind: EntryType, path: &str, mode: u32, target: &str, content: &str| {
@@ -232,7 +232,7 @@ pub(crate) fn skeleton() -> Vec<u8> {
         header.set_mode(mode);
         header.set_uid(0);
         header.set_gid(0);
-        header.set_mtime(MADE);
+        header.set_mtime(CREATED_AT);
         header.set_size(content.len() as u64);
         header.set_cksum();
         tar.extend_from_slice(header.as_bytes());
@@ -282,7 +282,7 @@ pub(crate) fn skeleton() -> Vec<u8> {
 }
 
 /// Adds the machine-specific links and mount points to the extracted base layer.
-pub(crate) fn furnish(dir: &Path) -> std::io::Result<()> {
+pub(crate) fn add_machine_files(dir: &Path) -> std::io::Result<()> {
     // Mirror the machine's layout: symlinks into `/usr` where it has them, and mount points otherwise.
     for d in ["bin", "sbin", "lib", "lib64", "lib32", "libx32"] {
         match fs::read_link(Path::new("/").join(d)) {

@@ -42,8 +42,14 @@ pub(super) struct Streams {
 }
 
 /// Runs in the container's init process. Sets up the container, waits for the start request, and executes the program.
-pub(super) fn first(plan: &Plan, dir: &Path, program: &Program, streams: Streams, shim: &ToShim) -> Result<Infallible> {
-    settle(plan, &streams, shim)?;
+pub(super) fn run_init(
+    plan: &Plan,
+    dir: &Path,
+    program: &Program,
+    streams: Streams,
+    shim: &ToShim,
+) -> Result<Infallible> {
+    detach_from_shim(plan, &streams, shim)?;
     name(plan)?;
     match &plan.network_path {
         Some(path) => {
@@ -58,27 +64,27 @@ pub(super) fn first(plan: &Plan, dir: &Path, program: &Program, streams: Streams
     let root = root::build(plan, dir)?;
     let terminal = program.tty.then(|| Terminal::open(&root, program.size)).transpose()?;
     if let Some(terminal) = &terminal {
-        root::console(&root, &terminal.inner)?;
+        root::console(&root, &terminal.slave)?;
     }
     root::enter(plan, root)?;
-    let path = give_up(plan, program, streams, terminal, shim)?;
+    let path = prepare_exec(plan, program, streams, terminal, shim)?;
     shim.wait_for_start()?;
-    start_program::become_it(plan, program, &path)
+    start_program::exec_program(plan, program, &path)
 }
 
 /// Runs in an exec process, which has already joined the container's namespaces.
-pub(super) fn further(plan: &Plan, program: &Program, streams: Streams, shim: &ToShim) -> Result<Infallible> {
-    settle(plan, &streams, shim)?;
+pub(super) fn run_exec(plan: &Plan, program: &Program, streams: Streams, shim: &ToShim) -> Result<Infallible> {
+    detach_from_shim(plan, &streams, shim)?;
     let terminal = match program.tty {
         true => Some(Terminal::open(&Root::open(Path::new("/"))?, program.size)?),
         false => None,
     };
-    let path = give_up(plan, program, streams, terminal, shim)?;
-    start_program::become_it(plan, program, &path)
+    let path = prepare_exec(plan, program, streams, terminal, shim)?;
+    start_program::exec_program(plan, program, &path)
 }
 
 /// Detaches the forked process from the shim's descriptors and session, and applies the umask and ulimits.
-fn settle(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()> {
+fn detach_from_shim(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()> {
     die_with_shim();
     let given = [&streams.stdin, &streams.stdout, &streams.stderr];
     let given = given.into_iter().flatten().map(AsRawFd::as_raw_fd);
@@ -142,7 +148,7 @@ fn limit(wanted: &Ulimit) -> Result<()> {
 }
 
 /// Connects the streams, switches to the program's user, and reports readiness to the shim. Returns the program's path.
-fn give_up(
+fn prepare_exec(
     plan: &Plan,
     program: &Program,
     streams: Streams,
@@ -151,16 +157,16 @@ fn give_up(
 ) -> Result<CString> {
     // Programs also open their streams by path, so the user must own them. Many images link their logs to
     // `/dev/stdout`.
-    let hand_over = |stream: &OwnedFd| {
+    let chown_to_user = |stream: &OwnedFd| {
         let _ = nix::unistd::fchown(stream, Some(Uid::from_raw(program.user.uid)), None);
     };
-    let outer = match terminal {
+    let master = match terminal {
         Some(terminal) => {
             terminal.control()?;
-            let inner = &terminal.inner;
-            hand_over(inner);
-            stand_in(Some(inner), Some(inner), Some(inner))?;
-            Some(terminal.outer)
+            let slave = &terminal.slave;
+            chown_to_user(slave);
+            redirect_stdio(Some(slave), Some(slave), Some(slave))?;
+            Some(terminal.master)
         }
         None => {
             // Only change the owner of pipes, because `/dev/null` is shared with the whole machine.
@@ -170,8 +176,8 @@ fn give_up(
                 .into_iter()
                 .flatten()
                 .filter(is_pipe)
-                .for_each(hand_over);
-            stand_in(streams.stdin.as_ref(), streams.stdout.as_ref(), streams.stderr.as_ref())?;
+                .for_each(chown_to_user);
+            redirect_stdio(streams.stdin.as_ref(), streams.stdout.as_ref(), streams.stderr.as_ref())?;
             None
         }
     };
@@ -182,17 +188,17 @@ fn give_up(
     if begun.is_err()
         && let Err(errno) = chdir(&*program.cwd)
     {
-        let why = start_program::words(errno);
+        let why = start_program::errno_text(errno);
         let message = format!("chdir to cwd (\"{}\") set in config.json failed: {why}", program.cwd);
         let kind = if errno == Errno::EACCES { Kind::CommandNotExecutable } else { Kind::CommandNotFound };
         return Err(Error::new(kind, message));
     }
     let path = start_program::find(program)?;
-    shim.ready(outer.as_ref())?;
+    shim.ready(master.as_ref())?;
     Ok(path)
 }
 
-fn stand_in(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&OwnedFd>) -> Result<()> {
+fn redirect_stdio(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&OwnedFd>) -> Result<()> {
     let what = || "connecting the standard streams".to_owned();
     stdin.map_or(Ok(()), dup2_stdin).context(what)?;
     stdout.map_or(Ok(()), dup2_stdout).context(what)?;
@@ -202,8 +208,8 @@ fn stand_in(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&O
 fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let user = &program.user;
     let what = || format!("switching to user {}:{}", user.uid, user.gid);
-    program.caps.bound().context(what)?;
-    if plan.powers.has_users() {
+    program.caps.limit_bounding_set().context(what)?;
+    if plan.privilege.has_users() {
         let groups: Vec<Gid> = user.groups.iter().map(|group| Gid::from_raw(*group)).collect();
         setgroups(&groups).context(what)?;
     }
@@ -212,7 +218,7 @@ fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     setresuid(uid, uid, uid).context(what)?;
     // For any other user, the kernel has already cleared all capabilities.
     if uid.is_root() {
-        program.caps.hold().context(what)?;
+        program.caps.apply().context(what)?;
     }
     if program.no_new_privileges {
         prctl::set_no_new_privs().context(what)?;

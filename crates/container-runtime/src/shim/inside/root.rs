@@ -66,17 +66,17 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
 
     kernel_file_systems(plan, &root)?;
     devices(&root)?;
-    ours(plan, &root)?;
-    configured(plan, &root)?;
-    naming(plan, dir, &root)?;
+    builtin_mounts(plan, &root)?;
+    configured_mounts(plan, &root)?;
+    etc_files(plan, dir, &root)?;
     for (name, value) in &plan.sysctls {
         let file = root.open_at(&format!("/proc/sys/{}", name.replace('.', "/")), OFlag::O_WRONLY).map(File::from);
         let written = file.map_err(Into::into).and_then(|mut file| file.write_all(value.as_bytes()));
         written.context(|| format!("write sysctl key {name}"))?;
     }
     if !plan.privileged {
-        hide(&root)?;
-        freeze(&root)?;
+        mask_paths(&root)?;
+        make_paths_read_only(&root)?;
     }
     Ok(root)
 }
@@ -106,7 +106,7 @@ fn no_devices(plan: &Plan) -> u64 {
 fn put(root: &Root, target: &str, tree: nix::Result<Tree>) -> Result<()> {
     let what = || format!("mounting {target} in the container");
     let tree = tree.context(what)?;
-    let at = root.mount_point(target, tree.is_folder().context(what)?)?;
+    let at = root.mount_point(target, tree.is_dir().context(what)?)?;
     tree.attach(at).context(what)
 }
 
@@ -119,12 +119,12 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     fresh("/dev", c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev)?;
     let mut terminals = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
     // The `tty` group only exists if more than one ID is mapped.
-    if plan.powers.has_users() {
+    if plan.privilege.has_users() {
         terminals.push((c"gid", "5"));
     }
     fresh("/dev/pts", c"devpts", &terminals, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC)?;
     let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
-    if plan.network == Network::Host && plan.powers.is_confined() {
+    if plan.network == Network::Host && plan.privilege.is_confined() {
         // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing one.
         let there = Tree::copy(Path::new("/sys"));
         let restricted = there.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
@@ -142,8 +142,8 @@ fn devices(root: &Root) -> Result<()> {
         put(root, &path, Tree::copy(Path::new(&path)))?;
     }
     let folder = root.mount_point("/dev", true)?;
-    for (name, aim) in LINKS {
-        symlinkat(aim, &folder, name).context(|| format!("creating /dev/{name} in the container"))?;
+    for (name, target) in LINKS {
+        symlinkat(target, &folder, name).context(|| format!("creating /dev/{name} in the container"))?;
     }
     Ok(())
 }
@@ -163,7 +163,7 @@ fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) 
 }
 
 /// Mounts the swarmlab binary and its libraries if needed, and the machine's userland for built-in images.
-fn ours(plan: &Plan, root: &Root) -> Result<()> {
+fn builtin_mounts(plan: &Plan, root: &Root) -> Result<()> {
     if plan.machine_userland {
         for path in builtin::machine_binds() {
             bind(plan, root, path, Path::new(path), true)?;
@@ -181,7 +181,7 @@ fn ours(plan: &Plan, root: &Root) -> Result<()> {
 }
 
 /// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, they also cover a volume at `/etc`.
-fn naming(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
+fn etc_files(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
     for name in ["hosts", "hostname", "resolv.conf"] {
         let target = format!("/etc/{name}");
         if !plan.mounts.iter().any(|mount| mount.target == target) {
@@ -191,7 +191,7 @@ fn naming(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
     Ok(())
 }
 
-fn configured(plan: &Plan, root: &Root) -> Result<()> {
+fn configured_mounts(plan: &Plan, root: &Root) -> Result<()> {
     let mut own: Vec<&Mount> = plan.mounts.iter().collect();
     own.sort_by_key(|mount| mount.target.split('/').filter(|part| !part.is_empty()).count());
     for mount in own {
@@ -217,7 +217,7 @@ fn present<'a>(root: &Root, paths: &'a [&str]) -> impl Iterator<Item = (&'a str,
 }
 
 /// Masks the paths that would expose or control too much of the machine.
-fn hide(root: &Root) -> Result<()> {
+fn mask_paths(root: &Root) -> Result<()> {
     let mut empty: Option<Tree> = None;
     for (path, mount_point) in present(root, &MASKED) {
         let what = || format!("hiding {path} from the container");
@@ -237,7 +237,7 @@ fn hide(root: &Root) -> Result<()> {
 }
 
 /// Makes the paths that configure the kernel read-only.
-fn freeze(root: &Root) -> Result<()> {
+fn make_paths_read_only(root: &Root) -> Result<()> {
     for (path, mount_point) in present(root, &READ_ONLY) {
         let frozen = Tree::copy_of(&mount_point)
             .and_then(|copy| restrict(&copy, MOUNT_ATTR_RDONLY, Reach::Below).and_then(|()| copy.attach(mount_point)));

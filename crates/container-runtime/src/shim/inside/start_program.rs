@@ -17,7 +17,7 @@ use crate::program::Program;
 use crate::seccomp;
 
 /// Replaces the current process with the program. Returns only on failure.
-pub(super) fn become_it(plan: &Plan, program: &Program, path: &CString) -> Result<Infallible> {
+pub(super) fn exec_program(plan: &Plan, program: &Program, path: &CString) -> Result<Infallible> {
     super::die_with_shim();
     // Reset the signal state, so that the program doesn't inherit the shim's blocked signals, Rust's ignored SIGPIPE,
     // or anything that the daemon inherited.
@@ -30,7 +30,7 @@ pub(super) fn become_it(plan: &Plan, program: &Program, path: &CString) -> Resul
     }
     let texts = |all: &[String]| -> Vec<CString> { all.iter().filter_map(|text| CString::new(&**text).ok()).collect() };
     let Err(errno) = execve(path, &texts(&program.args), &texts(&program.env));
-    Err(refusal(program.args.first().map_or("", |name| name), errno))
+    Err(exec_error(program.args.first().map_or("", |name| name), errno))
 }
 
 // Use the raw system call, because the C library reserves two signals and a parent may have ignored those too.
@@ -49,7 +49,7 @@ fn default_signals() {
 pub(super) fn find(program: &Program) -> Result<CString> {
     let name = program.args.first().map_or("", |name| name);
     let found =
-        |path: PathBuf| CString::new(path.into_os_string().into_vec()).map_err(|_| refusal(name, Errno::ENOENT));
+        |path: PathBuf| CString::new(path.into_os_string().into_vec()).map_err(|_| exec_error(name, Errno::ENOENT));
     if name.contains('/') {
         return match check(Path::new(name)) {
             Ok(()) => found(name.into()),
@@ -57,7 +57,7 @@ pub(super) fn find(program: &Program) -> Result<CString> {
                 let message = format!("exec: \"{name}\": stat {name}: no such file or directory");
                 Err(Error::new(Kind::CommandNotFound, message))
             }
-            Err(other) => Err(refusal(name, other)),
+            Err(other) => Err(exec_error(name, other)),
         };
     }
     let mut denied = false;
@@ -69,7 +69,7 @@ pub(super) fn find(program: &Program) -> Result<CString> {
         }
     }
     if denied {
-        return Err(refusal(name, Errno::EACCES));
+        return Err(exec_error(name, Errno::EACCES));
     }
     Err(Error::new(Kind::CommandNotFound, format!("exec: \"{name}\": executable file not found in $PATH")))
 }
@@ -84,16 +84,16 @@ fn check(path: &Path) -> std::result::Result<(), Errno> {
     }
 }
 
-fn refusal(name: &str, errno: Errno) -> Error {
+fn exec_error(name: &str, errno: Errno) -> Error {
     let kind = match errno {
         Errno::ENOENT | Errno::ENOTDIR => Kind::CommandNotFound,
         _ => Kind::CommandNotExecutable,
     };
-    Error::new(kind, format!("exec: \"{name}\": {}", words(errno)))
+    Error::new(kind, format!("exec: \"{name}\": {}", errno_text(errno)))
 }
 
 /// Returns Go's description of an errno, which is what Docker shows.
-pub(super) fn words(errno: Errno) -> &'static str {
+pub(super) fn errno_text(errno: Errno) -> &'static str {
     match errno {
         Errno::ENOENT => "no such file or directory",
         Errno::ENOTDIR => "not a directory",

@@ -15,9 +15,9 @@ use crate::shim::process::set_size;
 /// Both ends of a pseudo-terminal.
 pub(super) struct Terminal {
     /// The master, which is sent to the shim.
-    pub outer: OwnedFd,
+    pub master: OwnedFd,
     /// The slave, which the container's process uses.
-    pub inner: OwnedFd,
+    pub slave: OwnedFd,
 }
 
 impl Terminal {
@@ -25,27 +25,27 @@ impl Terminal {
     pub(super) fn open(root: &Root, size: Option<(u16, u16)>) -> Result<Self> {
         let what = || "opening a terminal in the container".to_owned();
         let flags = OFlag::O_RDWR | OFlag::O_NOCTTY;
-        let outer = root.open_at("/dev/pts/ptmx", flags).context(what)?;
+        let master = root.open_at("/dev/pts/ptmx", flags).context(what)?;
         let unlocked: libc::c_int = 0;
         // SAFETY: `unlocked` outlives the call.
-        let done = unsafe { libc::ioctl(outer.as_raw_fd(), libc::TIOCSPTLCK as _, &raw const unlocked) };
+        let done = unsafe { libc::ioctl(master.as_raw_fd(), libc::TIOCSPTLCK as _, &raw const unlocked) };
         Errno::result(done).context(what)?;
         let flags = (flags | OFlag::O_CLOEXEC).bits();
         // SAFETY: this call takes no pointers.
-        let inner = unsafe { libc::ioctl(outer.as_raw_fd(), libc::TIOCGPTPEER as _, flags) };
-        let inner = descriptor::made(inner.into()).context(what)?;
+        let slave = unsafe { libc::ioctl(master.as_raw_fd(), libc::TIOCGPTPEER as _, flags) };
+        let slave = descriptor::from_syscall(slave.into()).context(what)?;
         if let Some((ws_row, ws_col)) = size {
             let size = Winsize { ws_row, ws_col, ws_xpixel: 0, ws_ypixel: 0 };
             // SAFETY: `size` outlives the call.
-            unsafe { set_size(outer.as_raw_fd(), &size) }.context(what)?;
+            unsafe { set_size(master.as_raw_fd(), &size) }.context(what)?;
         }
-        Ok(Self { outer, inner })
+        Ok(Self { master, slave })
     }
 
     /// Makes this the controlling terminal of the current process, which must be a session leader.
     pub(super) fn control(&self) -> Result<()> {
         // SAFETY: this call takes no pointers.
-        let taken = unsafe { libc::ioctl(self.inner.as_raw_fd(), libc::TIOCSCTTY as _, 0) };
+        let taken = unsafe { libc::ioctl(self.slave.as_raw_fd(), libc::TIOCSCTTY as _, 0) };
         Errno::result(taken).map(drop).context(|| "setting the controlling terminal".into())
     }
 }

@@ -23,7 +23,7 @@ pub async fn the_images_have_their_own_network_commands_first_on_the_path(lab: L
     lab
 }
 
-pub async fn curl_fetches_from_the_web_server_and_ends_with_curls_codes(lab: Lab) -> Lab {
+pub async fn curl_fetches_from_the_web_server_and_uses_curls_exit_codes(lab: Lab) -> Lab {
     let mut c = ContainerConfig { image: "swarmlab/web:2.0".into(), ..Default::default() };
     c.hostname = Some("web-1".into());
     let id = lab.create(c).await;
@@ -117,7 +117,7 @@ pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: 
     lab
 }
 
-pub async fn nslookup_tells_when_nobody_answers(lab: Lab) -> Lab {
+pub async fn nslookup_reports_unreachable_servers(lab: Lab) -> Lab {
     let mut c = sh(
         "nslookup web || nslookup web 127.0.0.1; nslookup -type=mx web 2>&1 | head -n 1; nslookup a..b 2>&1 | head -n 1",
     );

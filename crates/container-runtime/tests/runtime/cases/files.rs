@@ -58,7 +58,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
 }
 
 /// The container knows the path of one of the daemon's files and tries to reach it through links.
-pub async fn nothing_in_a_container_leads_a_copy_outside(lab: Lab) -> Lab {
+pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
     let secret = lab.dir.join("secret");
     std::fs::write(&secret, "daemon's").unwrap();
     let (dir, depth) = (lab.dir.to_str().unwrap(), "../".repeat(30));
@@ -112,7 +112,7 @@ pub async fn a_copy_shows_volumes_and_respects_what_is_read_only(lab: Lab) -> La
     lab
 }
 
-pub async fn changes_are_what_the_container_did_and_not_what_the_engine_made(lab: Lab) -> Lab {
+pub async fn changes_exclude_mount_points_created_by_the_engine(lab: Lab) -> Lab {
     let id = lab
         .create(sh("rm /etc/group; mkdir /srv/d; echo x > /srv/d/f; echo >> /etc/passwd; touch /tmp/a; rm /tmp/a"))
         .await;

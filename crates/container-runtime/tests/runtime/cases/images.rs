@@ -61,7 +61,7 @@ pub async fn a_saved_image_loads_and_runs_with_its_settings_and_whiteouts(lab: L
     lab
 }
 
-pub async fn a_link_may_lead_to_a_file_that_only_a_mount_brings(lab: Lab) -> Lab {
+pub async fn a_mount_point_may_be_a_dangling_symlink(lab: Lab) -> Lab {
     let layer = archives::userland().link("etc/resolv.conf", "../run/made/at/boot").end();
     let settings = serde_json::json!({"Cmd": ["/bin/sh", "-c", "cat /run/made/at/boot"]});
     let archive = archives::docker("team/links:1", &[layer], settings);
@@ -143,7 +143,7 @@ fn listing(lab: &Lab) -> (Vec<String>, usize) {
     )
 }
 
-pub async fn an_archive_cut_anywhere_is_refused(lab: Lab) -> Lab {
+pub async fn truncated_archives_are_rejected(lab: Lab) -> Lab {
     let whole =
         archives::docker("cut:1", &[Tar::default().file("f", "content").end()], serde_json::json!({"Cmd": ["true"]}));
     let before = listing(&lab);
@@ -183,7 +183,7 @@ pub async fn an_image_in_use_is_not_removed_unless_forced(lab: Lab) -> Lab {
 }
 
 /// Random corruption must produce an error or a complete image, never a panic or a partial image.
-pub async fn archives_changed_at_random_load_whole_or_not_at_all(lab: Lab) -> Lab {
+pub async fn randomly_corrupted_archives_load_atomically(lab: Lab) -> Lab {
     use proptest::strategy::{Strategy, ValueTree};
     let settings = serde_json::json!({"Cmd": ["true"]});
     let whole = [
@@ -254,17 +254,17 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
 }
 
 /// The same holds for images built on top of one. They are recognised by content alone, not by label, name or author.
-pub async fn a_built_in_image_still_runs_when_it_comes_back_from_an_archive(lab: Lab) -> Lab {
+pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();
     let mut upon: serde_json::Value = serde_json::from_str(&tools.config_json).unwrap();
     let layer = Tar::default().file("etc/greeting", "hi\n").end();
-    let mut parcel = lab.runtime.images().parcel().unwrap();
-    let id = parcel.layer(layer.as_slice()).unwrap().diff_id;
+    let mut import = lab.runtime.images().begin_import().unwrap();
+    let id = import.layer(layer.as_slice()).unwrap().diff_id;
     upon["rootfs"]["diff_ids"].as_array_mut().unwrap().push(id.into());
     let name = ImageReference::tagged("team/upon:1").unwrap();
-    parcel.image(upon.to_string().into_bytes(), &[name], Default::default()).unwrap();
-    lab.runtime.images().add(parcel).unwrap();
+    import.image(upon.to_string().into_bytes(), &[name], Default::default()).unwrap();
+    lab.runtime.images().add(import).unwrap();
     let both = save(&lab, &["team/upon:1", "swarmlab/tools:1.0"]);
     lab.runtime.remove_image("team/upon:1", true).unwrap();
     lab.runtime.remove_image("swarmlab/tools:1.0", true).unwrap();
@@ -275,9 +275,9 @@ pub async fn a_built_in_image_still_runs_when_it_comes_back_from_an_archive(lab:
     assert_eq!(lab.run(config).await, (0, "hi\n".into()));
     let mut label = upon;
     label["rootfs"]["diff_ids"].as_array_mut().unwrap().remove(0);
-    let mut parcel = lab.runtime.images().parcel().unwrap();
-    let id = parcel.image(label.to_string().into_bytes(), &[], Default::default()).unwrap();
-    lab.runtime.images().add(parcel).unwrap();
+    let mut import = lab.runtime.images().begin_import().unwrap();
+    let id = import.image(label.to_string().into_bytes(), &[], Default::default()).unwrap();
+    lab.runtime.images().add(import).unwrap();
     assert!(!lab.runtime.images().resolve(&id).unwrap().machine_userland);
     lab
 }

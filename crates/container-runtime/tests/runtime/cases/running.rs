@@ -110,7 +110,7 @@ pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
     lab
 }
 
-pub async fn a_device_file_that_a_container_makes_opens_nothing(lab: Lab) -> Lab {
+pub async fn device_nodes_created_in_a_container_cannot_be_opened(lab: Lab) -> Lab {
     let mut c = sh("for folder in / /dev /bound; do mknod $folder/own c 1 3 && cat $folder/own && echo opened; done; \
                     cat /dev/null && echo given");
     let bound = lab.dir.join("bound");
@@ -126,7 +126,7 @@ pub async fn a_device_file_that_a_container_makes_opens_nothing(lab: Lab) -> Lab
     lab
 }
 
-pub async fn binds_volumes_and_tmpfs_appear_and_read_only_holds(lab: Lab) -> Lab {
+pub async fn binds_volumes_and_tmpfs_are_mounted_and_read_only_is_enforced(lab: Lab) -> Lab {
     let host = lab.dir.join("host");
     let volume = lab.dir.join("volume");
     std::fs::create_dir(&host).unwrap();

@@ -90,7 +90,7 @@ pub async fn a_terminal_container_is_attached_to_resized_and_answers(lab: Lab) -
     lab
 }
 
-pub async fn input_reaches_the_container_and_ends_with_the_first_client(lab: Lab) -> Lab {
+pub async fn stdin_reaches_the_container_and_closes_with_the_first_client(lab: Lab) -> Lab {
     let mut c = sh("cat; echo end");
     (c.open_stdin, c.stdin_once) = (true, true);
     let id = lab.create(c).await;

@@ -62,7 +62,7 @@ pub async fn a_restarted_daemon_finds_running_and_finished_containers(lab: Lab) 
     lab
 }
 
-pub async fn a_killed_shim_takes_its_container_along_and_is_reported(lab: Lab) -> Lab {
+pub async fn killing_the_shim_kills_the_container_and_is_reported(lab: Lab) -> Lab {
     let id = lab.create(sh("sleep 1000")).await;
     lab.runtime.start(&id).await.unwrap();
     let pid = lab.runtime.pid(&id).unwrap().unwrap();
@@ -82,7 +82,7 @@ pub async fn a_killed_shim_takes_its_container_along_and_is_reported(lab: Lab) -
     panic!("the container outlived its shim");
 }
 
-pub async fn events_tell_every_change_in_order(lab: Lab) -> Lab {
+pub async fn events_report_every_change_in_order(lab: Lab) -> Lab {
     let mut events = lab.events.subscribe();
     let id = lab.create(sh("exit 2").tap(|c| c.name = Some("told".into()))).await;
     lab.runtime.start(&id).await.unwrap();
@@ -107,7 +107,7 @@ fn web(tag: &str) -> ContainerConfig {
     ContainerConfig { image: format!("swarmlab/web:{tag}"), ..Default::default() }
 }
 
-pub async fn the_web_server_gets_healthy_and_tells_who_it_is(lab: Lab) -> Lab {
+pub async fn the_web_server_becomes_healthy_and_identifies_itself(lab: Lab) -> Lab {
     let mut c = web("2.0");
     c.hostname = Some("web-1".into());
     c.env = vec!["SWARMLAB_TASK_SLOT=3".into(), "SWARMLAB_NODE=worker2".into()];
@@ -159,7 +159,7 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
 }
 
 /// The harness checks for a leftover cgroup, which would appear if a late exec recreated it after its removal.
-pub async fn an_exec_that_begins_while_the_container_ends_leaves_nothing_behind(lab: Lab) -> Lab {
+pub async fn an_exec_racing_with_container_exit_leaks_nothing(lab: Lab) -> Lab {
     for _ in 0..10 {
         let id = lab.create(sh("sleep 1000")).await;
         lab.runtime.start(&id).await.unwrap();
@@ -230,7 +230,7 @@ pub async fn measure(lab: Lab) -> Lab {
     lab
 }
 
-pub async fn many_containers_start_and_end_at_once(lab: Lab) -> Lab {
+pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
     // A node's first containers race to create the parent cgroup. Simulate one that has just been created and has no
     // CPUs yet.
     let _ = std::fs::create_dir_all(std::path::Path::new("/sys/fs/cgroup/cpuset").join(group_of(&lab.dir)));
@@ -270,7 +270,7 @@ pub async fn the_slow_web_server_is_starting_first_and_healthy_later(lab: Lab) -
     lab
 }
 
-pub async fn a_paused_container_stands_still_until_it_goes_on_or_is_stopped(lab: Lab) -> Lab {
+pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -> Lab {
     let id = lab.create(sh("(while :; do :; done) & echo on; trap 'exit 7' TERM; while :; do :; done")).await;
     assert_eq!(lab.runtime.pause(&id).await.unwrap_err().kind, Kind::Conflict);
     lab.runtime.start(&id).await.unwrap();

@@ -8,13 +8,13 @@ use sha2::{Digest, Sha256};
 
 use crate::daemon::{container, open};
 
-pub fn a_record_in_two_files_is_taken_over() {
+pub fn legacy_two_file_record_is_migrated() {
     let dir = tempfile::tempdir().unwrap();
     let id = daemon(async {
         let engine = open(dir.path()).await.unwrap();
         engine.create(container("old"), Some("old".into())).await.unwrap().0
     });
-    part(dir.path(), id.as_str());
+    split_state_file(dir.path(), id.as_str());
     daemon(async {
         let engine = open(dir.path()).await.unwrap();
         let (_, record, _) = engine.inspect(&id).unwrap();
@@ -37,7 +37,7 @@ fn daemon<T>(life: impl Future<Output = T>) -> T {
 }
 
 /// Splits a container's state file into the two old files, each with its original kind of checksum.
-fn part(dir: &Path, id: &str) {
+fn split_state_file(dir: &Path, id: &str) {
     let file = dir.join("containers").join(id).join("record.state");
     let text = std::fs::read_to_string(&file).unwrap();
     let mut record: Value = serde_json::from_str(text.split_once('\n').unwrap().1).unwrap();

@@ -9,12 +9,12 @@ use nix::libc;
 
 use super::changes;
 use super::pack::Packer;
-use crate::daemon::{Kept, Runtime};
+use crate::daemon::{ContainerMetadata, Runtime};
 use crate::error::{Context, Result};
 use crate::id::ContainerId;
-use crate::image::{Layer, Parcel};
+use crate::image::{ImageImport, Layer};
 
-impl<K: Kept> Runtime<K> {
+impl<K: ContainerMetadata> Runtime<K> {
     /// Adds a container's changes to a pending image import as a layer. No layer is added if nothing changed.
     ///
     /// Modification times are clamped to `latest` (seconds since the Unix epoch), so that identical files produce
@@ -25,22 +25,22 @@ impl<K: Kept> Runtime<K> {
     pub async fn add_layer(
         &self,
         id: &ContainerId,
-        mut parcel: Parcel,
+        mut import: ImageImport,
         latest: Option<i64>,
-    ) -> Result<(Parcel, Option<Layer>)> {
-        self.own_layer(id, move |own, changes| {
+    ) -> Result<(ImageImport, Option<Layer>)> {
+        self.with_writable_layer(id, move |own, changes| {
             if changes.is_empty() {
-                return Ok((parcel, None));
+                return Ok((import, None));
             }
-            let mut packer = Packer::new(BufWriter::new(scratch(parcel.dir())?));
+            let mut packer = Packer::new(BufWriter::new(scratch(import.dir())?));
             packer.latest = latest;
             changes::pack(own, &changes, &mut packer)?;
             let mut file = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
             if let Ok(file) = &mut file {
                 file.rewind().context(|| "rewinding the layer archive".into())?;
             }
-            let layer = parcel.layer(file.context(|| "writing the layer".into())?)?;
-            Ok((parcel, Some(layer)))
+            let layer = import.layer(file.context(|| "writing the layer".into())?)?;
+            Ok((import, Some(layer)))
         })
         .await
     }

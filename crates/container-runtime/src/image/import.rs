@@ -25,31 +25,31 @@ use crate::error::{Context, Error, Kind, Result};
 use crate::image::builtin;
 use crate::image::check_digest;
 use crate::lock;
-use crate::powers::Powers;
+use crate::privilege::Privilege;
 
 /// Images and layers that are staged for import into a store.
-pub struct Parcel {
+pub struct ImageImport {
     dir: PathBuf,
-    powers: Powers,
+    privilege: Privilege,
     limits: Limits,
-    layers: Vec<New>,
+    layers: Vec<StagedLayer>,
     images: Vec<(Image, Vec<String>)>,
 }
 
 /// A staged layer: its extracted files, and the framing of its archive.
-struct New {
+struct StagedLayer {
     layer: Layer,
     files: PathBuf,
-    notes: PathBuf,
+    framing: PathBuf,
 }
 
-impl Drop for Parcel {
+impl Drop for ImageImport {
     fn drop(&mut self) {
         let _ = std::fs::remove_dir_all(&self.dir);
     }
 }
 
-impl Parcel {
+impl ImageImport {
     /// Returns the staging directory, which callers may use for temporary files. It is removed when the import is
     /// dropped.
     pub fn dir(&self) -> &std::path::Path {
@@ -64,17 +64,17 @@ impl Parcel {
     /// Fails if the archive is corrupt, is too large or escapes its directory, or if the disk is full.
     pub fn layer(&mut self, archive: impl Read) -> Result<Layer> {
         let number = self.layers.len();
-        let (files, notes) = (self.dir.join(format!("layer{number}")), self.dir.join(format!("layer{number}.gz")));
+        let (files, framing) = (self.dir.join(format!("layer{number}")), self.dir.join(format!("layer{number}.gz")));
         let _ = std::fs::remove_dir_all(&files);
         std::fs::create_dir(&files).context(|| format!("creating {}", files.display()))?;
-        let recorder = Recorder::create(&notes).context(|| format!("writing {}", notes.display()))?;
+        let recorder = Recorder::create(&framing).context(|| format!("writing {}", framing.display()))?;
         let mut plain = Hashing::new(decompress(archive)?, self.limits.layer_bytes);
-        let size = layer::unpack(&mut plain, &files, &recorder, self.powers, &self.limits)?;
-        recorder.finish().context(|| format!("writing {}", notes.display()))?;
+        let size = layer::unpack(&mut plain, &files, &recorder, self.privilege, &self.limits)?;
+        recorder.finish().context(|| format!("writing {}", framing.display()))?;
         let diff_id = plain.digest();
         let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size };
         if !self.layers.iter().any(|new| new.layer.diff_id == layer.diff_id) {
-            self.layers.push(New { layer: layer.clone(), files, notes });
+            self.layers.push(StagedLayer { layer: layer.clone(), files, framing });
         }
         Ok(layer)
     }
@@ -135,27 +135,33 @@ impl Parcel {
 
 impl Store {
     /// Starts an import. No lock is held while it is staged, so a slow transfer doesn't block the store.
-    pub fn parcel(&self) -> Result<Parcel> {
-        Ok(Parcel {
+    pub fn begin_import(&self) -> Result<ImageImport> {
+        Ok(ImageImport {
             dir: tempdir(&self.dir.join("tmp"))?,
-            powers: self.powers,
+            privilege: self.privilege,
             limits: self.limits.clone(),
             layers: Vec::new(),
             images: Vec::new(),
         })
     }
 
+    /// Deprecated alias for [`begin_import`](Self::begin_import).
+    #[deprecated(since = "0.2.0", note = "renamed to `begin_import`")]
+    pub fn parcel(&self) -> Result<ImageImport> {
+        self.begin_import()
+    }
+
     /// Stages the base layer of the built-in images, unless the store already has it.
-    pub(super) fn skeleton(&self) -> Result<Parcel> {
-        let mut parcel = self.parcel()?;
+    pub(super) fn skeleton(&self) -> Result<ImageImport> {
+        let mut import = self.begin_import()?;
         let dir = layer_dir(builtin::skeleton_id())?;
-        if !self.notes(&dir).exists() || !self.dir.join("layers").join(dir).exists() {
-            parcel.layer(builtin::skeleton().as_slice())?;
-            for new in &parcel.layers {
-                builtin::furnish(&new.files).context(|| "creating the built-in images' files".into())?;
+        if !self.framing_path(&dir).exists() || !self.dir.join("layers").join(dir).exists() {
+            import.layer(builtin::skeleton().as_slice())?;
+            for new in &import.layers {
+                builtin::add_machine_files(&new.files).context(|| "creating the built-in images' files".into())?;
             }
         }
-        Ok(parcel)
+        Ok(import)
     }
 
     /// Adds the staged images and layers to the store atomically. This function blocks.
@@ -163,14 +169,14 @@ impl Store {
     /// # Errors
     /// Fails if the disk is full, or if an image refers to a layer that is neither staged nor in the store. The layer
     /// may have been removed during the import.
-    pub fn add(&self, mut parcel: Parcel) -> Result<Vec<Loaded>> {
+    pub fn add(&self, mut import: ImageImport) -> Result<Vec<Loaded>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
         let mut next = index.clone();
         let mut loaded = Vec::new();
-        for (mut image, names) in std::mem::take(&mut parcel.images) {
+        for (mut image, names) in std::mem::take(&mut import.images) {
             for diff_id in &image.config.diff_ids {
-                let new = parcel.layers.iter().map(|new| &new.layer).find(|layer| layer.diff_id == *diff_id).cloned();
+                let new = import.layers.iter().map(|new| &new.layer).find(|layer| layer.diff_id == *diff_id).cloned();
                 let layer = new.or_else(|| self.layer_of(&index, diff_id)).ok_or_else(|| {
                     Error::conflict(format!("layer {diff_id} of the image is no longer on this node: try again"))
                 })?;
@@ -186,9 +192,9 @@ impl Store {
             }
         }
         // Store the layers before the index, so that a crash in between only leaves unreferenced files.
-        for new in &parcel.layers {
+        for new in &import.layers {
             let what = || format!("storing layer {}", new.layer.diff_id);
-            std::fs::rename(&new.notes, self.notes(&new.layer.dir)).context(what)?;
+            std::fs::rename(&new.framing, self.framing_path(&new.layer.dir)).context(what)?;
             let to = self.dir.join("layers").join(&new.layer.dir);
             if !to.exists() {
                 std::fs::rename(&new.files, &to).context(what)?;
@@ -219,16 +225,16 @@ impl Store {
         })?;
         let what = || format!("reading layer {diff_id}");
         let files = std::fs::File::open(self.dir.join("layers").join(&layer.dir)).context(what)?;
-        Archive::open(&self.notes(&layer.dir), files.into(), Some(check_digest(diff_id)?)).context(what)
+        Archive::open(&self.framing_path(&layer.dir), files.into(), Some(check_digest(diff_id)?)).context(what)
     }
 
     /// Finds a layer. Layers stored by earlier versions have no framing file and are treated as missing.
     fn layer_of(&self, index: &super::Index, diff_id: &str) -> Option<Layer> {
         let mut layers = index.images.values().flat_map(|image| &image.layers);
-        layers.find(|layer| layer.diff_id == diff_id).filter(|layer| self.notes(&layer.dir).exists()).cloned()
+        layers.find(|layer| layer.diff_id == diff_id).filter(|layer| self.framing_path(&layer.dir).exists()).cloned()
     }
 
-    pub(super) fn notes(&self, layer_dir: &str) -> PathBuf {
+    pub(super) fn framing_path(&self, layer_dir: &str) -> PathBuf {
         self.dir.join("archives").join(layer_dir)
     }
 }

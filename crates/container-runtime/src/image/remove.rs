@@ -30,8 +30,8 @@ impl Store {
         let image = find(&index, name)?;
         let mut next = index.clone();
         let tags: Vec<String> = next.tags.iter().filter(|(_, id)| **id == image.id).map(|(t, _)| t.clone()).collect();
-        let (going, digests) = match meant(name, &image.id, &tags) {
-            Some(reference) => names_going(&reference, &tags, &image.digests),
+        let (untagged, digests) = match reference_to_untag(name, &image.id, &tags) {
+            Some(reference) => names_to_remove(&reference, &tags, &image.digests),
             None if tags.len() > 1 && !force => {
                 return Err(Error::conflict(format!(
                     "conflict: unable to delete {} (must be forced) - image is referenced in multiple repositories",
@@ -40,7 +40,7 @@ impl Store {
             }
             None => (tags.clone(), image.digests.clone()),
         };
-        let last = going.len() == tags.len() && digests.len() == image.digests.len();
+        let last = untagged.len() == tags.len() && digests.len() == image.digests.len();
         if let (true, false, Some(container)) = (last, force, used.get(&image.id)) {
             return Err(Error::conflict(format!(
                 "conflict: unable to remove repository reference \"{name}\" (must force) - container {container} is using \
@@ -49,7 +49,7 @@ impl Store {
             )));
         }
         let mut removed = Vec::new();
-        for gone in going.iter().chain(&digests) {
+        for gone in untagged.iter().chain(&digests) {
             next.tags.remove(gone);
             removed.push(Removed::Untagged(familiar(gone)));
         }
@@ -77,32 +77,36 @@ impl Store {
             if let Err(e) = std::fs::remove_dir_all(self.dir.join("layers").join(&l.dir)) {
                 tracing::warn!(layer = l.dir, "deleting a layer: {e}");
             }
-            let _ = std::fs::remove_file(self.notes(&l.dir));
+            let _ = std::fs::remove_file(self.framing_path(&l.dir));
         }
     }
 }
 
 /// Returns the reference to untag, or `None` if `name` is the image's ID.
-fn meant(name: &str, id: &str, tags: &[String]) -> Option<ImageReference> {
+fn reference_to_untag(name: &str, id: &str, tags: &[String]) -> Option<ImageReference> {
     let reference = ImageReference::tagged(name).ok()?;
     let begins = id.strip_prefix("sha256:").is_some_and(|hex| hex.starts_with(name.trim_start_matches("sha256:")));
     (!begins || tags.contains(&reference.to_string())).then_some(reference)
 }
 
 /// Returns the tags and digests to remove. As in Docker, removing a repository's last tag also removes its digests.
-fn names_going(name: &ImageReference, tags: &[String], digests: &BTreeSet<String>) -> (Vec<String>, BTreeSet<String>) {
+fn names_to_remove(
+    name: &ImageReference,
+    tags: &[String],
+    digests: &BTreeSet<String>,
+) -> (Vec<String>, BTreeSet<String>) {
     let repository = name.repository();
     if let Some(digest) = &name.digest {
         let digest = format!("{repository}@{digest}");
         return (Vec::new(), digests.iter().filter(|one| **one == digest).cloned().collect());
     }
-    let (going, kept): (Vec<String>, Vec<String>) = tags.iter().cloned().partition(|tag| *tag == name.to_string());
+    let (untagged, kept): (Vec<String>, Vec<String>) = tags.iter().cloned().partition(|tag| *tag == name.to_string());
     let of_it = |name: &String, mark: char| name.strip_prefix(&repository).is_some_and(|rest| rest.starts_with(mark));
     let digests = match kept.iter().any(|tag| of_it(tag, ':')) {
         true => BTreeSet::new(),
         false => digests.iter().filter(|digest| of_it(digest, '@')).cloned().collect(),
     };
-    (going, digests)
+    (untagged, digests)
 }
 
 fn short(id: &str) -> &str {

@@ -5,11 +5,11 @@ use std::fs;
 use serde::{Deserialize, Serialize};
 
 /// The number of user and group IDs that must be mapped to run ordinary images.
-const USERS: u32 = 1 << 16;
+const REQUIRED_IDS: u32 = 1 << 16;
 
 /// The kind of root privilege that a process has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Powers {
+pub(crate) enum Privilege {
     /// Real root on the machine.
     Machine,
     /// Root in a user namespace that maps other users too.
@@ -18,9 +18,9 @@ pub(crate) enum Powers {
     Alone,
 }
 
-impl Powers {
+impl Privilege {
     /// Detects the privilege of the current process.
-    pub fn ours() -> Self {
+    pub fn current() -> Self {
         let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
         Self::of(&read("uid_map"), &read("gid_map"), &read("setgroups"))
     }
@@ -30,9 +30,10 @@ impl Powers {
         if uid_map.contains("4294967295") {
             return Self::Machine;
         }
-        let enough =
-            |map: &str| mapped(map).take_while(|(inside, _)| *inside < USERS).map(|(_, count)| count).sum::<u32>();
-        match setgroups.trim() != "deny" && enough(uid_map) >= USERS && enough(gid_map) >= USERS {
+        let enough = |map: &str| {
+            mapped(map).take_while(|(inside, _)| *inside < REQUIRED_IDS).map(|(_, count)| count).sum::<u32>()
+        };
+        match setgroups.trim() != "deny" && enough(uid_map) >= REQUIRED_IDS && enough(gid_map) >= REQUIRED_IDS {
             true => Self::Namespace,
             false => Self::Alone,
         }
@@ -63,15 +64,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn root_is_told_by_the_maps() {
+    fn privilege_is_detected_from_id_maps() {
         let whole = "         0          0 4294967295\n";
-        assert_eq!(Powers::of(whole, whole, "allow\n"), Powers::Machine);
+        assert_eq!(Privilege::of(whole, whole, "allow\n"), Privilege::Machine);
         let aside = "         0 1879048192      65536\n";
-        assert_eq!(Powers::of(aside, aside, "allow\n"), Powers::Namespace);
+        assert_eq!(Privilege::of(aside, aside, "allow\n"), Privilege::Namespace);
         let two = "         0       1000          1\n         1     100000      65536\n";
-        assert_eq!(Powers::of(two, two, "allow\n"), Powers::Namespace);
+        assert_eq!(Privilege::of(two, two, "allow\n"), Privilege::Namespace);
         let one = "         0       1000          1\n";
-        assert_eq!(Powers::of(one, one, "deny\n"), Powers::Alone);
-        assert_eq!(Powers::of(aside, aside, "deny\n"), Powers::Alone);
+        assert_eq!(Privilege::of(one, one, "deny\n"), Privilege::Alone);
+        assert_eq!(Privilege::of(aside, aside, "deny\n"), Privilege::Alone);
     }
 }
