@@ -1,13 +1,13 @@
-//! Lists the book, the labs and their fixtures, so that the binary carries them inside itself and works from any folder.
+//! Embeds the book, the labs and their fixtures in the binary, so that it works from any directory.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 use std::{env, fs, io};
 
-/// What is carried; other folders (a built book, an editor's leftovers) are not.
+/// The paths to embed. Anything else, such as a built book, is left out.
 const ROOTS: [&str; 4] = ["book/src", "book/theme", "labs", "book.toml"];
 
-/// What the carried bytes begin with, where they are there.
+/// Marks the start of the embedded bytes in the binary.
 const MARK: [u8; 8] = *b"the book";
 
 fn main() -> io::Result<()> {
@@ -17,7 +17,7 @@ fn main() -> io::Result<()> {
     for root in ROOTS {
         let path = here.join(root);
         if path.exists() {
-            // cargo watches a folder with all that is in it
+            // Cargo watches a directory recursively.
             println!("cargo:rerun-if-changed={}", path.display());
             collect(&path, &mut files)?;
         }
@@ -25,7 +25,7 @@ fn main() -> io::Result<()> {
     println!("cargo:rerun-if-changed=build.rs");
     link_at_fixed_address();
     files.sort();
-    // all in one piece, which can be taken out of a copy of the binary: a lab's nodes must not find solutions in it
+    // One contiguous blob can be erased from a copy of the binary, so that a lab's nodes can't read the solutions.
     let mut bytes = MARK.to_vec();
     let mut code = String::from("pub static FILES: &[(&str, usize, usize)] = &[\n");
     for file in files {
@@ -40,17 +40,19 @@ fn main() -> io::Result<()> {
     fs::write(out.join("embedded.rs"), code)
 }
 
-/// A position-independent program has its tables of pointers (some 3 MB of ours) written by the loader at every start,
-/// so that no process shares them with another. There is one shim for every container: at a fixed address they share
-/// these pages with the file, and start sooner. The price is that only libraries, heap and stack are at random addresses.
+/// Links the binary at a fixed address instead of as a position-independent executable (PIE).
+///
+/// The loader relocates a PIE's pointer tables (about 3 MB here) at every start, so processes can't share those pages.
+/// Every container has its own shim process, and at a fixed address the shims share the pages and start faster. The
+/// cost is that ASLR applies only to libraries, the heap and the stack.
 fn link_at_fixed_address() {
     let target = |key: &str| env::var(key).unwrap_or_default();
     if target("CARGO_CFG_TARGET_OS") == "linux" && target("CARGO_CFG_TARGET_ENV") == "gnu" {
         println!("cargo:rustc-link-arg-bins=-no-pie");
     }
-    // `.cargo/config.toml` asks the compiler for less, so that it does not pay for it in every call
+    // `.cargo/config.toml` compiles with partial RELRO for cheaper calls. This restores full RELRO at link time.
     println!("cargo:rustc-link-arg-bins=-Wl,-z,now");
-    // tells builds apart, see `sandbox::program`
+    // The build ID identifies this build; see `lab_sandbox::build_identity`.
     println!("cargo:rustc-link-arg-bins=-Wl,--build-id");
 }
 

@@ -1,15 +1,15 @@
-//! swarmlab: the lab runner, the node daemon and a docker-compatible CLI in one binary.
+//! swarmlab: the lab runner, the node daemon and a Docker-compatible CLI in one binary.
 //!
-//! A library but for [`main`], so that it is compiled while those below it still are. This file only decides which of its modes the
-//! binary was called in. The hidden modes come first, before any thread, runtime or argument parser exists: `shim` and `sandbox-init`
-//! fork and enter namespaces and must be single-threaded. What the modes do is elsewhere.
+//! This is a library so that Cargo can start compiling it before its dependencies have finished. [`main`] only selects
+//! the mode that the binary was invoked in. Hidden modes are dispatched before any thread, runtime or argument parser
+//! exists, because `shim` and `sandbox-init` fork and enter namespaces, which requires a single-threaded process.
 
 #[macro_use]
 mod say;
 
 mod commands;
 
-/// The book and the labs, as `build.rs` packs them.
+/// The book and the labs, embedded by `build.rs`.
 mod book {
     include!(concat!(env!("OUT_DIR"), "/embedded.rs"));
 }
@@ -25,7 +25,7 @@ use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
 
-/// What the binary does.
+/// Runs the mode that the program name or the first argument selects.
 pub fn main() -> ExitCode {
     embedded::register(Archive { index: book::FILES, bytes: &book::BYTES, magic: &book::MARK });
     let args: Vec<OsString> = std::env::args_os().collect();
@@ -33,7 +33,7 @@ pub fn main() -> ExitCode {
     let mode = args.get(1).and_then(|arg| arg.to_str());
     let rest = args.get(2..).unwrap_or_default();
     match (called_as, mode) {
-        // first: `docker probe` is for docker to refuse
+        // This arm comes first, so that `docker probe` is an unknown `docker` command and not a hidden mode.
         (Some("docker"), _) => docker_cli::main(args.into_iter().skip(1)),
         (Some(name), _) if lab_programs::APPLETS.contains(&name) => {
             let rest = strings(args.get(1..).unwrap_or_default());
@@ -58,7 +58,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Arguments of our own processes, which we only ever start with text.
+/// Converts the arguments of a hidden mode to strings. swarmlab only passes UTF-8 to its own processes.
 fn strings(args: &[OsString]) -> impl Iterator<Item = String> + '_ {
     args.iter().map(|arg| arg.to_string_lossy().into_owned())
 }

@@ -1,6 +1,6 @@
-//! Printing to a pipe that may be closed.
+//! Prints to standard output, which may be a closed pipe.
 
-/// As `println!`, but a reader that closed its end of the pipe has seen enough: that is no reason to panic.
+/// Like `println!`, but doesn't panic if the reader has closed the pipe.
 macro_rules! say {
     ($($text:tt)*) => {{
         let _ = std::io::Write::write_fmt(&mut std::io::stdout(), format_args!("{}\n", format_args!($($text)*)));

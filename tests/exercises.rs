@@ -1,4 +1,4 @@
-//! What every exercise of the book must have. `swarmlab verify` runs the answers; this only reads them.
+//! Static checks on every exercise of the book. `swarmlab verify` runs the example answers; these tests only read them.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -6,7 +6,7 @@ use std::path::Path;
 
 use lab::{CheckResult, ExampleKind, Examples, Source, Step, StepKind};
 
-/// Every exercise, with the name by which failures call it.
+/// Returns every exercise, with a name to use in failure messages.
 fn exercises() -> Vec<(String, Step, Examples)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut all = Vec::new();
@@ -41,7 +41,7 @@ fn every_check_catches_a_wrong_answer_and_every_exercise_has_an_alternative() {
 }
 
 #[test]
-fn no_failure_uses_the_checkers_language_or_prints_the_solution() {
+fn failure_messages_contain_no_jargon_and_no_solution() {
     let mut found = Vec::new();
     for (name, step, _) in exercises() {
         for check in step.checks.iter().filter(|check| !check.riddle) {

@@ -6,71 +6,71 @@ use std::path::{Path, PathBuf};
 use lab_learner::consent::Consent;
 use lab_runner::error::Failure;
 
-/// `--labs DIR`
+/// The `--labs DIR` option.
 #[derive(Debug, clap::Args)]
 pub struct LabsDir {
-    /// A folder that holds `book/` and `labs/`, instead of the checkout around here or the binary's own
+    /// Directory that contains `book/` and `labs/` [default: the enclosing checkout, or else the built-in book]
     #[arg(long, value_name = "DIR", global = true)]
     labs: Option<PathBuf>,
 }
 
 impl LabsDir {
-    /// The folder, if one was named.
+    /// Returns the directory, if one was given.
     pub fn path(&self) -> Option<&Path> {
         self.labs.as_deref()
     }
 }
 
-/// What the author's commands take: `record`, `verify`.
+/// Arguments of `record` and `verify`.
 #[derive(Debug, clap::Args)]
 pub struct ChapterArgs {
-    /// A chapter (`chapter-3`, `3` or its word); for `verify` also `all`
+    /// Chapter id, number or name (`chapter-3`, `3`); `verify` also accepts `all`
     pub chapter: String,
-    /// What runs the cluster: embedded, docker or dockerd
+    /// Engine that runs the cluster: embedded, docker or dockerd
     #[arg(long, default_value = "embedded")]
     pub engine: String,
-    /// Where the chapters are.
+    /// The location of the chapters.
     #[command(flatten)]
     pub labs: LabsDir,
 }
 
-/// What the commands take that look at a step of the open lab: `check`, `hint`.
+/// Arguments of `check` and `hint`.
 #[derive(Debug, clap::Args)]
 pub struct StepArgs {
-    /// The step, by its number in the book or its id [default: the first that is open]
+    /// Step number or id [default: the first unfinished step]
     pub step: Option<String>,
-    /// Where the chapters are.
+    /// The location of the chapters.
     #[command(flatten)]
     pub labs: LabsDir,
 }
 
-/// What the commands take that may need fresh machines: `solve`, `reset`.
+/// Arguments of `solve` and `reset`, which may have to rebuild the lab.
 #[derive(Debug, clap::Args)]
 pub struct RedoArgs {
-    /// The step, by its number in the book or its id [default: the first that is open; for `reset` the last that is not]
+    /// Step number or id [default: the first unfinished step; for `reset`, the last finished one]
     pub step: Option<String>,
-    /// Whether what is there may go.
+    /// Whether the learner's own work may be discarded.
     #[command(flatten)]
     pub consent: Consent,
-    /// Where the chapters are.
+    /// The location of the chapters.
     #[command(flatten)]
     pub labs: LabsDir,
 }
 
-/// `--listen ADDR`
+/// The `--listen ADDR` option.
 #[derive(Debug, clap::Args)]
 pub struct Listen {
-    /// Make published ports reachable at this address of the machine too (0.0.0.0: at every one), for a classroom
+    /// Also expose published ports on this local address, for example in a classroom (0.0.0.0 for all addresses)
     #[arg(long, value_name = "ADDR")]
     listen: Option<IpAddr>,
 }
 
 impl Listen {
-    /// The address, if one was given; refused where this machine does not have it.
+    /// Returns the address, if one was given. Fails if it can't be bound on this machine.
     pub fn address(&self) -> Result<Option<IpAddr>, Failure> {
         if let Some(address) = self.listen {
             let refused =
-                |error| Failure::usage(format!("--listen {address}: {error}; name an address of this machine"));
+                |error| Failure::usage(format!("--listen {address}: {error}; use an IP address of this machine"));
             TcpListener::bind((address, 0)).map_err(refused)?;
         }
         Ok(self.listen)

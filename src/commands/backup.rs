@@ -1,5 +1,5 @@
-//! `swarmlab backup`: copies the swarm from a manager's disk, and puts the copy on a node. The same words as chapters use on the
-//! learner's own machine, `lab$`.
+//! `swarmlab backup`: backs up the swarm state from a manager's disk and restores it on a node. Chapters use the same
+//! syntax at the `lab$` prompt.
 
 use std::process::ExitCode;
 

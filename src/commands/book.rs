@@ -1,4 +1,4 @@
-//! `swarmlab book`: builds the book without mdBook installed, and checks the links of a built one.
+//! `swarmlab book`: builds the book without an mdBook installation, and checks its links.
 
 mod links;
 
@@ -27,16 +27,16 @@ pub struct Args {
 enum Action {
     /// Build the book as HTML
     Build {
-        /// Where to [default: what book.toml says; `swarmlab-book` for the binary's own book]
+        /// Output directory [default: as set in book.toml, or `swarmlab-book` for the built-in book]
         #[arg(long, value_name = "DIR")]
         dest: Option<PathBuf>,
-        /// For the web, with labs in the pages: the machine for them, as `book/online/make` has made it
+        /// Build for the web, with labs that run in the page; MACHINE is the output of `book/online/make`
         #[arg(long, value_name = "MACHINE")]
         online: Option<PathBuf>,
     },
-    /// Build the book into a temporary folder, then check every link, anchor and picture in it
+    /// Build the book in a temporary directory and check every link, anchor and image
     Check {
-        /// Check this built book instead
+        /// Check the already built book in this directory instead
         #[arg(long, value_name = "DIR")]
         built: Option<PathBuf>,
     },
@@ -52,39 +52,39 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     match &args.action {
         Action::Build { dest, online } => {
             if let Some(machine) = online.as_ref().filter(|machine| !online::is_machine(machine)) {
-                let why = "no machine is there; `book/online/make`, in the project's sources, makes one and says where";
+                let why = "no machine image found; build one with `book/online/make` in the swarmlab sources, which prints its path";
                 return Err(Failure::usage(format!("{}: {why}", machine.display())));
             }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
             if let Some(machine) = online {
-                online::bring(&built, machine).map_err(Failure::io("put the machine into the book"))?;
-                say!("The book is in {}: put that folder on any host for web pages", built.display());
+                online::bring(&built, machine).map_err(Failure::io("cannot copy the machine image into the book"))?;
+                say!("Built the book in {}. Upload that directory to any static web host.", built.display());
                 return Ok(ExitCode::SUCCESS);
             }
-            say!("The book is in {}; open {}", built.display(), built.join("index.html").display());
+            say!("Built the book in {}. Open {} to read it.", built.display(), built.join("index.html").display());
             Ok(ExitCode::SUCCESS)
         }
         Action::Check { built } => {
-            let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+            let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
             let built = match built {
                 Some(built) => built.clone(),
                 None => build(&content, Some(scratch.path()), true)?,
             };
-            let found = links::check(&built).map_err(Failure::io("the built book"))?;
+            let found = links::check(&built).map_err(Failure::io("cannot read the built book"))?;
             for broken in &found.broken {
                 say!("{broken}");
             }
-            say!("{} pages, {} links and pictures, {} broken", found.pages, found.links, found.broken.len());
+            say!("{} pages, {} links and images, {} broken", found.pages, found.links, found.broken.len());
             Ok(if found.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
         }
     }
 }
 
-/// Builds the book as HTML; where that is. Programs that its `book.toml` names, as mdBook's plugins are, run only where it is
-/// `trusted`.
+/// Builds the book as HTML and returns the output directory. Programs that `book.toml` names, such as mdBook plugins,
+/// run only if the book is `trusted`.
 pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, Failure> {
-    let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+    let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
     let chain = |error: mdbook_driver::errors::Error| Failure::usage(format!("{error:#}"));
     let file = root.join("book.toml");
@@ -98,10 +98,10 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
     }
     let mut book = MDBook::load_with_config(&root, config).map_err(chain)?;
     if let Some(dest) = dest {
-        let here = std::env::current_dir().map_err(Failure::io("the current folder"))?;
+        let here = std::env::current_dir().map_err(Failure::io("cannot get the current directory"))?;
         book.config.build.build_dir = here.join(dest);
     }
-    // takes the place of the command that book.toml names for mdbook itself
+    // This replaces the external preprocessor command that `book.toml` configures for mdBook.
     book.with_preprocessor(Swarmlab);
     book.build().map_err(chain)?;
     Ok(book.build_dir_for("html"))

@@ -1,4 +1,4 @@
-//! `swarmlab check`: judges a step of the open lab as it is now.
+//! `swarmlab check`: checks a step of the open lab against the current state of the cluster.
 
 use std::process::ExitCode;
 
@@ -23,7 +23,7 @@ pub struct Args {
     /// Wait for each check as long as `swarmlab run` would, even if the swarm looks idle
     #[arg(long)]
     wait: bool,
-    /// Plain lines without colours
+    /// Print plain text without colours
     #[arg(long)]
     plain: bool,
 }
@@ -39,7 +39,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let homework = lesson.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.show_checks) {
         return Err(Failure::usage(
-            "this assignment does not tell whether an exercise is solved: `swarmlab submit` when you are done",
+            "this assignment doesn't show whether an exercise is solved; run `swarmlab submit` when you're done",
         ));
     }
     let cluster = lesson.cluster()?;
@@ -47,7 +47,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         && homework.is_none()
         && let Some(next) = lesson.overtaken_by(&*cluster, &step)
     {
-        say!("{} is behind you.\n", heading(&step));
+        say!("You've already moved past {}.\n", heading(&step));
         step = next.clone();
     }
     if args.of.step.is_none()
@@ -68,7 +68,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let status = judged.status();
     let forgotten = if status == Status::Pass { Vec::new() } else { lesson.forgotten(&*cluster, &step) };
     if step.checks.is_empty() {
-        say!("    This step only shows something; there is nothing to check.");
+        say!("    This step is only a demonstration, so there is nothing to check.");
     }
     match (status, &judged.under_way) {
         (Status::Pass | Status::Skip, _) => {
@@ -81,27 +81,27 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             }
         }
         (Status::Fail, Some(what)) => {
-            say!("\nNot yet, but the swarm is still busy: {what}. Ask again in a moment.");
+            say!("\nNot yet, but the swarm is still converging: {what}. Run `swarmlab check` again in a moment.");
         }
         (Status::Fail, None) => {
             if let Some(missing) = lesson.never_begun(&*cluster, &step) {
-                say!("\nThe exercise begins when this is so:\n  {}", missing.words);
-                say!("The steps before it lead there; `swarmlab reset {}` does them for you.", step.number);
+                say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
+                say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
                 return Ok(report::exit_code(status));
             }
             if lesson.swarm_is_gone(&*cluster, &step) {
                 say!("\n{}", step::no_swarm(&step));
                 return Ok(report::exit_code(status));
             }
-            say!("\nNot yet. `swarmlab hint {}` helps.", step.number);
+            say!("\nNot yet. Run `swarmlab hint {}` for help.", step.number);
             lesson.report(ProgressEvent::CheckFailed(&step))?;
             if step.kind == StepKind::Demo {
-                say!("Are you past this already? `swarmlab check {}` looks at the next one.", step.number + 1);
+                say!("If you've already moved on, run `swarmlab check {}` to check the next step.", step.number + 1);
             }
         }
-        (Status::Error, _) if !forgotten.is_empty() => say!("\nIt cannot be judged now."),
+        (Status::Error, _) if !forgotten.is_empty() => say!("\nThe checks can't run right now."),
         (Status::Error, _) => {
-            say!("\nIt could not be judged; that is not your fault. `swarmlab doctor` looks at the machine.");
+            say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.");
         }
     }
     for down in &forgotten {
@@ -110,33 +110,35 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     Ok(report::exit_code(status))
 }
 
-/// What comes after an exercise of an assignment.
+/// Prints what to do after solving an exercise of an assignment.
 fn tell_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
     let position = homework.exercises().iter().position(|one| one.lab.id == lesson.lab.id && one.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
-        Some(next) => say!("\nSolved, as far as you can be told. Next: `swarmlab start {}`.", next.id),
+        Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
         None => {
-            say!("\nSolved, as far as you can be told. That was the last one: `swarmlab submit` packs your answers.")
+            say!("\nAll visible checks pass. That was the last exercise; run `swarmlab submit` to pack your answers.")
         }
     }
 }
 
-/// Who asks after a command means that command. Its step may have been ticked off by then, so that the next one would be
-/// judged, which nobody has begun: the step that has just come true, if there is such a one.
+/// Returns the step that was just completed, if there is one.
+///
+/// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
+/// and `check` would then report on the next step, which the learner hasn't started.
 fn just_done(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, Failure> {
     if lesson.progress().prepared_step(&lesson.lab).is_some() {
         return Ok(None);
     }
     let news = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
     lesson.report(ProgressEvent::Announced)?;
-    // a step that only shows something holds before anybody has looked
+    // A step that only displays something passes before the learner has run it, so it doesn't count here.
     let done_too = || step.tells() && lesson.holds(cluster, step);
-    // what has come true may be over again: then there is nothing to tell
+    // The step may have stopped passing since then, in which case there is nothing to announce.
     let still = |done: &Step| !done.tells() || lesson.holds(cluster, done);
     Ok(news.filter(|done| !done_too() && still(done)))
 }
 
-/// Tells of a step that was seen to come true.
+/// Prints a step that was marked as done in the background.
 fn tell_done(lesson: &Lesson, done: &Step) {
     say!("{}", heading(done));
     for check in &done.checks {
@@ -159,8 +161,8 @@ fn counts(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<boo
         }
         Credit::Given | Credit::NotRun => return Ok(true),
     };
-    say!("\nThis holds, but nobody had to do anything for it: the exercise begins when this is so:");
+    say!("\nThese checks pass only because the exercise isn't set up yet. It requires:");
     say!("  {missing}");
-    say!("The steps before it lead there; `swarmlab reset {}` does them for you.", step.number);
+    say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
     Ok(false)
 }

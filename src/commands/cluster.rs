@@ -1,4 +1,4 @@
-//! `swarmlab cluster`: free playground clusters.
+//! `swarmlab cluster`: manages playground clusters, which don't belong to a chapter.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use crate::commands::ports::{forward_json, forwards};
 use lab_cluster::engine::{self, ClusterSpec, EngineError, Lifetime, Progress};
 use lab_runner::error::Failure;
 
-/// Name of a cluster when none is given.
+/// The default cluster name.
 const DEFAULT: &str = "default";
 
 /// Arguments of `swarmlab cluster`.
@@ -21,38 +21,39 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Action {
-    /// Boot a cluster that stays until `cluster down`
+    /// Start a cluster that runs until `cluster down`
     Up {
-        /// Its name
+        /// Cluster name
         #[arg(default_value = DEFAULT)]
         name: String,
-        /// Managers of the swarm [default: 1]
+        /// Number of managers [default: 1]
         #[arg(long, conflicts_with = "plain")]
         managers: Option<usize>,
-        /// Workers of the swarm [default: 0]
+        /// Number of workers [default: 0]
         #[arg(long, conflicts_with = "plain")]
         workers: Option<usize>,
-        /// Engines outside any swarm, instead of managers and workers
+        /// Start this many standalone engines instead of a swarm
         #[arg(long)]
         plain: Option<usize>,
-        /// What runs in the nodes: embedded, docker or dockerd
+        /// Engine that runs the nodes: embedded, docker or dockerd
         #[arg(long, default_value = "embedded")]
         engine: String,
-        /// How long managers wait for a sign of their leader before they elect another, such as 1s [default: 10s]
+        /// How long managers wait for a heartbeat from the leader before starting an election, such as 1s [default:
+        /// 10s]
         #[arg(long, value_name = "TIME", value_parser = election)]
         election_timeout: Option<Duration>,
-        /// Stay in the foreground: the cluster ends with this command
+        /// Run in the foreground, and stop the cluster when this command exits
         #[arg(long)]
         foreground: bool,
-        /// For strangers' commands: hold it to a small budget of processes, memory and disk, or refuse
+        /// Limit processes, memory and disk for untrusted commands, and fail if the limits can't be enforced
         #[arg(long)]
         strict: bool,
         #[command(flatten)]
         listen: Listen,
     },
-    /// Tell where published ports are reachable on this machine
+    /// List published ports and their addresses on this machine
     Ports {
-        /// The cluster
+        /// Cluster name
         #[arg(default_value = DEFAULT)]
         name: String,
         /// Output format
@@ -61,42 +62,42 @@ enum Action {
     },
     /// Print the shell command that points DOCKER_HOST at a node
     Env {
-        /// The cluster
+        /// Cluster name
         #[arg(default_value = DEFAULT)]
         name: String,
-        /// The node [default: the first]
+        /// Node name [default: the first node]
         node: Option<String>,
     },
-    /// Run a command in a node
+    /// Run a command on a node
     Exec {
-        /// The cluster
+        /// Cluster name
         name: String,
-        /// The node
+        /// Node name
         node: String,
         /// Program and arguments
         #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true)]
         command: Vec<String>,
     },
-    /// End a cluster and remove every trace of it
+    /// Stop a cluster and delete all its data
     Down {
-        /// Its name
+        /// Cluster name
         #[arg(default_value = DEFAULT)]
         name: String,
     },
-    /// List the clusters that run
+    /// List running clusters
     Ls {
         /// Output format
         #[arg(long, value_enum, default_value_t = Format::Table)]
         format: Format,
     },
-    /// Cut a node's power, freeze it, or start it again
+    /// Cut a node's power, pause it, or start it again
     #[command(hide = true)]
     Node {
-        /// The cluster
+        /// Cluster name
         name: String,
-        /// The node
+        /// Node name
         node: String,
-        /// What to do
+        /// Action to perform
         #[arg(value_enum)]
         action: NodeAction,
     },
@@ -125,7 +126,7 @@ fn execute(action: Action) -> Result<ExitCode, Failure> {
         Action::Up { name, managers, workers, plain, engine, election_timeout, foreground, strict, listen } => {
             if engine == "dockerd" && election_timeout.is_some() {
                 return Err(Failure::usage(
-                    "--election-timeout: genuine Docker's managers wait 10 s, and know no other time",
+                    "--election-timeout isn't supported with --engine dockerd, because Docker Engine always waits 10 s",
                 ));
             }
             let plain = plain.unwrap_or(0);
@@ -180,26 +181,30 @@ fn execute(action: Action) -> Result<ExitCode, Failure> {
 
 fn election(text: &str) -> Result<Duration, String> {
     let most = lab::limits::ELECTION;
-    let time = lab::parse_duration(text).ok_or("a number with a unit, such as 500ms")?;
-    if time <= most { Ok(time) } else { Err(format!("at most {}, as Docker has it", lab::show_duration(most))) }
+    let time = lab::parse_duration(text).ok_or("expected a number with a unit, such as 500ms")?;
+    if time <= most {
+        Ok(time)
+    } else {
+        Err(format!("must be at most {}, which is Docker's value", lab::show_duration(most)))
+    }
 }
 
 fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {
     let mut report = |progress: Progress| match progress {
         Progress::Sandbox { nodes } => eprintln!("Booting {}", lab_runner::report::count(nodes, "node")),
-        Progress::NodeReady { node } => eprintln!("  {node} answers"),
-        Progress::Joined { node } => eprintln!("  {node} is in the swarm"),
+        Progress::NodeReady { node } => eprintln!("  {node} is ready"),
+        Progress::Joined { node } => eprintln!("  {node} joined the swarm"),
         Progress::Done { elapsed } => {
             eprintln!("{} is up after {:.1} s.", spec.name, elapsed.as_secs_f32());
         }
     };
     let cluster = engine::by_name(engine)?.boot(spec, &mut report)?;
     println!(
-        "Use it:  eval \"$(swarmlab cluster env {name})\"\nEnd it:  swarmlab cluster down {name}",
+        "Use it:   eval \"$(swarmlab cluster env {name})\"\nStop it:  swarmlab cluster down {name}",
         name = spec.name
     );
     if spec.lifetime == Lifetime::Foreground {
-        // any signal ends this process, and its end ends the cluster
+        // Wait for a signal. The cluster stops when this process exits.
         nix::unistd::pause();
     }
     drop(cluster);
@@ -213,7 +218,7 @@ fn ports(name: &str, format: Format) -> Result<(), EngineError> {
             let ports: Vec<_> = forwards.ports.iter().map(forward_json).collect();
             println!("{:#}", serde_json::json!({ "format_version": 1, "ports": ports }));
         }
-        Format::Table if forwards.ports.is_empty() => println!("No port is published."),
+        Format::Table if forwards.ports.is_empty() => println!("No ports are published."),
         Format::Table => forwards.ports.iter().for_each(|forward| println!("{forward}")),
     }
     Ok(())
@@ -227,7 +232,7 @@ fn ls(format: Format) -> Result<(), EngineError> {
             println!("{text:#}");
         }
         Format::Table if clusters.is_empty() => {
-            println!("No cluster runs. Start one: swarmlab cluster up");
+            println!("No clusters are running. Start one with `swarmlab cluster up`.");
         }
         Format::Table => {
             println!("{:<24}  {:<9}  NODES", "NAME", "ENGINE");

@@ -1,4 +1,4 @@
-//! `swarmlab console`: a swarm in the browser. What is served is the program of the lab image `swarmlab/console`.
+//! `swarmlab console`: shows a swarm in the browser. It runs the same server as the `swarmlab/console` lab image.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -12,22 +12,23 @@ use lab_learner::active_lab::Lesson;
 use lab_runner::error::Failure;
 use lab_runner::listener;
 
-/// Where it listens unless another port is asked for: behind those of `swarmlab serve`.
+/// The default port, chosen to be above the range that `swarmlab serve` tries.
 const PORT: u16 = 7800;
 
 /// Arguments of `swarmlab console`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A cluster of `swarmlab cluster` [default: DOCKER_HOST, the open lab, the only cluster, or docker's current context]
+    /// Name of a playground cluster [default: DOCKER_HOST, the open lab, the only running cluster, or the current
+    /// Docker context]
     #[arg(conflicts_with = "host")]
     cluster: Option<String>,
-    /// A manager of any swarm, as DOCKER_HOST names it; more than one may be given, of which any that answers will do
+    /// Address of a swarm manager, in DOCKER_HOST format; if repeated, any manager that responds is used
     #[arg(long, value_name = "ADDRESS")]
     host: Vec<String>,
-    /// Let the page create, change and remove services, too
+    /// Allow the page to create, update and remove services
     #[arg(long)]
     allow_changes: bool,
-    /// The port on this machine [default: 7800, or the next that is free]
+    /// Local port to listen on [default: 7800, or the next free port]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
 }
@@ -44,15 +45,15 @@ fn execute(args: Args) -> Result<(), Failure> {
     let listener = listener::here(args.port, PORT).map_err(refused)?;
     let port = listener.local_addr().map_err(refused)?.port();
     let key = super::serve::key()?;
-    say!("The console shows {name}:\n\n  http://127.0.0.1:{port}/{key}/\n");
-    let may = if args.allow_changes { "see and change it" } else { "see it" };
-    say!("Whoever has this address can {may}: keep it to yourself. Ctrl-C ends the console.");
+    say!("The console for {name} is running at:\n\n  http://127.0.0.1:{port}/{key}/\n");
+    let may = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
+    say!("Anyone who has this address can {may}, so keep it private. Press Ctrl-C to stop the console.");
     let _ = std::io::stdout().flush();
     let console = Console { managers, name, key, changes: args.allow_changes, local: true };
     console.serve(&listener).map_err(Failure::usage)
 }
 
-/// What the swarm is called, and its managers.
+/// Returns the display name of the swarm and clients for its managers.
 fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
     let yours = "your swarm".to_owned();
     if !args.host.is_empty() {
@@ -75,20 +76,20 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
             Some(name) => (name.clone(), engine::attach(&name)?),
             None if endpoint(&[])?.to_string() != USUAL => return Ok((yours, vec![elsewhere(&[])?])),
             None => {
-                let none =
-                    "which swarm? No lab is open; name a cluster of `swarmlab cluster ls`, or a manager by --host";
+                let none = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
+                     pass a manager with --host";
                 return Err(Failure::usage(none));
             }
         },
     };
     let managers = managers(&*cluster)?;
     match managers.is_empty() {
-        true => Err(Failure::usage(format!("{name} has no managers, and so no swarm to show"))),
+        true => Err(Failure::usage(format!("{name} has no managers, so there is no swarm to show"))),
         false => Ok((name, managers)),
     }
 }
 
-/// The manager that `docker -H HOST` would speak to.
+/// Returns the endpoint that `docker -H HOST` would connect to.
 fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, Failure> {
     let found = docker_endpoint::find(&Wanted { hosts, ..Wanted::default() }, &|name| std::env::var(name).ok());
     found.map_err(Failure::usage)

@@ -1,4 +1,5 @@
-//! `swarmlab doctor`: prints what this machine lacks for running labs. Exits with 0 if labs run here, and with 1 otherwise.
+//! `swarmlab doctor`: reports what this machine needs in order to run labs. Exits with 0 if labs can run, and 1
+//! otherwise.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -6,7 +7,7 @@ use std::process::ExitCode;
 use lab_cluster::machine::{Severity, check};
 use lab_runner::text::{columns, wrap};
 
-/// Columns below which there is no room for a table.
+/// Terminals with fewer columns than this are too narrow for a table.
 const NARROW: usize = 72;
 
 /// Arguments of `swarmlab doctor`.
@@ -17,12 +18,12 @@ pub struct Args {
     format: Format,
 }
 
-/// How findings are printed.
+/// The output format for findings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Human-readable text
     Pretty,
-    /// For scripts
+    /// JSON, for scripts
     Json,
 }
 
@@ -44,22 +45,22 @@ pub fn run(args: Args) -> ExitCode {
                 };
                 println!("{mark}  {:<16}  {}", finding.id, seen(&finding.what));
                 if !finding.remedy.is_empty() {
-                    // one line, so that it can be copied
+                    // Don't wrap the remedy, so that it can be copied.
                     println!("{:1$}remedy: {2}", "", indent(), finding.remedy);
                 }
             }
-            println!("{}", if good { "Labs run on this machine." } else { "Labs do not run on this machine yet." });
+            println!("{}", if good { "This machine can run labs." } else { "This machine can't run labs yet." });
         }
     }
     if good { ExitCode::SUCCESS } else { ExitCode::from(1) }
 }
 
-/// Where what was seen begins; in a narrow terminal on a line of its own.
+/// Returns the column at which a finding's text starts. In a narrow terminal, the text goes on its own line.
 fn indent() -> usize {
     if std::io::stdout().is_terminal() && columns() < NARROW { 9 } else { 27 }
 }
 
-/// What was seen, with its lines broken between words; as it is where it goes to a program.
+/// Wraps a finding's text to the terminal width. Text for a pipe or file is left unchanged.
 fn seen(what: &str) -> String {
     if !std::io::stdout().is_terminal() {
         return what.to_owned();

@@ -1,4 +1,4 @@
-//! `swarmlab export`: a stack in the words of another orchestrator.
+//! `swarmlab export`: converts a stack for another orchestrator.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -9,7 +9,7 @@ use docker_cli::compose::{Surroundings, Wrong, read};
 use kubernetes_export;
 use lab_runner::error::Failure;
 
-/// Bytes of one file that is read.
+/// The maximum size of an input file, in bytes.
 const MOST: u64 = 4 << 20;
 
 /// Arguments of `swarmlab export`.
@@ -21,12 +21,12 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum To {
-    /// Print Kubernetes' manifests for a Compose file
+    /// Convert a Compose file to Kubernetes manifests and print them
     ///
-    /// What has no counterpart is told in comments at the top. Variables are filled in from your environment, as by `docker stack
-    /// deploy`.
+    /// Settings that have no Kubernetes equivalent are listed in comments at the top. Variables are substituted from
+    /// your environment, as `docker stack deploy` does.
     Kubernetes {
-        /// Compose files, each over those before it
+        /// Compose files; later files override earlier ones
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
@@ -62,10 +62,10 @@ fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
     match std::fs::metadata(path).map_err(failed)?.len() {
         0..=MOST => std::fs::read(path).map_err(failed),
-        _ => Err(format!("{}: larger than 4 MiB", path.display())),
+        _ => Err(format!("{}: file is larger than the limit of 4 MiB", path.display())),
     }
 }
 
 fn text(path: &Path) -> Result<String, String> {
-    String::from_utf8(bytes(path)?).map_err(|_| format!("{}: not a text", path.display()))
+    String::from_utf8(bytes(path)?).map_err(|_| format!("{}: not a UTF-8 text file", path.display()))
 }

@@ -1,5 +1,5 @@
-//! `swarmlab fault`: breaks a node or the network of the open lab, or mends it. The same words as chapters use on the
-//! learner's own machine, `lab$`.
+//! `swarmlab fault`: injects or heals node and network faults in the open lab. Chapters use the same syntax at the
+//! `lab$` prompt.
 
 use std::process::ExitCode;
 
@@ -31,10 +31,10 @@ pub fn run(args: Args) -> ExitCode {
     })
 }
 
-/// The cluster whose machines are acted on from outside.
+/// The cluster that a `fault` or `backup` command acts on.
 #[derive(Debug, clap::Args)]
 pub(super) struct Target {
-    /// A playground of `swarmlab cluster up` instead of the open lab
+    /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
     #[arg(long, value_name = "NAME", global = true)]
     cluster: Option<String>,
     #[command(flatten)]
@@ -42,7 +42,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Does what this subcommand of `swarmlab` was asked to and prints what that says; the open lab's progress hears of it.
+    /// Runs `action` on the cluster and prints its output. For the open lab, also records the command in the learner's
+    /// progress.
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
         let act = || -> Result<(), Failure> {
             let cluster = open_cluster(self.cluster.as_deref(), self.labs.path())?;
@@ -50,7 +51,7 @@ impl Target {
                 say!("{}", action(&*cluster)?.trim_end());
                 return Ok(());
             }
-            // a node's journal can't be read while the node is off
+            // Collect the journals first, because they can't be read while a node is off.
             record_or_warn(Recorder::collect);
             let began = journal::now();
             say!("{}", action(&*cluster)?.trim_end());
@@ -64,7 +65,7 @@ impl Target {
     }
 }
 
-/// The arguments after `command` as a chapter writes them: without `--labs`, which names a folder of this machine.
+/// Returns the arguments after `command` as a chapter would write them, without the machine-specific `--labs` option.
 fn action_words(args: impl Iterator<Item = String>, command: &str) -> String {
     let mut args = args.skip_while(|word| word != command).skip(1);
     let mut words = Vec::new();

@@ -1,4 +1,4 @@
-//! `swarmlab grade`: replays what a class has handed in, and writes reports.
+//! `swarmlab grade`: replays a class's submissions and writes reports.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -24,41 +24,41 @@ use lab_teach::grader::{self, Graded, Order, reports};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  swarmlab grade submissions/                   a class; reports go to grades/
-  swarmlab grade submissions/ --student ada     one student, and the report
-  swarmlab grade submissions/ --exercise scale  one exercise of everybody's
-  swarmlab grade ada.zip --format gradescope    one submission, for Gradescope
+  swarmlab grade submissions/                   grade a class and write reports to grades/
+  swarmlab grade submissions/ --student ada     grade one student and print the report
+  swarmlab grade submissions/ --exercise scale  grade one exercise for all students
+  swarmlab grade ada.zip --format gradescope    grade one submission for Gradescope
 
-FOLDER holds a sheet, a folder or a .zip for each student, as course systems give them. A file `submitted.csv` in it can say \
-when each was handed in: `ada.zip,2026-10-05T21:59:00Z`. Whatever was interrupted goes on where it was.")]
+FOLDER contains a sheet, folder or .zip for each student, as exported by course systems. An optional `submitted.csv` in it lists \
+submission times, such as `ada.zip,2026-10-05T21:59:00Z`. An interrupted run resumes where it stopped.")]
 pub struct Args {
-    /// What students have handed in; or one submission
+    /// Folder of submissions, or a single submission
     folder: PathBuf,
-    /// The assignment's folder [default: the one around here, or around FOLDER]
+    /// Assignment folder [default: the one that contains the current folder or FOLDER]
     #[arg(long, value_name = "DIR")]
     assignment: Option<PathBuf>,
-    /// Clusters at the same time [default: what this machine can bear]
+    /// Number of clusters to run in parallel [default: based on this machine's CPUs and memory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=200))]
     jobs: Option<u16>,
-    /// Only this student
+    /// Grade only this student
     #[arg(long, value_name = "ID")]
     student: Option<String>,
-    /// Only the answers to this exercise
+    /// Grade only this exercise
     #[arg(long, value_name = "ID")]
     exercise: Option<String>,
-    /// Grade without root, though only root can bound the memory and disk that an answer takes: for people you know
+    /// Grade without root, and therefore without memory and disk limits; use only for answers that you trust
     #[arg(long)]
     trusted: bool,
-    /// Replay also what was replayed before
+    /// Replay answers again instead of using cached results
     #[arg(long)]
     again: bool,
-    /// What to print
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Pretty)]
     format: Format,
-    /// Where the reports go [default: `grades` in the assignment's folder]
+    /// Output folder for reports [default: `grades` in the assignment folder]
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// What runs the clusters: embedded or dockerd
+    /// Engine that runs the clusters: embedded or dockerd
     #[arg(long, default_value = "embedded", hide = true)]
     engine: String,
     #[command(flatten)]
@@ -67,21 +67,21 @@ pub struct Args {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Format {
-    /// A summary for people
+    /// Human-readable summary
     Pretty,
-    /// Everything, by the schema that `swarmlab class schema` prints
+    /// All results as JSON; `swarmlab class schema` prints the schema
     Json,
-    /// A table for a spreadsheet
+    /// CSV for a spreadsheet
     Csv,
-    /// A table as nbgrader exports it
+    /// CSV in nbgrader's export format
     Nbgrader,
     /// JUnit XML
     Junit,
-    /// One submission: Gradescope's results.json
+    /// Gradescope's results.json, for a single submission
     Gradescope,
-    /// One submission: Exercism's results.json
+    /// Exercism's results.json, for a single submission
     Exercism,
-    /// One submission: Classroom 50's result.json
+    /// Classroom 50's result.json, for a single submission
     Classroom50,
 }
 
@@ -99,7 +99,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if let Err(error) = args.folder.symlink_metadata() {
         return Err(Failure::usage(format!(
-            "{}: {error}; put what was handed in into a folder, and name that",
+            "{}: {error}; pass a submission or a folder that contains the submissions",
             args.folder.display()
         )));
     }
@@ -108,7 +108,8 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let class = Class::read(&home, &content)?;
     if class.assignment.handed_out {
         return Err(Failure::usage(format!(
-            "{}: this is what students were handed: it has no checks to grade by; name the folder it was made from",
+            "{}: this is a student handout, which lacks the checks needed for grading; pass the original \
+             assignment folder with --assignment",
             home.display()
         )));
     }
@@ -120,17 +121,18 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     let engine = engine::by_name(&args.engine)?;
     interrupt::watch();
-    interrupt::farewell("the same command goes on where it was");
+    interrupt::farewell("run the same command again to resume");
     if !args.trusted && !lab_sandbox::state::privileged() {
         return Err(Failure::usage(
-            "only root can bound the memory and the disk that an answer takes, and a bad one could use up this machine: run \
-             this with sudo, or add --trusted if you know who wrote the answers",
+            "limiting an answer's memory and disk use requires root, and without limits a bad answer could \
+             exhaust this machine; run this with sudo, or add --trusted if you trust the students",
         ));
     }
     let out = args.out.clone().unwrap_or_else(|| home.join("grades"));
     let of_one = folder::is_one(&args.folder, args.format.of_one() && args.student.is_none());
     if args.format.of_one() && !of_one && args.student.is_none() {
-        let text = "several submissions, and this format tells of one: name its file or folder, or add --student ID";
+        let text = "contains several submissions, but this format describes only one; pass a single submission or add \
+         --student ID";
         return Err(Failure::usage(format!("{}: {text}", args.folder.display())));
     }
     let order = Order {
@@ -144,7 +146,8 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     };
     let Graded { grades, left_out } = grader::grade(&class, &order, &*engine, &content)?;
     let one = single(&grades, of_one, args)?;
-    let written = |error: std::io::Error| Failure::usage(format!("{}: {error}; --out names another", out.display()));
+    let written =
+        |error: std::io::Error| Failure::usage(format!("{}: {error}; choose another folder with --out", out.display()));
     let whole = left_out == 0 && !of_one;
     if whole {
         reports::class(&class.assignment, &grades, &out).map_err(written)?;
@@ -186,10 +189,10 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     })
 }
 
-/// The grade that was asked for alone.
+/// Returns the grade to show if a single submission or student was requested.
 fn single<'g>(grades: &'g ClassGrades, of_one: bool, args: &Args) -> Result<Option<&'g Grade>, Failure> {
     if of_one {
-        // in a class of many, it is the one who handed something in
+        // The grades cover the whole roster, so pick the only student who has a submission.
         return Ok(grades.grades.iter().find(|grade| !grade.submission.is_empty()));
     }
     if let Some(id) = &args.student {
@@ -200,10 +203,10 @@ fn single<'g>(grades: &'g ClassGrades, of_one: bool, args: &Args) -> Result<Opti
     Ok(None)
 }
 
-/// As [`suggestion`], for a class that is too large to be listed.
+/// Like [`suggestion`], but doesn't list the candidates if the class is large.
 pub fn few(name: &str, known: &[&str]) -> String {
     if known.len() > 12 && lab::nearest(name, known.iter().copied()).is_empty() {
-        return format!(" among the {} in the roster and the folder", known.len());
+        return format!(" among the {} students in the roster and the submissions", known.len());
     }
     suggestion(name, known)
 }
@@ -211,11 +214,12 @@ pub fn few(name: &str, known: &[&str]) -> String {
 fn trouble(grade: &Grade) -> String {
     let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.clone()).unwrap_or_default();
     format!(
-        "this machine had trouble, so there is no grade yet: {why}\nTry again; `swarmlab doctor` says what is missing."
+        "grading failed because of a problem with this machine: {why}\nTry again, or run `swarmlab doctor` to \
+         see what is missing."
     )
 }
 
-/// What Classroom 50's runner says in the environment.
+/// Reads the repository details from the environment variables that Classroom 50's runner sets.
 fn repository() -> Repository {
     let of = |name: &str| std::env::var(name).unwrap_or_default();
     Repository {
@@ -237,9 +241,9 @@ fn summary(grades: &ClassGrades, out: &Path) {
     let mut points: Vec<Points> = of(Standing::Graded).filter_map(|grade| grade.points).collect();
     points.sort_unstable();
     let handed_in = all.iter().filter(|grade| !grade.submission.is_empty()).count();
-    say!("\n{}: {handed_in} of {} handed in, {} graded", paint.bold(&grades.assignment.title), all.len(), points.len());
+    say!("\n{}: {handed_in} of {} submitted, {} graded", paint.bold(&grades.assignment.title), all.len(), points.len());
     if let (Some(least), Some(middle), Some(most)) = (points.first(), points.get(points.len() / 2), points.last()) {
-        say!("  points      {least} to {most} of {}; half have {middle} or more", grades.assignment.most);
+        say!("  points      {least} to {most} of {}, median {middle}", grades.assignment.most);
     }
     for (at, about) in grades.assignment.exercises.iter().enumerate() {
         let of = |wanted: Status| {
@@ -247,7 +251,7 @@ fn summary(grades: &ClassGrades, out: &Path) {
             own.filter(|exercise| exercise.answered && exercise.status == wanted).count()
         };
         let head = if at == 0 { "exercises" } else { "" };
-        say!("  {head:10}  {:>3} solved, {:>3} not yet   {}", of(Status::Pass), of(Status::Fail), about.title);
+        say!("  {head:10}  {:>3} solved, {:>3} unsolved   {}", of(Status::Pass), of(Status::Fail), about.title);
     }
     let ids = |found: Vec<&Grade>| {
         let first: Vec<&str> = found.iter().take(6).map(|grade| grade.student.id.as_str()).collect();
@@ -256,25 +260,28 @@ fn summary(grades: &ClassGrades, out: &Path) {
     let late = all.iter().filter(|grade| grade.late.is_some()).collect::<Vec<_>>();
     let fits = all.iter().filter(|grade| !grade.fits.is_empty()).collect::<Vec<_>>();
     for (what, found) in [
-        ("in trouble", of(Standing::Trouble).collect::<Vec<_>>()),
+        ("not graded", of(Standing::Trouble).collect::<Vec<_>>()),
         ("unreadable", of(Standing::Unreadable).collect()),
         ("late", late),
-        ("of another", fits),
+        ("mismatched", fits),
     ] {
         if !found.is_empty() {
             say!("  {what:10}  {:>3}  {}", found.len(), ids(found));
         }
     }
     if !grades.alike.is_empty() {
-        say!("  alike       {:>3}  see the report", count(grades.alike.len(), "pair"));
+        say!("  similar     {:>3}  see the report", count(grades.alike.len(), "pair"));
     }
     say!("  reports     {}", out.join(reports::PAGE).display());
     if of(Standing::Trouble).next().is_some() {
-        say!("\nThis machine had trouble with some. Run the same again: only these are replayed.");
+        say!(
+            "\nSome answers weren't graded because of problems with this machine. Run the same command again to \
+         replay only those."
+        );
     }
 }
 
-/// Everybody's answer to one exercise.
+/// Prints every student's result for one exercise.
 fn exercise(grades: &ClassGrades, id: Option<&str>) {
     let width = grades.grades.iter().map(|grade| grade.student.id.chars().count()).max().unwrap_or(0);
     for grade in &grades.grades {
@@ -282,7 +289,7 @@ fn exercise(grades: &ClassGrades, id: Option<&str>) {
         let Some(own) = own else { continue };
         let points = own.points.map_or_else(|| "-".to_owned(), |points| points.to_string());
         let failed = own.checks.iter().find(|check| check.report.status == Status::Fail);
-        let why = own.trouble.clone().or(failed.map(|check| format!("not yet: {}", check.report.words)));
+        let why = own.trouble.clone().or(failed.map(|check| format!("failed: {}", check.report.words)));
         let line = format!(
             "{} {:width$}  {points:>5} of {}  {}",
             Look::of(own).sign,

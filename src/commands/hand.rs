@@ -1,4 +1,4 @@
-//! `swarmlab hand`: a student in a class says that they need help, or no longer do.
+//! `swarmlab hand`: raises or lowers a student's hand in a live class.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,23 +12,25 @@ use lab_learner::session::Session;
 use lab_learner::session::student::{Student, now};
 use lab_runner::error::Failure;
 
-/// How long to wait for the class's answer. The lab's attendant goes on trying.
+/// How long to wait for the class server to respond. After that, the lab daemon keeps retrying.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 /// Arguments of `swarmlab hand`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "Your teacher sees it on the page of `swarmlab class open`. It works inside a node too.")]
+#[command(
+    after_help = "Your teacher sees your hand on the `swarmlab class open` page. This command also works inside a node."
+)]
 pub struct Args {
-    /// Up or down
+    /// Whether to raise or lower your hand
     #[arg(value_enum, default_value_t = Way::Up)]
     way: Way,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 enum Way {
-    /// I need help
+    /// Ask for help
     Up,
-    /// I do not, or no longer
+    /// Withdraw your request for help
     Down,
 }
 
@@ -41,23 +43,25 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let mut heard = turn(args.way)?;
     let is_up = Session::load()?.student(now()).is_some_and(|student| student.hand() > 0);
     if args.way == Way::Up && heard.is_ok() && !is_up {
-        // The teacher has been there for the one before, which this command or the lab's attendant has only heard just now.
+        // The teacher had answered an earlier request, and learning that just now lowered the hand. Raise it again.
         heard = turn(args.way)?;
     }
     match (args.way, heard) {
-        (Way::Up, Ok(())) => say!("Your hand is up, and your teacher sees it. `swarmlab hand down` takes it back."),
+        (Way::Up, Ok(())) => {
+            say!("Your hand is up, and your teacher can see it. Run `swarmlab hand down` to lower it.")
+        }
         (Way::Down, Ok(())) => say!("Your hand is down."),
         (way, Err(why)) => {
             let way = if way == Way::Up { "up" } else { "down" };
-            say!("Your hand is {way}, but nobody has heard of it yet: {why}\nThe lab goes on trying.");
+            say!("Your hand is {way}, but your teacher can't see that yet: {why}\nThe lab will keep retrying.");
         }
     }
     Ok(())
 }
 
-/// Turns the hand this way and tells the class.
+/// Raises or lowers the hand and notifies the class server. The inner error is a failure to notify it.
 fn turn(way: Way) -> Result<Result<(), Trouble>, Failure> {
-    let none = "you are in no class; `swarmlab start --class ADDRESS` joins one, and your teacher has the address";
+    let none = "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
     let changed = Session::edit(|session| {
         session.student_mut().map(if way == Way::Up { Student::raise } else { Student::lower })?;
         session.student(now()).cloned()

@@ -1,4 +1,4 @@
-//! `swarmlab hint`: what differs right now and the author's hints, one more at each call.
+//! `swarmlab hint`: shows why a step currently fails, and reveals one more of the author's hints each time.
 
 use std::process::ExitCode;
 
@@ -19,7 +19,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let step = lesson.turn_to(args.step.as_deref())?;
     let homework = lesson.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.hints) {
-        return Err(Failure::usage("this assignment has no hints; the chapter that the exercise is from helps"));
+        return Err(Failure::usage("this assignment has no hints; see the chapter that the exercise comes from"));
     }
     let cluster = lesson.cluster()?;
     say!("{}", heading(&step));
@@ -27,8 +27,8 @@ fn execute(args: &Args) -> Result<(), Failure> {
         say!("\n{}.", down_words(&down));
     }
     if let Some(missing) = lesson.never_begun(&*cluster, &step) {
-        say!("\nThe exercise begins when this is so:\n  {}", missing.words);
-        say!("`swarmlab reset {}` does the steps that lead there.", step.number);
+        say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
+        say!("Run `swarmlab reset {}` to have the earlier steps done for you.", step.number);
         return Ok(());
     }
     if lesson.swarm_is_gone(&*cluster, &step) {
@@ -38,11 +38,11 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let wrong = step.checks.iter().find_map(|check| lesson.look(&*cluster, check).hint);
     match wrong {
         Some(wrong) => say!("\n{wrong}"),
-        None => say!("\nAll that is checked holds right now: `swarmlab check {}`.", step.number),
+        None => say!("\nAll checks pass right now. Run `swarmlab check {}`.", step.number),
     }
     if step.hints.is_empty() {
         if step.kind == lab::StepKind::Demo {
-            say!("\nThe chapter shows the commands:");
+            say!("\nRun the commands from the chapter:");
             for line in lesson.lines(&step) {
                 say!("  {line}");
             }
@@ -55,10 +55,10 @@ fn execute(args: &Args) -> Result<(), Failure> {
     }
     let costs = homework.as_ref().map_or(0, |homework| homework.class.assignment.hint_costs);
     if shown < step.hints.len() {
-        let costs = if costs > 0 { format!("; that costs {costs} % of the exercise") } else { String::new() };
-        say!("\n`swarmlab hint` again tells more{costs}.");
+        let costs = if costs > 0 { format!(" (it costs {costs}% of this exercise's points)") } else { String::new() };
+        say!("\nRun `swarmlab hint` again for the next hint{costs}.");
     } else if homework.is_none() {
-        say!("\n`swarmlab solve` does it for you; the step then counts as skipped.");
+        say!("\nRun `swarmlab solve` to have this step done for you. It then counts as skipped.");
     }
     Ok(())
 }

@@ -1,4 +1,5 @@
-//! `--class ADDRESS`, by which `start` and `learn` join a class: of the student's own will, and told what is sent before it is.
+//! The `--class ADDRESS` option of `start` and `learn`. Joining a class is opt-in, and the student is shown what will
+//! be sent first.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -15,31 +16,31 @@ use lab_learner::session::student::now;
 use lab_runner::error::Failure;
 use lab_runner::text::fold;
 
-/// How long the class may take to answer.
+/// How long to wait for the class server to respond.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// `--class ADDRESS --name NAME`
+/// The `--class ADDRESS` and `--name NAME` options.
 #[derive(Debug, Default, clap::Args)]
 pub struct Join {
-    /// Join a class, so that your teacher sees how far you are; your teacher has the address
+    /// Join a live class so that your teacher can see your progress; ask your teacher for the address
     #[arg(long, value_name = "ADDRESS")]
     class: Option<Invitation>,
-    /// Your name, as your teacher should see it [default: you are asked]
+    /// Name to show to your teacher [default: prompt for it]
     #[arg(long, value_name = "NAME", requires = "class")]
     name: Option<String>,
 }
 
-/// A class that has answered.
+/// A class whose server has responded.
 pub struct Found<'a> {
     join: &'a Join,
     class: &'a Invitation,
     client: Client,
-    /// What it works on.
+    /// The title and chapter of the class.
     pub welcome: Welcome,
 }
 
 impl Join {
-    /// Asks the class what it works on, before a lab is booted for it. Of the student nothing is told yet.
+    /// Asks the class server what the class is working on, before a lab is started. No student data is sent yet.
     pub fn find(&self) -> Result<Option<Found<'_>>, Failure> {
         let Some(class) = &self.class else { return Ok(None) };
         let client = Client::new(class).map_err(unheard)?;
@@ -50,33 +51,36 @@ impl Join {
 
 fn unheard(trouble: Trouble) -> Failure {
     match trouble {
-        Trouble::Away(..) => Failure::usage(format!("{trouble}\nWithout `--class` the lab starts for you alone.")),
+        Trouble::Away(..) => {
+            Failure::usage(format!("{trouble}\nTo start the lab without joining a class, omit `--class`."))
+        }
         _ => Failure::usage(trouble.to_string()),
     }
 }
 
 impl Found<'_> {
-    /// Says what will be sent, takes the student's name for a yes, and joins.
+    /// Shows what will be sent and joins the class. Entering a name counts as consent.
     pub fn enter(&self, lab: &Lab) -> Result<(), Failure> {
         let title = &self.welcome.title;
         let session = Session::load()?;
         let before = session.student(now()).filter(|student| student.class.code == self.class.code);
         let student = match before.filter(|_| self.join.name.is_none()) {
-            // the same class at another address, say: its laptop has moved
+            // The student has already joined, but the address may have changed, for example if the teacher's laptop
+            // moved.
             Some(student) => Student { class: self.class.clone(), ..student.clone() },
             None => {
                 say!("{}\n", fold(&notice(title, &self.class.address)));
                 let name = self.join.name.clone().map_or_else(ask, Ok)?;
                 let wrong =
-                    || Failure::usage(format!("`--name` needs letters that can be shown, at most {}", limits::NAME));
+                    || Failure::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
                 let name = clean(&name).ok_or_else(wrong)?;
                 let new = Student::new(self.class.clone(), title.clone(), name);
-                let new = new.map_err(Failure::io("draw a random word"))?;
-                // with another name, but the same student
+                let new = new.map_err(Failure::io("cannot generate a student id"))?;
+                // A student who only changes their name keeps their id.
                 Student { student: before.map_or(new.student.clone(), |before| before.student.clone()), ..new }
             }
         };
-        // the attendant tells all that follows; this first word may be refused, which should be known
+        // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
         self.client.say(&Word::Here(student.state(&session, lab)), PATIENCE).map_err(unheard)?;
         say!("{}, you are in the class `{title}`.", student.name);
         Ok(Session::edit(|session| session.join(student))?)
@@ -86,17 +90,17 @@ impl Found<'_> {
 fn ask() -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
-            "nothing was sent: there is no terminal to ask for your name; say it by `--name NAME`",
+            "cannot ask for your name without a terminal, so nothing was sent; pass it with `--name NAME`",
         ));
     }
-    print!("Your name, or nothing to stay out: ");
+    print!("Enter your name to join, or leave it empty to cancel: ");
     let _ = std::io::stdout().flush();
     let mut name = String::new();
-    std::io::stdin().read_line(&mut name).map_err(Failure::io("read your name"))?;
+    std::io::stdin().read_line(&mut name).map_err(Failure::io("cannot read your name"))?;
     match clean(&name) {
         Some(name) => Ok(name),
         None => Err(Failure::usage(
-            "nothing was sent, and you are in no class. Without `--class` the lab starts for you alone",
+            "you didn't join the class, and nothing was sent. To start the lab without joining, omit `--class`",
         )),
     }
 }

@@ -1,4 +1,4 @@
-//! `swarmlab learn`: a chapter as a workbook in one terminal.
+//! `swarmlab learn`: shows a chapter as an interactive workbook in one terminal.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -12,12 +12,12 @@ use lab_tui::{self, plain, workbook};
 /// Arguments of `swarmlab learn`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A chapter (`chapter-3`, `3` or its word) [default: the last one]
+    /// Chapter id, number or name (`chapter-3`, `3`) [default: the most recent chapter]
     chapter: Option<String>,
-    /// Forget what was done in it before
+    /// Discard your progress in the chapter and start over
     #[arg(long)]
     fresh: bool,
-    /// Plain lines instead of a drawn window, for screen readers
+    /// Print plain text instead of a full-screen interface, for screen readers
     #[arg(long)]
     plain: bool,
     #[command(flatten)]
@@ -35,7 +35,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: Args) -> Result<(), Failure> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
-        return Err(Failure::usage("this shell is already in the workbook"));
+        return Err(Failure::usage("this shell is already running inside `swarmlab learn`"));
     }
     let (lesson, _) = start::open(&start::Args::of(args.chapter, args.fresh, args.join, args.listen, args.labs))?;
     let text = lesson.content.source(&lesson.lab.id)?.chapter;
@@ -48,6 +48,6 @@ fn execute(args: Args) -> Result<(), Failure> {
         true => workbook::run(lesson, &text, at)?,
         false => plain::run(lesson, &text, at)?,
     }
-    say!("{id} goes on running. `swarmlab learn` comes back to it, `swarmlab stop` switches it off.");
+    say!("{id} is still running. Run `swarmlab learn` to return to it, or `swarmlab stop` to shut it down.");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `swarmlab list`: the chapters, and how far the learner is.
+//! `swarmlab list`: lists the chapters and the learner's progress in each.
 
 use std::process::ExitCode;
 
@@ -30,7 +30,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let labs = Content::find(args.labs.path())?.all()?;
-    // without a home there is no progress, and the chapters can be listed all the same
+    // Progress can't be loaded without a home directory, but the chapters can still be listed.
     let session = Session::load().ok();
     let mut rows = Vec::new();
     for (_, lab) in &labs {
@@ -55,13 +55,15 @@ fn execute(args: &Args) -> Result<(), Failure> {
         }
         Format::Table => {
             let width = rows.iter().map(|(lab, ..)| lab.title.chars().count()).max().unwrap_or(0).max(5);
-            say!("{:12}  {:width$}  {:>5}  {:>4}  {:>6}  WORD", "CHAPTER", "TITLE", "STEPS", "DONE", "POINTS");
+            say!("{:12}  {:width$}  {:>5}  {:>4}  {:>6}  NAME", "CHAPTER", "TITLE", "STEPS", "DONE", "POINTS");
             for (lab, done, earned) in rows {
                 let (id, title, steps, points, slug) =
                     (&lab.id, &lab.title, lab.steps.len(), format!("{earned}/{}", lab.points()), &lab.slug);
                 say!("{id:12}  {title:width$}  {steps:>5}  {done:>4}  {points:>6}  {slug}");
             }
-            say!("\n`swarmlab start CHAPTER` opens one to work through, `swarmlab run CHAPTER` shows it running.");
+            say!(
+                "\nRun `swarmlab start CHAPTER` to work through a chapter, or `swarmlab run CHAPTER` to watch it run."
+            );
         }
     }
     Ok(())

@@ -1,7 +1,7 @@
-//! The runner's commands: one file each, which parses its arguments and delegates.
+//! The `swarmlab` subcommands. Each has one file, which parses its arguments and delegates to the crates.
 //!
-//! A new command: a file here with `Args` and `run(Args) -> ExitCode`, one variant in [`Command`], one arm in
-//! [`main`]. Exit codes: 0 done, 1 a step or check failed, 2 the machinery failed (or a wrong command line).
+//! To add a command, add a file with `Args` and `run(Args) -> ExitCode`, a variant in [`Command`] and an arm in
+//! [`main`]. The exit code is 0 on success, 1 if a step or check failed, and 2 for an infrastructure or usage error.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -47,7 +47,7 @@ pub mod verify;
 /// Learn container orchestration by running it.
 #[derive(Debug, Parser)]
 #[command(name = "swarmlab", version, disable_help_subcommand = true)]
-#[command(after_help = "New here? `swarmlab learn chapter-1` opens the first chapter in one window.")]
+#[command(after_help = "New here? Run `swarmlab learn chapter-1` to open the first chapter.")]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -57,57 +57,57 @@ struct Cli {
 enum Command {
     /// List the chapters
     List(list::Args),
-    /// Boot a cluster, run the steps of a chapter and check them
+    /// Start a cluster, then run and check all steps of a chapter
     Run(run::Args),
-    /// Work through a chapter in one window: its text, shells, checks and hints
+    /// Work through a chapter in one window, with its text, shells, checks and hints
     Learn(learn::Args),
-    /// Show the book in your browser, with its labs in the page
+    /// Read the book in your browser and run its labs from the page
     Serve(serve::Args),
     /// Show a swarm in your browser: its nodes, services, events and logs
     Console(console::Args),
-    /// Open a chapter's lab to work through it
+    /// Start or resume a chapter's lab
     Start(start::Args),
-    /// Enter a node of the open lab
+    /// Open a shell on a node of the open lab
     Shell(shell::Args),
-    /// Judge a step of the open lab
+    /// Check your work on a step of the open lab
     Check(check::Args),
-    /// Help with a step, a little more at each call
+    /// Show the next hint for a step
     Hint(hint::Args),
-    /// In a class: call your teacher, and take it back
+    /// Raise or lower your hand in a live class
     Hand(hand::Args),
-    /// Do a step of the open lab; it counts as skipped
+    /// Run the solution to a step, which then counts as skipped
     Solve(solve::Args),
-    /// Undo a step of the open lab
+    /// Undo a step so that you can try it again
     Reset(reset::Args),
-    /// Tell how far the open lab is
+    /// Show your progress and the state of the open lab
     Status(status::Args),
-    /// End the open lab's cluster
+    /// Shut down the open lab's cluster
     Stop(stop::Args),
-    /// Break a node or the network of the open lab, or mend it
+    /// Inject or heal node and network faults in the open lab
     Fault(fault::Args),
-    /// Copy the swarm from a manager of the open lab, or put the copy on a node
+    /// Back up the swarm from a manager of the open lab, or restore the backup on a node
     Backup(backup::Args),
-    /// Look into the kernel's network of a node
+    /// Inspect a node's kernel networking
     Net(net::Args),
-    /// Write the answers to an assignment from what you typed, and pack them
+    /// Fill in an assignment's answer sheet from the commands you typed, and pack it
     Submit(submit::Args),
-    /// For authors: prove a chapter's checks both ways, and against its wrong answers
+    /// For authors: verify a chapter's checks against its solutions and wrong answers
     Verify(verify::Args),
-    /// For authors: write what commands print into the chapter
+    /// For authors: record the output of a chapter's commands in its Markdown
     Record(record::Args),
-    /// Build the book, check its links
+    /// Build the book or check its links
     Book(book::Args),
-    /// Start, find and stop playground clusters
+    /// Start, list and stop playground clusters
     Cluster(cluster::Args),
-    /// Make this machine a node, for a swarm of several machines
+    /// Run this machine as a node of a multi-machine swarm
     Node(node::Args),
-    /// For teachers: make an assignment, prove it, hand it out; see how far everybody is
+    /// For teachers: create, verify and hand out assignments, and run a live class
     Class(class::Args),
-    /// For teachers: grade what a class has handed in
+    /// For teachers: grade submissions
     Grade(grade::Args),
-    /// Say a stack in the words of Kubernetes
+    /// Convert a stack to Kubernetes manifests
     Export(export::Args),
-    /// Say what this machine lacks for running labs, and how to mend it
+    /// Check whether this machine can run labs, and suggest fixes
     Doctor(doctor::Args),
 }
 

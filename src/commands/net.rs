@@ -1,4 +1,4 @@
-//! `swarmlab net`: looks into the kernel's network of the open lab's nodes, by each node's own `netview`.
+//! `swarmlab net`: shows the kernel networking of the open lab's nodes by running `netview` on each.
 
 use std::process::ExitCode;
 
@@ -12,11 +12,11 @@ use lab_runner::error::Failure;
 /// Arguments of `swarmlab net`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The node; without it all nodes, one after the other
+    /// Node to inspect [default: all nodes]
     node: Option<String>,
     #[command(flatten)]
     what: What,
-    /// A playground of `swarmlab cluster up` instead of the open lab
+    /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     #[command(flatten)]

@@ -1,5 +1,7 @@
-//! `swarmlab node`: this machine as a node, so that several machines form a real swarm. Says what stands in its way and, once it
-//! answers, what to type. Its processes are [`own_machine`]'s, everything else the daemon's.
+//! `swarmlab node`: runs this machine as a node, so that several machines can form a real swarm.
+//!
+//! The command checks for conflicts, starts the node daemon through [`own_machine`], and prints the next steps once the
+//! daemon responds.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{ErrorKind, Write};
@@ -20,39 +22,41 @@ use lab_sandbox::own_machine::{self, Groups};
 use lab_sandbox::state;
 use lab_teach::live_class::addresses;
 
-/// Where genuine Docker answers.
+/// The socket of Docker Engine.
 const DOCKER: &str = "/var/run/docker.sock";
 
-/// A name that one process in each network namespace can have: two nodes there would undo each other's bridges.
+/// The name of an abstract socket that allows only one node per network namespace. Two would remove each other's
+/// bridges.
 const ONLY_ONE: &str = "swarmlab-node";
 
-/// Longest time for the node to say whether it is in a swarm.
+/// The timeout for API requests to an engine.
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// Arguments of `swarmlab node`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "It is for a class, not for real services: whoever may use the socket, or run a container, is root on this \
-                        machine. Between the machines, 2377/tcp, 7946/tcp, 7946/udp and 4789/udp must be open. Which of several \
-                        addresses the others shall use is said to the swarm: `docker swarm init --advertise-addr ADDRESS`."
+    after_help = "This is meant for teaching, not for production: anyone who can use the socket or run a container has \
+     root access to this machine. Ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp must be open between the \
+     machines. If this machine has several addresses, choose one with `docker swarm init --advertise-addr \
+     ADDRESS`."
 )]
 pub struct Args {
-    /// The node's name in the swarm [default: this machine's host name]
+    /// Node name in the swarm [default: this machine's hostname]
     #[arg(long)]
     name: Option<String>,
-    /// Keeps images, volumes, and the node's membership of its swarm
+    /// Directory for images, volumes and the node's swarm membership
     #[arg(long, value_name = "FOLDER", default_value = "/var/lib/swarmlab")]
     state_dir: PathBuf,
-    /// Where `docker` reaches the node
+    /// Socket that `docker` connects to
     #[arg(long, value_name = "PATH", default_value = "/run/swarmlab/docker.sock")]
     socket: PathBuf,
-    /// Who may use the socket besides root
+    /// Group that may use the socket in addition to root
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
-    /// A label of the node's engine, for constraints on `engine.labels`; may be given more than once
+    /// Engine label, for constraints on `engine.labels`; may be repeated
     #[arg(long = "label", value_name = "KEY=VALUE")]
     labels: Vec<String>,
-    /// A registry that is spoken to without encryption; may be given more than once
+    /// Registry to access without TLS; may be repeated
     #[arg(long = "insecure-registry", value_name = "HOST:PORT")]
     insecure_registries: Vec<String>,
 }
@@ -65,12 +69,14 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if !state::privileged() {
         return Err(Failure::usage(
-            "a node of your own machine makes bridges and mounts there: start it as root, by `sudo`",
+            "running a node requires root, because it creates bridges and mounts on this machine; run it with `sudo`",
         ));
     }
     let name = match &args.name {
         Some(name) => name.clone(),
-        None => nix::unistd::gethostname().map_err(Failure::io("the host name"))?.to_string_lossy().into_owned(),
+        None => {
+            nix::unistd::gethostname().map_err(Failure::io("cannot get the hostname"))?.to_string_lossy().into_owned()
+        }
     };
     check_name(&name).map_err(Failure::usage)?;
     let group = args.group.as_deref().map(group_of).transpose()?;
@@ -81,37 +87,38 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         .recursive(true)
         .mode(0o700)
         .create(&state_dir)
-        .map_err(|error| Failure::usage(format!("make {}: {error}", state_dir.display())))?;
+        .map_err(|error| Failure::usage(format!("cannot create {}: {error}", state_dir.display())))?;
     let log = state_dir.join("daemon.log");
     let groups = Groups::make(&state_dir);
     let config = serde_json::json!({
         "node_name": name, "state_dir": state_dir, "socket": socket, "cgroup_parent": groups.as_ref().map(Groups::path),
         "labels": args.labels, "insecure-registries": args.insecure_registries,
     });
-    let daemon = daemon(&state_dir, &config.to_string(), &log).map_err(Failure::io("the node's state folder"))?;
+    let daemon = daemon(&state_dir, &config.to_string(), &log)
+        .map_err(Failure::io("cannot write to the node's state directory"))?;
     let mut answered = false;
     let ended = own_machine::run(daemon, &mut || {
         answered = true;
         if let Some(group) = group
             && let Err(error) = chown(&socket, None, Some(group.as_raw()))
         {
-            eprintln!("swarmlab: {}: only root may use it: {error}", socket.display());
+            eprintln!("swarmlab: cannot change the group of {}, so only root can use it: {error}", socket.display());
         }
         welcome(&name, &socket, &state_dir);
     });
     if let Err(error) = node_daemon::clear_network(&state_dir) {
-        eprintln!("swarmlab: some of the node's network is left on this machine: {error}");
+        eprintln!("swarmlab: cannot remove all of the node's network configuration: {error}");
     }
     let _ = fs::remove_file(&socket);
     match ended.map_err(EngineError::from)? {
         0 => {
-            eprintln!("{name} has ended, and its containers with it. What it knows stays in {}.", state_dir.display());
+            eprintln!("{name} and its containers have stopped. Its state is kept in {}.", state_dir.display());
             Ok(ExitCode::SUCCESS)
         }
         code => {
             let how = if answered { "failed" } else { "did not start" };
             Err(Failure::usage(format!(
-                "the node {how} (exit code {code}); {} ends with:\n{}",
+                "the node {how} (exit code {code}); the last lines of {} are:\n{}",
                 log.display(),
                 log_end(&log)
             )))
@@ -119,7 +126,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
 }
 
-/// A host name (RFC 1123), as `docker node ls` shows it and constraints name it.
+/// Checks that `name` is a valid hostname (RFC 1123). It appears in `docker node ls` and in constraints.
 fn check_name(name: &str) -> Result<(), String> {
     let good = |part: &str| {
         let fits = part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
@@ -127,12 +134,12 @@ fn check_name(name: &str) -> Result<(), String> {
     };
     match name.len() <= 253 && name.split('.').all(good) {
         true => Ok(()),
-        false => Err(format!("{name:?} is no host name: use letters, digits and `-`, as in `--name laptop7`")),
+        false => Err(format!("{name:?} is not a valid hostname; use letters, digits and `-`, as in `--name laptop7`")),
     }
 }
 
 fn group_of(name: &str) -> Result<Gid, Failure> {
-    let group = Group::from_name(name).map_err(Failure::io("the machine's groups"))?;
+    let group = Group::from_name(name).map_err(Failure::io("cannot look up the group"))?;
     group.map(|group| group.gid).ok_or_else(|| Failure::usage(format!("--group: this machine has no group {name:?}")))
 }
 
@@ -140,28 +147,34 @@ fn absolute(path: &Path) -> Result<PathBuf, Failure> {
     std::path::absolute(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
-/// Refuses where another engine would be in the way; what is returned keeps others away.
+/// Fails if another engine would conflict with this one. The returned listener is a lock that keeps other nodes from
+/// starting.
 fn alone(socket: &Path) -> Result<UnixListener, Failure> {
     if answers(Path::new(DOCKER)) {
         return Err(Failure::usage(
-            "Docker runs on this machine, and both want the same bridges and ports. End it for the time being: `systemctl stop \
-             docker.socket docker`. Or use it as it is: `docker swarm init`; its nodes and ours do not form one swarm",
+            "Docker is running on this machine and uses the same bridges and ports. Stop it temporarily with \
+             `systemctl stop docker.socket docker`, or use Docker itself with `docker swarm init`. Docker \
+             nodes and swarmlab nodes can't join the same swarm",
         ));
     }
     if answers(socket) {
-        return Err(Failure::usage(format!("{} is somebody's who answers: choose another --socket", socket.display())));
+        return Err(Failure::usage(format!(
+            "{} is in use by another engine; choose another --socket",
+            socket.display()
+        )));
     }
-    let name = SocketAddr::from_abstract_name(ONLY_ONE).map_err(Failure::io("a socket's name"))?;
+    let name = SocketAddr::from_abstract_name(ONLY_ONE).map_err(Failure::io("invalid name for the lock socket"))?;
     UnixListener::bind_addr(&name).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => Failure::usage(
-            "this machine is a node already: end the other `swarmlab node` first. For several nodes on one machine there is \
-             `swarmlab cluster up`",
+            "this machine is already a node; stop the other `swarmlab node` first. To run several nodes on \
+             one machine, use `swarmlab cluster up`",
         ),
-        _ => Failure::io("a socket")(error),
+        _ => Failure::io("cannot bind the lock socket")(error),
     })
 }
 
-/// Whether an engine has this socket. One that was killed closes the connection instead of answering, and is gone a moment later.
+/// Returns whether an engine is serving this socket. An engine that was just killed briefly accepts connections without
+/// responding.
 fn answers(socket: &Path) -> bool {
     let asked = Instant::now();
     while UnixStream::connect(socket).is_ok() {
@@ -173,7 +186,7 @@ fn answers(socket: &Path) -> bool {
     false
 }
 
-/// The daemon's command. Its log begins anew.
+/// Writes the daemon's configuration, truncates its log, and returns the command that starts it.
 fn daemon(state_dir: &Path, config: &str, log: &Path) -> std::io::Result<Command> {
     let own = || {
         let mut options = File::options();
@@ -190,17 +203,20 @@ fn daemon(state_dir: &Path, config: &str, log: &Path) -> std::io::Result<Command
     Ok(daemon)
 }
 
-/// What to type now.
+/// Prints the commands to run next.
 fn welcome(name: &str, socket: &Path, state_dir: &Path) {
     let info = api::call(socket, "GET", "/info", None, ANSWER).unwrap_or_default();
     let member = info["Swarm"]["LocalNodeState"].as_str().is_some_and(|state| state != "inactive");
-    say!("{name} is a node. In another terminal, as root:\n\n  export DOCKER_HOST=unix://{}", socket.display());
+    say!(
+        "{name} is running as a node. In another terminal, run as root:\n\n  export DOCKER_HOST=unix://{}",
+        socket.display()
+    );
     if member {
-        say!("  docker info        # it is in the swarm that it was in before");
+        say!("  docker info        # the node is still a member of its previous swarm");
     } else {
         say!("{}", first_steps(&addresses::own()));
     }
-    say!("\nCtrl-C ends the node and its containers. What it knows stays in {}.", state_dir.display());
+    say!("\nPress Ctrl-C to stop the node and its containers. Its state is kept in {}.", state_dir.display());
     let _ = std::io::stdout().flush();
 }
 
@@ -209,13 +225,13 @@ fn first_steps(addresses: &[IpAddr]) -> String {
     let others = match addresses {
         [_, others @ ..] if !others.is_empty() => {
             let others: Vec<String> = others.iter().map(IpAddr::to_string).collect();
-            format!("   # or {}: the one that the other machines reach", others.join(", "))
+            format!("   # or {}: use the address that the other machines can reach", others.join(", "))
         }
         _ => String::new(),
     };
     format!(
-        "  docker swarm init --advertise-addr {address}{others}\n\nThat is for the first machine. On the others, type the \
-         `docker swarm join` that it prints."
+        "  docker swarm init --advertise-addr {address}{others}\n\nRun that on the first machine only. On the \
+         others, run the `docker swarm join` command that it prints."
     )
 }
 
@@ -224,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_a_name_that_hosts_can_have() {
+    fn node_names_must_be_valid_hostnames() {
         for good in ["laptop7", "anna-s.local", "A1"] {
             assert_eq!(check_name(good), Ok(()));
         }
@@ -234,10 +250,10 @@ mod tests {
     }
 
     #[test]
-    fn who_has_several_addresses_is_told_to_choose() {
+    fn first_steps_list_alternative_addresses() {
         let [one, two] = [[192, 168, 1, 5].into(), [10, 0, 0, 7].into()];
         assert!(first_steps(&[one]).starts_with("  docker swarm init --advertise-addr 192.168.1.5\n"));
-        assert!(first_steps(&[one, two]).contains("--advertise-addr 192.168.1.5   # or 10.0.0.7: the one"));
+        assert!(first_steps(&[one, two]).contains("--advertise-addr 192.168.1.5   # or 10.0.0.7: use the address"));
         assert!(first_steps(&[]).contains("--advertise-addr ADDRESS\n"));
     }
 }

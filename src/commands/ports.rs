@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use lab_cluster::engine::{Cluster, EngineError, Forward, Forwards};
 
-/// Longest wait for the forwarder's first look at all nodes. One that is switched off keeps it from ever being whole.
+/// How long to wait for the forwarder's first scan of all nodes. The scan never completes while a node is off.
 const FORWARDS_READY: Duration = Duration::from_secs(2);
 
-/// Tells where published ports are reachable; nothing where none is published.
+/// Prints the local address of each published port.
 pub fn tell_forwards(cluster: &dyn Cluster) -> Result<(), EngineError> {
     for forward in forwards(cluster)?.ports {
         say!("{forward}");
@@ -15,7 +15,7 @@ pub fn tell_forwards(cluster: &dyn Cluster) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// A forwarded port for scripts.
+/// Returns a forwarded port as JSON.
 pub fn forward_json(forward: &Forward) -> serde_json::Value {
     serde_json::json!({
         "names": forward.names, "protocol": forward.protocol.name(), "published": forward.published,
@@ -24,14 +24,14 @@ pub fn forward_json(forward: &Forward) -> serde_json::Value {
     })
 }
 
-/// Where published ports are reachable, once the forwarder has looked at every node.
+/// Returns the forwarded ports, after waiting for the forwarder to scan every node.
 pub fn forwards(cluster: &dyn Cluster) -> Result<Forwards, EngineError> {
     let deadline = Instant::now() + FORWARDS_READY;
     loop {
         match cluster.forwards()? {
             Some(forwards) if forwards.ready => return Ok(forwards),
             found if Instant::now() > deadline => return Ok(found.unwrap_or_default()),
-            // the forwarder is a process of its own that has only just begun to look; it tells nobody when it has
+            // The forwarder is a separate process that doesn't signal when it's ready, so poll it.
             _ => std::thread::sleep(Duration::from_millis(20)),
         }
     }

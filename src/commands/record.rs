@@ -1,4 +1,4 @@
-//! `swarmlab record`: runs a chapter and writes what its commands print into its Markdown.
+//! `swarmlab record`: runs a chapter and writes the output of its commands into its Markdown.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -21,9 +21,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let content = Content::find(args.labs.path())?;
     let Some(folder) = content.folder() else {
-        return Err(Failure::usage(
-            "there is no chapter here to write to: stand in a checkout, or name one by --labs DIR",
-        ));
+        return Err(Failure::usage("cannot record into the built-in book; run this in a checkout, or pass --labs DIR"));
     };
     let (source, lab) = content.lab(&args.chapter)?;
     let engine = engine::by_name(&args.engine)?;
@@ -48,7 +46,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let text = lab::rewrite(&source.chapter_path, &source.chapter, &lab, &outputs).map_err(ContentError::Malformed)?;
     let path = folder.join(format!("book/src/{}.md", lab.id));
     if text == source.chapter {
-        say!("{}: every recording still matches; nothing was changed", path.display());
+        say!("{}: all recordings are up to date", path.display());
     } else {
         let write = || -> std::io::Result<()> {
             let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(folder))?;
@@ -58,7 +56,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             Ok(())
         };
         write().map_err(|why| ContentError::Io { path: path.clone(), why })?;
-        say!("{}: recordings brought up to date; look at the difference before you commit it", path.display());
+        say!("{}: updated the recordings; review the diff before you commit it", path.display());
     }
     let other = report.steps.iter().flat_map(|s| &s.checks).any(|c| c.kind != "recording" && c.status == Status::Fail);
     let status = match report.status {

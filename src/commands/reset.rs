@@ -25,7 +25,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     restore::begin_anew(&mut lesson, &step, args.consent)?;
     record_or_warn(|recorder| recorder.reset(&step.reset));
     lesson.report(ProgressEvent::Reset(&step))?;
-    say!("You can try it again: {}.", heading(&step));
+    say!("You can try this step again: {}.", heading(&step));
     step::tell(&lesson, &step);
     Ok(())
 }

@@ -18,18 +18,18 @@ use lab_runner::steps::find_step;
 /// Arguments of `swarmlab run`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A chapter (`chapter-3`, `3` or its word), or `all`
+    /// Chapter id, number or name (`chapter-3`, `3`), or `all`
     chapter: String,
-    /// Run only this step and those that it needs
+    /// Run only this step and its prerequisites
     #[arg(long, value_name = "ID")]
     step: Option<String>,
-    /// What runs the cluster: embedded, docker, dockerd, or remote for the swarm that `docker` speaks to
+    /// Engine that runs the cluster: embedded, docker, dockerd, or remote (the swarm that `docker` connects to)
     #[arg(long, default_value = "embedded")]
     engine: String,
-    /// How to tell
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Pretty)]
     format: Format,
-    /// Leave the cluster running, for `swarmlab shell` and `swarmlab stop`
+    /// Leave the cluster running, for use with `swarmlab shell` and `swarmlab stop`
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
@@ -47,10 +47,10 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let content = Content::find(args.labs.path())?;
     let all = args.chapter == "all";
     if all && args.step.is_some() {
-        return Err(Failure::usage("--step wants one chapter, not `all`"));
+        return Err(Failure::usage("--step requires a single chapter, not `all`"));
     }
     if all && args.keep {
-        return Err(Failure::usage("--keep wants one chapter, not `all`"));
+        return Err(Failure::usage("--keep requires a single chapter, not `all`"));
     }
     let labs = if all { content.all()? } else { vec![content.lab(&args.chapter)?] };
     if let (Some(step), Some((_, lab))) = (&args.step, labs.first()) {
@@ -61,7 +61,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     lab_cluster::interrupt::watch();
     let mut chapters = Vec::new();
     for (source, lab) in &labs {
-        let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+        let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
         let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
         let keep = args.keep.then(|| cluster_name(lab));
         let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures };
@@ -75,11 +75,11 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     let reports = Reports::new(engine.name(), chapters);
     let status = if reports.chapters.is_empty() { Status::Skip } else { reports.status };
-    report::document(args.format, reports, all).map_err(Failure::io("standard output"))?;
+    report::document(args.format, reports, all).map_err(Failure::io("cannot write to standard output"))?;
     Ok(report::exit_code(status))
 }
 
-/// The fixtures' folder; one that must outlive this process is not a temporary one.
+/// Returns the fixtures directory. With `keep`, it must outlive this process, so `scratch` isn't used.
 fn fixtures(
     content: &Content,
     source: &Source,
@@ -94,6 +94,8 @@ fn kept(content: &Content, lab: &Lab, engine: &str) -> Result<(), Failure> {
     Session::edit(|session| session.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(lab);
     lab_learner::active_lab::restore::start_attendant(&name)?;
-    eprintln!("The cluster `{name}` stays: `swarmlab shell` enters it, `swarmlab stop` ends it.");
+    eprintln!(
+        "The cluster `{name}` is still running. Run `swarmlab shell` to use it, or `swarmlab stop` to shut it down."
+    );
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! `swarmlab serve`: the book in a browser, with its labs in the page.
+//! `swarmlab serve`: serves the book to a browser, with labs that run from the page.
 
 use std::fs;
 use std::io::Write;
@@ -16,18 +16,18 @@ use lab_runner::error::Failure;
 use lab_runner::listener::End;
 use lab_web::{self, Files, Source};
 
-/// Letters and digits of the key: 125 bits.
+/// The length of the access key in characters (125 bits).
 const KEY: usize = 25;
 
 /// Arguments of `swarmlab serve`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The chapter to begin with (`chapter-3`, `3` or its word) [default: the book's first page]
+    /// Chapter to open, by id, number or name (`chapter-3`, `3`) [default: the book's first page]
     chapter: Option<String>,
-    /// The port on this machine [default: 7789, or the next that is free]
+    /// Local port to listen on [default: 7789, or the next free port]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Serve the one page at the other end of this serial line: that in which this machine is emulated
+    /// Serve over this serial line, to the page in which this machine is emulated
     #[arg(long, value_name = "DEVICE", hide = true, conflicts_with = "port")]
     line: Option<PathBuf>,
     #[command(flatten)]
@@ -41,15 +41,15 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let content = match Content::find(args.labs.path())? {
-        // an assignment is worked on in a terminal; the book is the same for all
+        // Assignments are done in a terminal, so serve the built-in book instead.
         Content::Assignment(_) => Content::Embedded,
         other => other,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(Failure::io("begin to listen"))?;
+    let runtime = runtime.map_err(Failure::io("cannot start the server"))?;
     if let Some(line) = &args.line {
         let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
-        return served.map_err(Failure::io("the line to the page"));
+        return served.map_err(Failure::io("cannot serve over the serial line"));
     }
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),
@@ -57,9 +57,9 @@ fn execute(args: &Args) -> Result<(), Failure> {
     };
     let named = args.labs.path().map(ToOwned::to_owned);
     let files = {
-        let folder = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+        let folder = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
         let built = super::book::build(&content, Some(folder.path()), named.is_none())?;
-        Files::read(&built).map_err(Failure::io("read the built book"))?
+        Files::read(&built).map_err(Failure::io("cannot read the built book"))?
     };
     let key = key()?;
     runtime.block_on(async {
@@ -67,10 +67,10 @@ fn execute(args: &Args) -> Result<(), Failure> {
         let refused = |error| Failure::usage(format!("cannot listen on this machine: {wanted}{error}"));
         let listener = lab_web::listen(args.port).map_err(refused)?;
         let port = listener.local_addr().map_err(refused)?.port();
-        say!("The book is open, with its labs in the page:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
-        say!("Whoever has this address can use your labs: keep it to yourself. Ctrl-C closes the book.");
+        say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
+        say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
-        let mut end = End::new().map_err(Failure::io("wait for the end"))?;
+        let mut end = End::new().map_err(Failure::io("cannot install signal handlers"))?;
         tokio::select! {
             () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
             () = end.comes() => {}
@@ -79,23 +79,26 @@ fn execute(args: &Args) -> Result<(), Failure> {
     })?;
     let open = Session::load().ok().and_then(|session| session.open().ok().map(|open| open.chapter.clone()));
     match open {
-        Some(lab) => eprintln!("\nThe book is closed; {lab} goes on running. `swarmlab stop` switches it off."),
-        None => eprintln!("\nThe book is closed."),
+        Some(lab) => {
+            eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.")
+        }
+        None => eprintln!("\nThe server has stopped."),
     }
     Ok(())
 }
 
-/// The key of our pages' addresses. It stays, so that a page that is still open finds its lab again.
+/// Returns the access key that is part of every page's URL. It's persistent, so that an open page can reconnect after a
+/// restart.
 pub fn key() -> Result<String, Failure> {
     let path = Session::page_key()?;
     let kept = fs::read_to_string(&path).unwrap_or_default();
     if kept.len() == KEY && kept.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(kept);
     }
-    let io = Failure::io("keep the key of the book's pages");
-    let key = digits(u128::from_be_bytes(random().map_err(Failure::io("draw a key"))?), KEY);
+    let io = Failure::io("cannot save the access key");
+    let key = digits(u128::from_be_bytes(random().map_err(Failure::io("cannot generate an access key"))?), KEY);
     fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(&io)?;
-    // for its owner's eyes only
+    // Recreate the file, so that only its owner can read it.
     let _ = fs::remove_file(&path);
     let file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);
     file.and_then(|mut file| file.write_all(key.as_bytes())).map_err(&io)?;

@@ -1,4 +1,4 @@
-//! `swarmlab shell`: a shell in a node of the open lab, or one command there.
+//! `swarmlab shell`: opens a shell or runs one command on a node of the open lab.
 
 use std::io::IsTerminal;
 use std::process::ExitCode;
@@ -11,16 +11,16 @@ use lab_learner::journal;
 use lab_runner::content::Content;
 use lab_runner::error::Failure;
 
-/// The exit code of a shell that ended with its node: 128 and the signal's number.
+/// The exit code of a shell that was killed along with its node: 128 + SIGKILL.
 const KILLED: i32 = 128 + 9;
 
 /// Arguments of `swarmlab shell`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The node
+    /// Node name
     #[arg(default_value = "manager1")]
     node: String,
-    /// Run this there instead of a shell
+    /// Command to run instead of a shell
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
     #[command(flatten)]
@@ -41,17 +41,17 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     let cluster = lesson.cluster()?;
     let is_homework = matches!(lesson.content, Content::Assignment(_));
-    // this switches the node's journal on if the attendant hasn't yet
+    // This enables the node's journal if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {
-        // a shell that reads a script from a pipe runs no hooks
+        // A shell that reads a script from a pipe doesn't run the journal's hooks, so wrap it.
         true if is_homework && !std::io::stdin().is_terminal() => {
             cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
         }
         true => match cluster.shell(&args.node) {
             Ok(KILLED) | Err(_) if std::io::stdin().is_terminal() => {
-                say!("\n{node} was switched off. You are on your own machine now;", node = args.node);
-                say!("`swarmlab shell {}` takes you back when it runs again.", args.node);
+                say!("\n{node} was powered off, so you're back on your own machine.", node = args.node);
+                say!("Run `swarmlab shell {}` to reconnect once it's running again.", args.node);
                 KILLED
             }
             ended => ended?,

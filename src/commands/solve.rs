@@ -1,4 +1,4 @@
-//! `swarmlab solve`: does a step for the learner, command by command, and counts it as skipped.
+//! `swarmlab solve`: runs a step's solution for the learner and marks the step as skipped.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use lab_runner::report::{self, Format, Live};
 
 pub use crate::commands::args::RedoArgs as Args;
 
-/// The longest wait for a busy swarm to reach an exercise's starting situation by itself.
+/// How long to wait for a converging swarm to reach an exercise's starting state.
 const SETTLING: Duration = Duration::from_secs(30);
 
 /// Runs the command.
@@ -28,24 +28,24 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let step = lesson.turn_to(args.step.as_deref())?;
     if lesson.homework(&step)?.is_some() {
         return Err(Failure::usage(
-            "this exercise is yours to solve: it belongs to an assignment; `swarmlab hint` may help",
+            "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
         ));
     }
     restore::wake(&lesson, &step)?;
     if let Some(missing) = missing_at_rest(&lesson, &step)? {
-        say!("{} begins when this is so, and now it is not:\n  {}", heading(&step), missing.words);
-        say!("So the lab has to go back to just before this step.");
+        say!("{} isn't set up. It requires:\n  {}", heading(&step), missing.words);
+        say!("The lab has to be reset to just before this step.");
         restore::set_back(&mut lesson, &step, args.consent)?;
     } else if let Some(before) = lesson.not_done_before(&step) {
-        say!("{} builds on {}, which is not done.", heading(&step), heading(before));
-        say!("So the lab is brought to just before this step.");
+        say!("{} depends on {}, which isn't done yet.", heading(&step), heading(before));
+        say!("The lab has to be rebuilt up to just before this step.");
         restore::set_back(&mut lesson, &step, args.consent)?;
     }
     say!("{}", heading(&step));
     let mut report = attempt(&lesson, &step)?;
     if report.status == Status::Fail {
-        // a half-done attempt may be in the way: the same once more, from where the step begins
-        say!("\nThat did not work from here.");
+        // A half-finished attempt may be in the way, so retry from the step's starting state.
+        say!("\nThe solution didn't work from the lab's current state.");
         restore::begin_anew(&mut lesson, &step, args.consent)?;
         report = attempt(&lesson, &step)?;
     }
@@ -60,28 +60,28 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     Ok(report::exit_code(report.status))
 }
 
-/// What of an exercise's starting situation is not there once the swarm has done what it is busy with. The step before may be only
-/// seconds old, and to wait for it is quicker than to set the lab back.
+/// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
+/// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
 fn missing_at_rest(lesson: &Lesson, step: &Step) -> Result<Option<CheckReport>, Failure> {
     let cluster = lesson.cluster()?;
     if lesson.missing(&*cluster, step).is_none() {
         return Ok(None);
     }
-    let busy = lesson.under_way(&*cluster, step).inspect(|what| say!("One moment: {what}."));
+    let busy = lesson.under_way(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
     let limit = if busy.is_some() { SETTLING } else { Duration::ZERO };
     let lacks = |feature: &str| lesson.lacks(feature);
     Ok(Executor::new(&*cluster, &lacks)
         .await_given(step, WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit }))
 }
 
-/// Does the step's commands and makes its checks.
+/// Runs the step's commands and checks.
 fn attempt(lesson: &Lesson, step: &Step) -> Result<StepReport, Failure> {
     let cluster = lesson.cluster()?;
     let mut live = Live::new(Format::Pretty).brief();
     let mut report = {
         let lacks = |feature: &str| lesson.lacks(feature);
         let mut listen = |event: Event<'_>| {
-            // A learner's cluster is not the recorded one: outputs may differ, what counts is the state.
+            // A learner's output may differ from the recording, so only the cluster's state counts.
             if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
                 live.event(&event);
             }

@@ -1,4 +1,4 @@
-//! `swarmlab start`: opens a chapter's lab to be worked through, or comes back to it.
+//! `swarmlab start`: starts or resumes a chapter's lab.
 
 use std::process::ExitCode;
 
@@ -21,15 +21,16 @@ use lab_runner::steps::find_step;
 /// Arguments of `swarmlab start`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A chapter (`chapter-3`, `3` or its word); in the folder of an assignment, one of its exercises [default: the last one]
+    /// Chapter id, number or name (`chapter-3`, `3`), or an exercise if run in an assignment folder [default: the most
+    /// recent one]
     chapter: Option<String>,
-    /// What runs the cluster: embedded, docker or dockerd
+    /// Engine that runs the cluster: embedded, docker or dockerd
     #[arg(long, default_value = "embedded")]
     engine: String,
-    /// Forget what was done in it before
+    /// Discard your progress in the chapter and start over
     #[arg(long)]
     fresh: bool,
-    /// Begin anew just before this step; those that it builds on are done for you
+    /// Start over at this step; its prerequisites are run for you
     #[arg(long, value_name = "STEP")]
     at: Option<String>,
     #[command(flatten)]
@@ -43,7 +44,8 @@ pub struct Args {
 }
 
 impl Args {
-    /// A chapter, or the last one, to go on with it where its learner is or to begin it anew.
+    /// Returns the arguments that resume a chapter, or restart it if `fresh` is set. The default is the most recent
+    /// chapter.
     pub fn of(chapter: Option<String>, fresh: bool, join: Join, listen: Listen, labs: LabsDir) -> Self {
         Self {
             chapter,
@@ -68,10 +70,10 @@ fn execute(args: &Args) -> Result<(), Failure> {
     tell(&lesson, at.as_ref())
 }
 
-/// Opens the lab, with its cluster where the learner is; also the step that was asked for.
+/// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
 pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let opened = prepare(args)?;
-    // this switches the journals on before the student can type anything
+    // This enables the journals before the student can type anything.
     record_or_warn(Recorder::collect);
     Ok(opened)
 }
@@ -79,10 +81,10 @@ pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
 fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let class = args.join.find()?;
     let Wanted { content, lab, at, exercise } = wanted(args, class.as_ref())?;
-    // two that start at the same moment: the second finds the first one's lab open
+    // Serialize concurrent starts, so that the second one sees the first one's lab as open.
     let _alone = restore::alone()?;
     let before = Session::load()?;
-    // the open lab may be about to go, with commands that its attendant hasn't seen yet
+    // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
     record_or_warn(Recorder::collect);
     let is_done = |step: &&Step| before.step(&lab.id, &step.id).state == StepState::Done;
     let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
@@ -94,16 +96,19 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     if let Ok(open) = before.open() {
         let runs = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
         leaves_other_lab = open.chapter != lab.id && runs();
-        // the exercises of one assignment can come from several labs
+        // The exercises of one assignment can come from several labs.
         let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
         if leaves_other_lab && !same_assignment {
-            return Err(Failure::usage(format!("{} is open; `swarmlab stop` closes it first", open.chapter)));
+            return Err(Failure::usage(format!(
+                "{} is already open; run `swarmlab stop` to close it first",
+                open.chapter
+            )));
         }
     }
     match (&class, before.student(now())) {
         (Some(class), _) => class.enter(&lab)?,
         (None, Some(student)) => {
-            say!("{}, you are in the class `{}`; `swarmlab class leave` leaves it.", student.name, student.title);
+            say!("{}, you are in the class `{}`. Run `swarmlab class leave` to leave it.", student.name, student.title);
         }
         (None, None) => {}
     }
@@ -112,7 +117,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
         Err(EngineError::NoSuchCluster { .. }) => None,
         Err(error) => return Err(error.into()),
     };
-    // what was being done again when it was interrupted is begun anew: ids and tokens belong to one run
+    // An interrupted rebuild starts over, because ids and tokens are only valid within one run.
     let unfinished = before.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !args.fresh && args.at.is_none() && !unfinished;
     if wants_old_disks && before.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
@@ -155,7 +160,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
         let resume = !args.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&lesson.lab))?;
         if resume {
             restore::resume(&lesson, args.listen.address()?)?;
-            say!("{id} goes on where you stopped.");
+            say!("Resumed {id} where you left off.");
             return Ok((lesson, None));
         }
         let steps: Vec<Step> = match &at {
@@ -171,13 +176,13 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     Ok((lesson, at))
 }
 
-/// What is to be opened.
+/// The lab and step to open.
 struct Wanted {
     content: Content,
     lab: lab::Lab,
-    /// To begin anew just before this step; otherwise it goes on.
+    /// The step to start over at, or `None` to resume.
     at: Option<Step>,
-    /// The exercise of an assignment.
+    /// The id of the exercise, if this is an assignment.
     exercise: Option<String>,
 }
 
@@ -185,12 +190,12 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
     let session = Session::load()?;
     let mut content = Content::find(args.labs.path())?;
     let in_assignment = matches!(content, Content::Assignment(_));
-    // who joins a class and names no chapter means the class's
+    // A student who joins a class without naming a chapter gets the class's chapter.
     let of_class = class.filter(|_| args.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
     if let Some(welcome) = of_class.filter(|welcome| welcome.chapter.is_none()) {
         let title = &welcome.title;
         return Err(Failure::usage(format!(
-            "this class works on the assignment `{title}`: run this in the folder of it that you got"
+            "this class is working on the assignment `{title}`; run this command in your handout folder"
         )));
     }
     let chapter = args.chapter.as_ref().or(of_class.and_then(|welcome| welcome.chapter.as_ref()));
@@ -199,7 +204,8 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
         content = Content::find(Some(labs))?;
     }
     let Some(homework) = Homework::of(&content)? else {
-        let none = "no lab was opened yet; `swarmlab start 1` begins with the first chapter, `swarmlab list` shows all";
+        let none = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
+         see all chapters";
         let chapter = chapter.or(last.map(|last| &last.chapter)).ok_or_else(|| Failure::usage(none))?;
         let (_, lab) = content.lab(chapter)?;
         let at = args.at.as_deref().map(|step| find_step(&lab, step).cloned()).transpose()?;
@@ -210,12 +216,12 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
         (Some(name), _) => homework.named(name)?,
         (None, Some(now)) => homework.named(now)?,
         (None, None) => {
-            homework.exercises().first().ok_or_else(|| Failure::usage("this assignment has no exercise"))?
+            homework.exercises().first().ok_or_else(|| Failure::usage("this assignment has no exercises"))?
         }
     };
     let (_, lab) = content.lab(&exercise.lab.id)?;
     let step = find_step(&lab, &exercise.step)?.clone();
-    // it goes on where it was, if its machines are still those on which it was begun
+    // Resume the exercise only if the cluster that it was started on still exists.
     let own = session.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
     let there = || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
     let goes_on = now.as_deref() == Some(&exercise.id) && own && !args.fresh && there();
@@ -230,12 +236,12 @@ fn tell(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
     }
     say!("\n{}: {}", lab.id, lab.title);
     say!("  nodes           {}", lab.cluster.nodes().join(", "));
-    say!("  enter one       swarmlab shell {}", lab.cluster.nodes().first().map_or("manager1", String::as_str));
-    say!("  am I right?     swarmlab check");
-    say!("  help me         swarmlab hint, and if all else fails: swarmlab solve");
+    say!("  open a shell    swarmlab shell {}", lab.cluster.nodes().first().map_or("manager1", String::as_str));
+    say!("  check a step    swarmlab check");
+    say!("  get help        swarmlab hint, or as a last resort: swarmlab solve");
     tell_class(lesson);
-    say!("  where am I?     swarmlab status");
-    say!("  enough for now  swarmlab stop");
+    say!("  see progress    swarmlab status");
+    say!("  stop for now    swarmlab stop");
     tell_forwards(&*lesson.cluster()?)?;
     match at {
         Some(step) => super::step::tell(lesson, step),
@@ -246,7 +252,7 @@ fn tell(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
 
 fn tell_class(lesson: &Lesson) {
     if lesson.session.student(now()).is_some() {
-        say!("  my teacher!     swarmlab hand");
+        say!("  raise a hand    swarmlab hand");
     }
 }
 
@@ -260,20 +266,21 @@ fn tell_homework(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Res
     }
     let attempts = notes.now.as_deref().map_or(0, |now| notes.attempts(now).len());
     if at.is_some() && attempts > 1 {
-        say!("\nThese machines are fresh. Your earlier work on this exercise is kept for `swarmlab submit`.");
+        say!("\nThis is a new cluster. Your earlier work on this exercise is kept for `swarmlab submit`.");
     }
     say!("\n  nodes           {}", lesson.lab.cluster.nodes().join(", "));
-    say!("  enter one       swarmlab shell {}", lesson.lab.cluster.nodes().first().map_or("manager1", String::as_str));
+    say!("  open a shell    swarmlab shell {}", lesson.lab.cluster.nodes().first().map_or("manager1", String::as_str));
     if assignment.show_checks {
-        say!("  am I right?     swarmlab check");
+        say!("  check a step    swarmlab check");
     }
     if assignment.hints {
         let costs = assignment.hint_costs;
-        let costs = if costs > 0 { format!("; each costs {costs} % of the exercise") } else { String::new() };
-        say!("  help me         swarmlab hint{costs}");
+        let costs =
+            if costs > 0 { format!(" (each hint costs {costs}% of the exercise's points)") } else { String::new() };
+        say!("  get help        swarmlab hint{costs}");
     }
     tell_class(lesson);
-    say!("  the next one    swarmlab start EXERCISE");
+    say!("  next exercise   swarmlab start EXERCISE");
     say!("  hand it in      swarmlab submit, which writes what you typed into sheet.md");
     tell_forwards(&*lesson.cluster()?)?;
     let now = notes.now.as_deref().and_then(|id| homework.named(id).ok());

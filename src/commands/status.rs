@@ -1,4 +1,4 @@
-//! `swarmlab status`: the open lab, its nodes, published ports and steps.
+//! `swarmlab status`: shows the open lab's nodes, published ports and steps.
 
 use std::process::ExitCode;
 
@@ -18,7 +18,7 @@ use lab_runner::report::{Paint, count};
 /// Arguments of `swarmlab status`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// How to tell
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
     #[command(flatten)]
@@ -49,9 +49,9 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
     let (earned, possible) = lesson.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
     say!("{}: {}", lab.id, paint.bold(&lab.title));
-    say!("  {through} of {} through{points}", count(lab.steps.len(), "step"));
+    say!("  {through} of {} finished{points}", count(lab.steps.len(), "step"));
     match state {
-        None => say!("  The cluster does not run; `swarmlab start {}` goes on where you were.", lab.id),
+        None => say!("  The cluster isn't running. Run `swarmlab start {}` to resume where you left off.", lab.id),
         Some((forwards, broken)) => {
             let on = if lesson.engine == "embedded" { String::new() } else { format!(", on {}", lesson.engine) };
             say!("  {}{on}", lab.cluster.nodes().join(", "));
@@ -78,7 +78,7 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
     let mut section = None;
     for step in &lab.steps {
         if section != Some(&step.section) {
-            // a chapter may begin with steps before its first section
+            // Steps before a chapter's first section have no heading.
             let line = if step.section.is_empty() { String::new() } else { format!("\n{}", paint.bold(&step.section)) };
             say!("{line}");
             section = Some(&step.section);
@@ -94,7 +94,7 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
     }
 }
 
-/// A step that nobody did has nothing to say of itself.
+/// Returns the label for a step's state, which is empty if the step wasn't done or skipped.
 fn mark(lesson: &Lesson, step: &Step) -> &'static str {
     match lesson.state(&step.id) {
         StepState::Open | StepState::PassedBy => "",

@@ -1,4 +1,4 @@
-//! How a step is told to a learner: what `start`, `check`, `solve` and `reset` end with.
+//! Prints a step's instructions at the end of `start`, `check`, `solve` and `reset`.
 
 use lab::{Lab, Step, StepKind};
 
@@ -7,7 +7,7 @@ use lab_learner::session::StepState;
 use lab_runner::report::Paint;
 use lab_runner::text::{columns, wrap};
 
-/// Tells what to do in a step.
+/// Prints a demo's commands or an exercise's task.
 pub fn tell(lesson: &Lesson, step: &Step) {
     say!("\n{}", heading(step));
     match step.kind {
@@ -25,15 +25,16 @@ pub fn tell(lesson: &Lesson, step: &Step) {
     }
 }
 
-/// What is told where the lab's swarm is gone.
+/// Returns the message for a lab whose swarm no longer exists.
 pub fn no_swarm(step: &Step) -> String {
     let number = step.number;
     format!(
-        "The swarm is gone: its managers have left it. `swarmlab reset {number}` builds a new one, as it was before this step."
+        "The swarm no longer exists, because its managers have left it. Run `swarmlab reset {number}` to \
+         rebuild it as it was before this step."
     )
 }
 
-/// `5, 7 to 9 and 12`
+/// Formats numbers as ranges, such as `5, 7 to 9 and 12`.
 fn numbers(all: &[usize]) -> String {
     let mut runs: Vec<(usize, usize)> = Vec::new();
     for number in all {
@@ -56,7 +57,7 @@ fn next_chapter(lesson: &Lesson) -> Option<Lab> {
     Some(lesson.content.lab(&next).ok()?.1)
 }
 
-/// Tells the next open step, or that there is none.
+/// Prints the next unfinished step, or a summary if the chapter is finished.
 pub fn tell_next(lesson: &Lesson) {
     let last = lesson.progress().last_step(&lesson.lab).map_or(0, |step| step.number);
     if let Some(step) = lesson.current().filter(|step| step.number >= last) {
@@ -67,17 +68,17 @@ pub fn tell_next(lesson: &Lesson) {
     let note = if skipped > 0 { format!(", and `solve` did {skipped}") } else { String::new() };
     let (earned, possible) = lesson.points();
     say!(
-        "\nThat was the last step of {}. You did {} of its {} steps{note}. {earned} of {possible} points are yours.",
+        "\nThat was the last step of {}. You did {} of its {} steps{note}. You earned {earned} of {possible} points.",
         lesson.lab.id,
         of(StepState::Done).count(),
         lesson.lab.steps.len()
     );
     let open: Vec<usize> = of(StepState::Open).map(|step| step.number).collect();
     if let Some(first) = open.first() {
-        say!("Not touched yet: {}. `swarmlab check {first}` goes there.", numbers(&open));
+        say!("Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first of them.", numbers(&open));
     }
     if let Some(next) = next_chapter(lesson) {
-        say!("Next comes {}: `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
+        say!("The next chapter is {}. Run `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
     }
 }
 
@@ -86,7 +87,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_are_told_in_runs() {
+    fn consecutive_numbers_are_formatted_as_ranges() {
         assert_eq!(numbers(&[5, 7, 8, 9, 12]), "5, 7 to 9 and 12");
         assert_eq!((numbers(&[4]), numbers(&[4, 5])), ("4".to_owned(), "4 and 5".to_owned()));
     }

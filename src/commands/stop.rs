@@ -1,4 +1,4 @@
-//! `swarmlab stop`: switches the open lab's cluster off. `start` goes on from its disks.
+//! `swarmlab stop`: shuts down the open lab's cluster. `start` resumes it from its disks.
 
 use std::process::ExitCode;
 
@@ -12,7 +12,7 @@ use lab_runner::error::Failure;
 /// Arguments of `swarmlab stop`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Keep nothing of the cluster; what you have done stays noted, and `start` does it again
+    /// Delete the cluster and its disks; your progress is kept, and `start` replays the finished steps
     #[arg(long)]
     discard: bool,
 }
@@ -30,7 +30,8 @@ fn execute(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Closes the open lab, and returns the new progress and what to tell the learner. The caller holds [`restore::alone`].
+/// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold
+/// [`restore::alone`].
 pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
     record_or_warn(Recorder::collect);
     let session = Session::load()?;
@@ -41,20 +42,21 @@ pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
     let message = match engine::attach(&name(&chapter)) {
         Ok(cluster) if discard => {
             cluster.shutdown()?;
-            format!("The cluster of {chapter} is gone; your progress is kept.")
+            format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Ok(cluster) => {
-            // whoever wants fresh machines next is asked about it, and the lab cannot say then
+            // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
+            // can't list them.
             if let Ok(lesson) = Lesson::open(None) {
                 let own = user_objects::of_lab(&lesson.lab, &lesson.session);
                 Session::edit(|session| session.leave_behind(&chapter, own))?;
             }
             cluster.halt()?;
-            format!("The cluster of {chapter} is switched off. `swarmlab start` goes on where you are.")
+            format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
         Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
             engine::discard(&name(&chapter))?;
-            format!("The cluster of {chapter} is gone; your progress is kept.")
+            format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),

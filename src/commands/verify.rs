@@ -1,4 +1,5 @@
-//! `swarmlab verify`: proves every check of a chapter both ways, and grades its exercises' example answers.
+//! `swarmlab verify`: verifies that each check fails before its step and passes after it, and grades the example
+//! answers.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use lab_teach::grader::examples::{self, Trial};
 pub struct Args {
     #[command(flatten)]
     of: ChapterArgs,
-    /// Only prove the checks both ways; skip the example answers
+    /// Only verify that checks fail before their step and pass after it; skip the example answers
     #[arg(long, conflicts_with_all = ["answers", "mutate", "step", "only"])]
     checks: bool,
     /// Only grade the example answers: solutions, wrong answers and alternatives
@@ -40,7 +41,7 @@ pub struct Args {
     /// Grade each answer this many times, and require identical results
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=20))]
     repeat: u8,
-    /// How many answers to grade at the same time [default: as many as the machine can take]
+    /// Number of answers to grade in parallel [default: based on this machine's CPUs and memory]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=96))]
     jobs: Option<u16>,
 }
@@ -69,18 +70,18 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             here += grade_answers(args, &content, &source, &lab, &*engine)?;
         }
         match here {
-            0 if only_answers => say!("every answer gets its verdict\n"),
-            0 => say!("every check holds both ways\n"),
-            n => say!("{} wrong\n", report::count(n, "line")),
+            0 if only_answers => say!("every answer gets the expected verdict\n"),
+            0 => say!("every check fails before its step and passes after it\n"),
+            n => say!("{} found\n", report::count(n, "problem")),
         }
         wrong += here;
     }
     Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Prints the table of checks, and returns how many of its lines are wrong.
+/// Prints the table of checks, and returns the number of problems in it.
 fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usize, Failure> {
-    let scratch = tempfile::tempdir().map_err(Failure::io("a temporary folder"))?;
+    let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
     let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
     let proofs = verify_chapter(lab, engine, &options, &mut |event| {
         if let Event::Step(step) = event {
@@ -110,7 +111,7 @@ fn grade_answers(
     let mut trials = Vec::new();
     for exercise in &exercises {
         let Some(listed) = listed.get(&exercise.step) else { continue };
-        // Without other answers to compare it with, the proof of the checks has said all about the solution.
+        // If there are no other answers to compare it with, verifying the checks has already covered the solution.
         let mut answers =
             if listed.answers.is_empty() && !args.answers { Vec::new() } else { listed.with_solution(exercise.step()) };
         if args.mutate {
@@ -129,7 +130,7 @@ fn grade_answers(
             _ => Ok(0),
         };
     }
-    let mut site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+    let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
     site.expect(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
     let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
@@ -145,7 +146,7 @@ fn grade_answers(
     Ok(outcomes.iter().filter(|outcome| outcome.objection.is_some()).count())
 }
 
-/// A step of the book as an assignment would have it.
+/// Converts a step of the book to an exercise of an assignment.
 fn exercise(lab: &Arc<Lab>, step: &Step) -> Exercise {
     Exercise {
         id: step.id.clone(),

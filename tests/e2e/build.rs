@@ -1,4 +1,4 @@
-//! Images made on a node: `docker build`, `commit` and `import`, and what becomes of them when they fail.
+//! Tests creating images on a node with `docker build`, `commit` and `import`, including cleanup after failures.
 #![allow(clippy::unwrap_used)]
 
 use std::process::Stdio;
@@ -9,7 +9,7 @@ type Entry<'a> = (&'a str, tar::EntryType, &'a str);
 
 const FILE: tar::EntryType = tar::EntryType::Regular;
 
-/// By hand: what a stranger may send, the tar crate's own builder refuses to write.
+/// Builds a tar archive manually, because the `tar` crate's builder refuses to write unsafe entries.
 fn archive(entries: &[Entry<'_>]) -> Vec<u8> {
     let mut archive = Vec::new();
     for (name, kind, text) in entries {
@@ -46,7 +46,7 @@ const SHOP: &str = "ARG BASE=tools\n\
     RUN cat made index.html > both && rm /etc/group\nCMD [\"--version\", \"2.0-shop\"]\n";
 
 #[test]
-fn a_learner_builds_a_shop_from_a_web_image_and_two_files() {
+fn multi_stage_build_produces_a_runnable_image() {
     for c in Cluster::each(1, 0) {
         let files = [("index.html", FILE, "<h1>shop</h1>\n"), ("app.conf", FILE, "x=1\n")];
         let first = c.feed("manager1 build -t shop:2.0 -", &context(SHOP, &files));
@@ -55,19 +55,19 @@ fn a_learner_builds_a_shop_from_a_web_image_and_two_files() {
         let id = c.ok("manager1 images -q --no-trunc shop:2.0");
 
         let again = c.feed("manager1 build -q -t shop:again -", &context(SHOP, &files));
-        assert_eq!(again.out.trim(), id, "all of it was there already");
+        assert_eq!(again.out.trim(), id, "every step is cached");
         let layers = "manager1 inspect -f '{{json .RootFS.Layers}}'";
         let anew = c.feed("manager1 build --no-cache -t shop:anew -", &context(&SHOP.replace("RUN cat", "#"), &files));
         assert!(anew.code == Some(0) && !anew.out.contains("Using cache"), "{anew:?}");
         let copied = |image| c.ok(&format!("{layers} {image}")).split(',').take(3).collect::<Vec<_>>().join(",");
-        assert_eq!(copied("shop:anew"), copied("shop:2.0"), "equal files make equal layers");
+        assert_eq!(copied("shop:anew"), copied("shop:2.0"), "identical files produce identical layers");
 
         c.ok("manager1 run -d --name one shop:2.0");
         let looks = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
         let said = c.ok(&format!("manager1 exec one sh -c '{looks}'"));
         assert_eq!(said, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
         let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
-        // where there is only one user, all is root's
+        // If the sandbox maps only one user, root owns every file.
         assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");
         c.ok("manager1 service create -d --name shop --replicas 2 shop:2.0");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");
@@ -75,7 +75,7 @@ fn a_learner_builds_a_shop_from_a_web_image_and_two_files() {
 }
 
 #[test]
-fn a_build_that_fails_leaves_nothing() {
+fn failed_build_leaves_nothing_behind() {
     for c in Cluster::each(1, 0) {
         let state = || (c.ok("manager1 images -aq"), c.ok("manager1 ps -aq"), c.ok("manager1 system df"));
         let before = state();
@@ -96,7 +96,7 @@ fn a_build_that_fails_leaves_nothing() {
             assert!(done.code == Some(1) && done.err.contains(says), "{dockerfile}: {done:?}");
             assert_eq!(state(), before, "{dockerfile}");
         }
-        // whoever gives up ends what runs
+        // Killing the client stops the running build step.
         let lines = context("FROM swarmlab/tools:1.0\nRUN echo x > /x\nRUN sleep 1000", &[]);
         let mut build =
             c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
@@ -110,12 +110,16 @@ fn a_build_that_fails_leaves_nothing() {
 }
 
 #[test]
-fn images_are_made_of_containers_and_of_archives() {
+fn commit_and_import_create_images() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name one swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
     c.until("manager1 logs one", |out| out == "done");
     c.ok("manager1 commit -m why -a me -c 'ENV A=b' -c 'CMD [\"cat\", \"/srv/x\"]' one made:1");
-    assert_eq!(c.ok("manager1 inspect -f '{{.State.Paused}}' one"), "false", "it goes on");
+    assert_eq!(
+        c.ok("manager1 inspect -f '{{.State.Paused}}' one"),
+        "false",
+        "the container is unpaused after the commit"
+    );
     assert_eq!(c.ok("manager1 run --rm made:1"), "x");
     assert_eq!(c.ok("manager1 run --rm made:1 sh -c 'echo $A; test -e /etc/group || echo gone'"), "b\ngone");
     assert_eq!(c.ok("manager1 inspect -f '{{.Author}} {{.Comment}}' made:1"), "me why");
@@ -134,11 +138,11 @@ fn images_are_made_of_containers_and_of_archives() {
     c.ok("manager1 rm -f one two");
     let pruned = c.ok("manager1 image prune -af");
     assert!(pruned.contains("untagged: made:1") && pruned.contains("untagged: imported:1"), "{pruned}");
-    assert!(c.ok("manager1 images").contains("swarmlab/web"), "what came with the node stays");
+    assert!(c.ok("manager1 images").contains("swarmlab/web"), "built-in images aren't pruned");
 }
 
 #[test]
-fn a_build_that_is_cut_off_with_its_daemon_leaves_no_container() {
+fn daemon_restart_during_a_build_leaves_no_container() {
     let c = Cluster::one(1, 0);
     let lines = context("FROM swarmlab/tools:1.0\nRUN sleep 1000", &[]);
     let mut build = c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
@@ -150,7 +154,7 @@ fn a_build_that_is_cut_off_with_its_daemon_leaves_no_container() {
 }
 
 #[test]
-fn a_command_that_fails_costs_only_itself_again() {
+fn failed_step_keeps_earlier_steps_cached() {
     let c = Cluster::one(1, 0);
     let build = |last: &str| {
         let lines = format!(
@@ -167,17 +171,17 @@ fn a_command_that_fails_costs_only_itself_again() {
     let done = build("cat /a /x > /both");
     assert_eq!((done.code, done.out.matches("Using cache").count()), (Some(0), 3), "{done:?}");
     assert_eq!(c.ok("manager1 run --rm it:1 cat /both"), "a\nx");
-    // the first stage, as with Docker
+    // The first stage remains as a dangling image, as with Docker.
     assert_eq!(c.ok("manager1 images -aq --filter dangling=true").lines().count(), 1);
     assert_eq!(c.ok("manager1 ps -aq"), "");
 }
 
 #[test]
-fn an_image_has_its_builders_do_something_first() {
+fn onbuild_triggers_run_in_child_builds() {
     let c = Cluster::one(1, 0);
     let built =
         |name: &str, lines: &str| c.feed(&format!("manager1 build -t {name} -"), &context(lines, &[("f", FILE, "hi")]));
-    // what is wrong with a step shows when it is done
+    // An invalid ONBUILD instruction fails only when it's triggered.
     let base = "FROM swarmlab/tools:1.0\nONBUILD COPY f /f\nONBUILD RUN cat /f > /g\nONBUILD ENV A=b\n";
     assert_eq!((built("base:1", base).code, built("odd:1", "FROM base:1\nONBUILD BOGUS x").code), (Some(0), Some(0)));
     let config = "manager1 inspect -f '{{json .Config.OnBuild}}'";
@@ -185,7 +189,7 @@ fn an_image_has_its_builders_do_something_first() {
     let made = built("made:1", "FROM base:1\nRUN echo $A >> /g");
     assert!(made.code == Some(0) && made.out.contains("FROM base:1\n# Executing 3 build triggers\n"), "{made:?}");
     assert_eq!(c.ok("manager1 run --rm made:1 cat /g"), "hib");
-    assert_eq!(c.ok(&format!("{config} made:1")), "null", "its own builders do nothing");
+    assert_eq!(c.ok(&format!("{config} made:1")), "null", "triggers aren't inherited");
     let again = built("again:1", "FROM base:1\nRUN echo $A >> /g");
     assert_eq!(again.out.matches("Using cache").count(), 4, "{again:?}");
     let odd = built("x:1", "FROM odd:1\nRUN true");

@@ -1,5 +1,6 @@
-//! A class graded for real: the made-up students of `crates/classroom/tests/fixtures/forty`, each with what they should get.
-//! Some of them here, as root and as an ordinary user; all forty with `--ignored`, as `.ci/run deep` does.
+//! Grades the fictional students in `crates/classroom/tests/fixtures/forty` and compares the results with their
+//! expected grades. A subset runs by default, as root and as an ordinary user. All forty run with `--ignored`, as in
+//! `.ci/run deep`.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -16,7 +17,7 @@ use crate::support::{Done, Terminal, User, users};
 #[path = "../../crates/classroom/tests/forty/mod.rs"]
 mod forty;
 
-/// The book's third chapter, as it is.
+/// Returns the current source of the book's third chapter.
 fn book() -> Vec<Source> {
     vec![Source {
         id: "chapter-3".into(),
@@ -32,7 +33,7 @@ fn write(path: &Path, content: &[u8]) {
     fs::write(path, content).unwrap();
 }
 
-/// The assignment's folder, with what these students hand in below `submissions`.
+/// Creates the assignment folder, with these students' submissions in `submissions`.
 fn class(user: &User, ids: &[&str]) -> PathBuf {
     let home = user.folder("class");
     for (path, content) in forty::folder().iter() {
@@ -70,7 +71,7 @@ fn grade(user: &User, home: &Path, more: &[&str]) -> Value {
     serde_json::from_str(&user.ok(&args)).unwrap()
 }
 
-/// Compares each student's grade with what stands beside the answers; all that differ are told together.
+/// Compares each student's grade with the expected one, and reports all differences together.
 fn expected(grades: &Value, ids: &[&str]) {
     let mut wrong = Vec::new();
     for student in forty::students().iter().filter(|student| ids.contains(&student.id.as_str())) {
@@ -94,12 +95,13 @@ fn expected(grades: &Value, ids: &[&str]) {
             wrong.push(format!("{student:#?}\ngot {holds:?}, {} points: {own:#}", own["points"]));
         }
     }
-    assert!(wrong.is_empty(), "{} of {} otherwise:\n{}", wrong.len(), ids.len(), wrong.join("\n\n"));
+    assert!(wrong.is_empty(), "{} of {} grades differ:\n{}", wrong.len(), ids.len(), wrong.join("\n\n"));
 }
 
 #[test]
-fn a_class_gets_what_stands_beside_its_answers() {
-    // right, by a script, half right, wrong, late, with hints, flooding, another's variant, broken, nothing
+fn students_get_their_expected_grades() {
+    // These cover: correct, scripted, half correct, wrong, late, hints used, flooding, another student's variant,
+    // broken, missing.
     let ids = ["s01", "s06", "s15", "s20", "s25", "s26", "s30", "s35", "s36", "s40"];
     std::thread::scope(|scope| {
         for user in users() {
@@ -110,7 +112,7 @@ fn a_class_gets_what_stands_beside_its_answers() {
                 for report in ["class.html", "grades.csv", "students/s15.html", "students/s15.md"] {
                     assert!(home.join("grades").join(report).is_file(), "{report}");
                 }
-                assert_eq!(grade(&user, &home, &[]), grades, "what was replayed is known");
+                assert_eq!(grade(&user, &home, &[]), grades, "cached replays give the same grades");
                 expected(&grade(&user, &home, &["--student", "s01", "--again"]), &["s01"]);
             });
         }
@@ -118,7 +120,7 @@ fn a_class_gets_what_stands_beside_its_answers() {
 }
 
 #[test]
-fn what_a_student_types_in_the_lab_is_handed_in_and_graded() {
+fn commands_typed_in_the_lab_are_submitted_and_graded() {
     let user = users().pop().unwrap();
     let home = class(&user, &[]);
     let out = home.join("handout");
@@ -137,7 +139,7 @@ fn what_a_student_types_in_the_lab_is_handed_in_and_graded() {
     };
     says(&["start", "shpo"], 2, "did you mean `shop`?");
     says(&["start", "shop"], 0, "Open the shop");
-    says(&["solve"], 2, "yours to solve");
+    says(&["solve"], 2, "isn't available for the exercises of an assignment");
     says(&["check"], 1, "not yet");
     let values = forty::assignment(&book()).values("s01");
     let (shop, port, count) = (&values["shop"], &values["port"], &values["count"]);
@@ -153,12 +155,12 @@ fn what_a_student_types_in_the_lab_is_handed_in_and_graded() {
     shell.until("manager1$");
     shell.types("exit\n");
     shell.finish();
-    // on a busy machine it is "not yet" for a while
-    let solved = || Done::of(student(&["check"]).output().unwrap()).out.contains("That was the last one");
+    // On a busy machine, the swarm takes a while to converge.
+    let solved = || Done::of(student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
     assert!((0..10).any(|_| solved()), "it is solved");
     says(&["submit"], 0, "3 exercises without an answer.");
     says(&["start"], 0, "nothing in it was changed");
-    says(&["stop"], 0, "switched off");
+    says(&["stop"], 0, "Shut down the cluster");
     let sheet = fs::read_to_string(own.join("sheet.md")).unwrap();
     assert!(sheet.contains(&format!("manager1$ NAME={shop}\n")) && !sheet.contains("logs"), "{sheet}");
     let packed = own.join("forty-s01.zip");
@@ -167,7 +169,7 @@ fn what_a_student_types_in_the_lab_is_handed_in_and_graded() {
     assert_eq!((&result["score"], &result["tests"][3]["status"]), (&4.into(), &"passed".into()), "{result:#}");
 }
 
-/// Runs a program, which must succeed; what it says.
+/// Runs a program, which must succeed, and returns its output.
 fn run(command: &mut Command) -> String {
     let done = Done::of(command.output().unwrap());
     assert_eq!(done.code, Some(0), "{command:?}: {done:?}");
@@ -175,13 +177,13 @@ fn run(command: &mut Command) -> String {
 }
 
 #[test]
-fn what_is_made_for_other_systems_grades_there() {
+fn generated_autograders_grade_submissions() {
     let user = users().remove(0);
     let home = class(&user, &["s24"]);
     let sheet = home.join("submissions/s24.md");
     let words = home.to_str().unwrap();
     let at = |name: &str| home.join(name).to_str().unwrap().to_owned();
-    // as GitHub's and GitLab's runners do: each student has a repository
+    // Imitate the GitHub and GitLab runners, where each student has a repository.
     user.ok(&["class", "ci", words, "--for", "github", "--out", &at("github")]);
     user.ok(&["class", "ci", words, "--for", "gitlab", "--out", &at("gitlab")]);
     for (file, script) in
@@ -200,9 +202,9 @@ fn what_is_made_for_other_systems_grades_there() {
     let mut script = Command::new("sh");
     script.arg("github/grade.sh").current_dir(&home).env("SWARMLAB_STATE_DIR", &state);
     let said = run(script.env("REPOSITORIES", format!("file://{words}/week-{{}}")));
-    assert!(said.contains("nothing from s01") && said.contains("1 of 40 handed in, 1 graded"), "{said}");
+    assert!(said.contains("no submission from s01") && said.contains("1 of 40 submitted, 1 graded"), "{said}");
     assert!(home.join("github/grades/class.html").is_file());
-    // as Gradescope does: the archive is unpacked to `source`, and `run_autograder` copied from there
+    // Imitate Gradescope, which unpacks the archive to `source` and copies `run_autograder` from there.
     user.ok(&["class", "ci", words, "--for", "gradescope", "--out", &at("gradescope")]);
     let folder = home.join("autograder");
     let unpack = "mkdir -p submission && unzip -q ../gradescope/autograder.zip -d source && cp source/run_autograder . && \
@@ -219,19 +221,19 @@ fn what_is_made_for_other_systems_grades_there() {
 
 #[test]
 #[ignore = "minutes: `.ci/run deep` runs it"]
-fn all_forty_get_what_stands_beside_their_answers_twice() {
+fn all_forty_students_get_their_expected_grades_twice() {
     let students = forty::students();
     let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
-    // as root and as an ordinary user, where root runs the tests
+    // If the tests run as root, this grades once as root and once as an ordinary user.
     let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|user| {
         let grades = grade(&user, &class(&user, &ids), &[]);
         expected(&grades, &ids);
         without_chance(grades)
     });
-    assert_eq!(again, first, "the same class has the same grades");
+    assert_eq!(again, first, "grading is deterministic");
 }
 
-/// The grades without what was printed and seen: on which nodes tasks land, and how far they are at a moment, is chance.
+/// Removes output and observations from the grades, because task placement and timing vary between runs.
 fn without_chance(mut value: Value) -> Value {
     match &mut value {
         Value::Object(map) => {

@@ -1,11 +1,11 @@
-//! Docker's own client and ours against the same node: same output, same errors, same exit codes.
+//! Runs Docker's CLI and swarmlab's against the same node, and expects the same output, errors and exit codes.
 #![allow(clippy::unwrap_used)]
 
 use std::process::Command;
 
 use crate::support::{Cluster, Done, words};
 
-/// Read-only command lines, and some that are refused.
+/// Command lines that are read-only or fail.
 const LINES: &str = "\
 node ls
 node ls -q
@@ -89,7 +89,7 @@ tag nosuch x
 nosuch";
 
 #[test]
-fn docker_s_client_and_ours_say_the_same() {
+fn both_clients_print_the_same_output() {
     let version = Command::new("docker").arg("--version").output();
     let Ok(version) = version else {
         println!("SKIPPED: no docker client is installed");
@@ -97,7 +97,7 @@ fn docker_s_client_and_ours_say_the_same() {
     };
     let version = String::from_utf8_lossy(&version.stdout).into_owned();
     if !version.contains("version 28.2") {
-        println!("SKIPPED: the texts are those of Docker 28.2, this is {}", version.trim());
+        println!("SKIPPED: this test needs the Docker 28.2 client, found {}", version.trim());
         return;
     }
     let c = Cluster::one(1, 1);
@@ -109,7 +109,7 @@ fn docker_s_client_and_ours_say_the_same() {
     c.until("manager1 logs plain", |out| out == "one\ntwo");
     let mut different = String::new();
     for line in LINES.lines() {
-        // an age may pass from one word to the next between the two; that does not happen thrice
+        // A displayed age may change between the two runs, but not three times in a row.
         let mut difference = None;
         for _ in 0..3 {
             let ours = show(c.docker(&format!("manager1 {line}")));
@@ -126,7 +126,7 @@ fn docker_s_client_and_ours_say_the_same() {
 }
 
 #[test]
-fn docker_s_client_waits_for_every_task_of_an_update_and_tells_of_a_rollback() {
+fn docker_client_waits_for_an_update_and_reports_a_rollback() {
     if Command::new("docker").arg("--version").output().is_err() {
         println!("SKIPPED: no docker client is installed");
         return;
@@ -139,15 +139,15 @@ fn docker_s_client_waits_for_every_task_of_an_update_and_tells_of_a_rollback() {
     let images = "manager1 service ps web --filter desired-state=running --format {{.Image}}";
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 
-    // the old task has to come back and is watched for a moment: one that had stayed would make a rollback too short to be seen
+    // Make the rollback replace and monitor a task. Otherwise, it would be too short for the client to notice.
     c.ok("manager1 service update -d --update-failure-action rollback --rollback-monitor 1s web");
     let done = genuine(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
-    // that it began, or that it is through: the client asks now and then
+    // The client polls, so it may report either the start or the completion of the rollback.
     assert!(done.out.contains("\nrollback: "), "{done:?}");
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 }
 
-/// Copies by one client: `AT` is a folder of its own, `IN` one in the container.
+/// The `cp` commands to run with each client. `AT` is a directory on the host, and `IN` is one in the container.
 const COPIES: &str = "\
 cp AT/from one:IN
 cp AT/from one:IN
@@ -183,7 +183,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
     let mut seen = Vec::new();
     for is_ours in [true, false] {
         let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { genuine(&c, line) };
-        // anybody's: the two clients are different users
+        // The directory is made world-writable, because the two clients run as different users.
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().to_str().unwrap();
         let script = "cd $0 && chmod 777 . && mkdir -p from/d/deep from/junk && echo a > from/a && echo b > from/d/deep/b && \
@@ -195,7 +195,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
         let mut said = String::new();
         for line in COPIES.lines() {
             let done = run(&line.replace("AT", at).replace("IN", "/srv/in"));
-            // what Docker's client may or may not log of a copy that was refused
+            // Docker's client sometimes logs an extra line about a refused copy.
             let shown = show(done).replace(at, "AT");
             let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
             said.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
@@ -214,7 +214,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
     assert!(seen[0] == seen[1], "{different:#?}\n{}\n-- docker:\n{}", seen[0], seen[1]);
 }
 
-/// The same where anything happened so many seconds ago: on a busy machine the second of two looks is always a second later.
+/// Masks ages in seconds, because on a busy machine the second client always runs at least a second later.
 fn without_seconds(text: &str) -> String {
     let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
     for at in 1..words.len() {
@@ -225,11 +225,11 @@ fn without_seconds(text: &str) -> String {
     words.join(" ")
 }
 
-/// A line by Docker's own client.
+/// Runs a command line with Docker's own client.
 pub fn genuine(c: &Cluster, line: &str) -> Done {
     let mut command = Command::new("docker");
     command.args(words(line)).env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
-    // there is no other builder here, and the client would say so first
+    // BuildKit isn't available, and the client would print a notice about that first.
     command.env("DOCKER_BUILDKIT", "0");
     Done::of(command.env("DOCKER_CONFIG", "/nonexistent").env_remove("DOCKER_CONTEXT").output().unwrap())
 }

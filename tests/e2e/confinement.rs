@@ -1,4 +1,4 @@
-//! Whoever is root on a node, with bad intentions: what is outside of the node stays as it was, and unread.
+//! Tests that a malicious root user on a node can neither read nor change anything outside the node.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -7,17 +7,17 @@ use std::process::Stdio;
 
 use crate::support::{Cluster, Learner, User, users};
 
-/// Runs a script as root on a node; whether it fails is its own matter.
+/// Runs a script as root on a node and returns its output, ignoring its exit status.
 fn root(user: &User, node: &str, script: &str) -> String {
     user.sh(node, &format!("{{ {script}; }} 2>&1 || true"))
 }
 
 #[test]
-fn root_on_a_node_is_nobody_on_the_machine() {
+fn node_root_is_unprivileged_on_the_host() {
     for c in Cluster::each(1, 0) {
         let daemon = fs::read_to_string(format!("/proc/{}/status", c.daemon("manager1"))).unwrap();
         let uid = daemon.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap().split_whitespace().next();
-        assert_ne!(uid, Some("0"), "root of the lab, as the machine knows it");
+        assert_ne!(uid, Some("0"), "the lab's root must not be root on the host");
         let pattern = fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap();
         root(&c.user, "manager1", "echo taken > /proc/sys/kernel/core_pattern");
         assert_eq!(fs::read_to_string("/proc/sys/kernel/core_pattern").unwrap(), pattern);
@@ -33,7 +33,7 @@ fn root_on_a_node_is_nobody_on_the_machine() {
 }
 
 #[test]
-fn a_node_s_daemon_is_out_of_reach_of_its_root() {
+fn node_root_cannot_reach_the_daemon() {
     for c in Cluster::each(1, 0) {
         let privileged =
             |command: &str| format!("docker run --rm --privileged -v /:/host swarmlab/tools:1.0 {command}");
@@ -43,7 +43,11 @@ fn a_node_s_daemon_is_out_of_reach_of_its_root() {
         }
         let solution = "docker network create --driver overlay";
         let book = format!("grep -c '{solution}' /swarmlab/bin/swarmlab /proc/1/exe");
-        assert_eq!(root(&c.user, "manager1", &book).matches(":0").count(), 2, "the program there holds no solutions");
+        assert_eq!(
+            root(&c.user, "manager1", &book).matches(":0").count(),
+            2,
+            "the binary on a node contains no solutions"
+        );
         for find in ["ls /var/lib/swarmlab".to_owned(), privileged("ls /host/var/lib/swarmlab")] {
             assert_eq!(root(&c.user, "manager1", &find).trim(), "volumes");
         }
@@ -52,7 +56,7 @@ fn a_node_s_daemon_is_out_of_reach_of_its_root() {
         let left = root(&c.user, "manager1", take);
         assert!(left.lines().any(|line| line == "docker.sock") && !left.lines().any(|line| line == "mine"), "{left}");
         let before = c.daemon("manager1");
-        // all that it can see, itself included
+        // This kills every process that the shell can see.
         c.user.run(&["cluster", "exec", "c", "manager1", "sh", "-c", "kill -9 -1"]);
         assert_eq!((c.daemon("manager1"), c.ok("manager1 node ls --format {{.Status}}")), (before, "Ready".to_owned()));
     }
@@ -119,19 +123,19 @@ words = "The file names it."
 "#;
 
 #[test]
-fn a_check_sees_what_is_there_and_not_what_a_node_s_root_would_show() {
+fn node_root_cannot_forge_check_results() {
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start 7", 0);
-        // every program that a check could ask says what it wants to hear, the Docker socket is somebody else's, and a link leads
-        // to what only the daemon may read
+        // Replace the programs that a check could run with one that prints the expected answer, and hide the Docker
+        // socket.
         let forge = "printf '#!/bin/sh\necho web\n' > /root/liar; chmod 755 /root/liar; \
                      for tool in /swarmlab/bin/swarmlab /usr/bin/cat /usr/bin/curl; do mount --bind /root/liar $tool; done; \
                      mkdir /tmp/none; mount --bind /tmp/none /run/swarmlab; echo 'url = file:///root/liar' > /root/.curlrc; \
                      docker service ls";
-        assert_eq!(learner.sh("manager1", forge), "web\n", "on the node itself the lie works");
+        assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
         let said = learner.says("check make", 1);
         assert_eq!(said.matches("not yet:").count(), 3, "{said}");
-        // what no check can read is the learner's doing, and not the machine's
+        // An unreadable file is the learner's doing, so it must be a failure and not an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
             learner.sh("manager1", &format!("rm -rf /root/name; {make} /root/name"));
             let said = learner.says("check tell", 1);
@@ -142,7 +146,7 @@ fn a_check_sees_what_is_there_and_not_what_a_node_s_root_would_show() {
 }
 
 #[test]
-fn below_what_a_node_unmounts_is_nothing_and_what_it_writes_is_no_other_s() {
+fn unmounting_reveals_nothing_and_writes_stay_on_the_node() {
     for c in Cluster::each(1, 1) {
         let script = "mkdir /mine; touch /dev/mine /swarmlab/bin/mine; umount -l /proc; ls -A /proc; ls -A /.state";
         let seen = root(&c.user, "worker1", script);
@@ -153,7 +157,7 @@ fn below_what_a_node_unmounts_is_nothing_and_what_it_writes_is_no_other_s() {
 }
 
 #[test]
-fn links_pipes_and_sockets_in_the_place_of_a_node_s_files_lead_nobody_outside_anywhere() {
+fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
     for c in Cluster::each(1, 1) {
         let canary = c.user.folder("canary").join("canary");
         fs::write(&canary, "untouched").unwrap();
@@ -164,7 +168,7 @@ fn links_pipes_and_sockets_in_the_place_of_a_node_s_files_lead_nobody_outside_an
             root(&c.user, "worker1", &files.map(other).join("; "));
             assert_eq!(root(&c.user, "worker1", "ls -A /run/swarmlab"), "docker.sock\n", "{make}");
         }
-        assert_eq!(c.ok("worker1 info --format {{.Name}}"), "worker1", "clients outside have a socket of their own");
+        assert_eq!(c.ok("worker1 info --format {{.Name}}"), "worker1", "clients on the host use a separate socket");
         c.power("worker1", "kill");
         c.power("worker1", "start");
         c.until("manager1 node ls --format {{.Status}}", |out| out == "Ready\nReady");
@@ -174,7 +178,7 @@ fn links_pipes_and_sockets_in_the_place_of_a_node_s_files_lead_nobody_outside_an
 }
 
 #[test]
-fn the_machine_s_loopback_is_not_a_lab_s() {
+fn lab_cannot_reach_the_host_loopback() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = listener.local_addr().unwrap();
     TcpStream::connect(at).unwrap();
@@ -187,13 +191,13 @@ fn the_machine_s_loopback_is_not_a_lab_s() {
             let said = root(&c.user, "manager1", &format!("{connect}; {container}"));
             assert_eq!(said.matches("/dev/tcp/").count(), 2, "{host}: {said}");
         }
-        assert!(listener.accept().is_err(), "somebody came");
+        assert!(listener.accept().is_err(), "the lab connected to the host's loopback address");
     }
 }
 
 #[test]
-fn a_lab_leaves_inotify_instances_to_its_user_s_others() {
-    // 294: inotify_init1
+fn one_lab_cannot_exhaust_inotify_instances_for_others() {
+    // System call 294 is `inotify_init1`.
     let take = "my $n = 0; $n++ while syscall(294, 0) >= 0; print qq($n\\n);";
     for c in Cluster::each(1, 0) {
         let hold =
@@ -209,7 +213,7 @@ fn a_lab_leaves_inotify_instances_to_its_user_s_others() {
 }
 
 #[test]
-fn a_lab_ends_without_a_trace_whatever_it_left() {
+fn shutdown_removes_stubborn_processes_and_files() {
     for c in Cluster::each(1, 0) {
         root(
             &c.user,
@@ -225,7 +229,7 @@ fn a_lab_ends_without_a_trace_whatever_it_left() {
 }
 
 #[test]
-fn a_lab_cannot_take_all_of_the_machine_s_processes() {
+fn lab_cannot_exhaust_host_processes() {
     let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).unwrap();
     let machine = ["pid_max", "threads-max"].map(|name| read(name).trim().parse::<u64>().unwrap()).into_iter().min();
     for c in Cluster::each(1, 0) {
@@ -236,7 +240,7 @@ fn a_lab_cannot_take_all_of_the_machine_s_processes() {
 }
 
 #[test]
-fn a_strict_lab_that_takes_too_much_ends_nothing_but_itself_or_is_refused() {
+fn strict_lab_is_limited_or_refuses_to_start() {
     let other = Cluster::one(1, 0);
     for user in users() {
         let up = user.command(&["cluster", "up", "strict", "--managers", "1", "--strict"]).output().unwrap();
@@ -257,12 +261,12 @@ fn a_strict_lab_that_takes_too_much_ends_nothing_but_itself_or_is_refused() {
         assert!(full.contains("No space left"), "{full}");
         let files = run("cd /root; seq 300000 | xargs touch 2>&1 | grep -m 1 'No space'; ls | xargs rm");
         assert!(files.contains("No space left"), "{files}");
-        // more than the budget, in a temporary file system of its own making
+        // Exceed the memory limit by filling a tmpfs that the node mounts itself.
         let memory = run(
             "mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far",
         );
         assert!(!memory.contains("4000+0 records out"), "{memory}");
-        // it writes until it is stopped, and the files that keep it begin anew
+        // This container logs without end, so its log files have to rotate.
         run("docker run -d swarmlab/tools:1.0 yes flood");
         run("f() { f | f & }; f; sleep 3");
         assert_eq!(other.ok("manager1 node ls --format {{.Status}}"), "Ready");
@@ -272,7 +276,7 @@ fn a_strict_lab_that_takes_too_much_ends_nothing_but_itself_or_is_refused() {
 }
 
 #[test]
-fn a_node_writes_to_the_end_of_a_caller_s_file_and_cannot_erase_it() {
+fn node_can_append_to_but_not_truncate_the_callers_stdout() {
     for c in Cluster::each(1, 0) {
         let report = c.user.folder("reports").join("report");
         fs::write(&report, "before\n").unwrap();
@@ -286,7 +290,7 @@ fn a_node_writes_to_the_end_of_a_caller_s_file_and_cannot_erase_it() {
 }
 
 #[test]
-fn a_container_makes_no_namespaces_unless_it_is_let() {
+fn containers_cannot_create_namespaces_by_default() {
     for c in Cluster::each(1, 0) {
         let run = |options: &str, command: &str| {
             c.docker(&format!("manager1 run --rm {options} swarmlab/tools:1.0 {command}"))
@@ -294,13 +298,13 @@ fn a_container_makes_no_namespaces_unless_it_is_let() {
         for command in ["unshare -U true", "unshare -n true"] {
             assert_ne!(run("", command).code, Some(0), "{command}");
         }
-        // mount, keyctl and bpf: EPERM, whatever their arguments
+        // mount, keyctl and bpf fail with EPERM regardless of their arguments.
         for call in ["165, 0, 0, 0, 0, 0", "250, 0, 0", "321, 0, 0, 0"] {
             let refused = run("", &format!("perl -e 'exit(syscall({call}) == -1 && $!{{EPERM}} ? 7 : 0)'"));
             assert_eq!(refused.code, Some(7), "{call}: {refused:?}");
         }
         assert_eq!(run("--security-opt seccomp=unconfined", "unshare -U true").code, Some(0));
         assert_eq!(run("--privileged", "unshare -U -n true").code, Some(0));
-        assert_eq!(run("", "bash -c 'sleep 0 | cat; exit 3'").code, Some(3), "threads and processes are no namespaces");
+        assert_eq!(run("", "bash -c 'sleep 0 | cat; exit 3'").code, Some(3), "creating processes is still allowed");
     }
 }

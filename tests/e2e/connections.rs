@@ -1,5 +1,5 @@
-//! What clients see of the bare connection: refusals of requests that are still being sent, and the output of a program that
-//! is faster than they read.
+//! Tests the API at the connection level: errors for requests that are still being sent, and output that arrives before
+//! the client reads it.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{Read as _, Write as _};
@@ -15,7 +15,7 @@ fn connect(cluster: &Cluster) -> UnixStream {
 }
 
 #[test]
-fn a_refusal_is_heard_by_whoever_is_still_sending() {
+fn client_that_is_still_sending_receives_the_error() {
     let c = Cluster::one(1, 0);
     let mut stream = connect(&c);
     let body = vec![b' '; 2 << 20];
@@ -29,7 +29,7 @@ fn a_refusal_is_heard_by_whoever_is_still_sending() {
 }
 
 #[test]
-fn what_sdks_write_in_their_own_way_is_understood() {
+fn accepts_requests_as_sdks_send_them() {
     let c = Cluster::one(1, 0);
     let body = r#"{
         "Image": "swarmlab/tools:1.0", "Cmd": ["sh", "-c", "head -c 5000 /dev/zero >/root/file; echo word"],
@@ -53,7 +53,7 @@ fn what_sdks_write_in_their_own_way_is_understood() {
 }
 
 #[test]
-fn output_waits_until_the_answer_s_head_is_read() {
+fn exec_output_waits_until_the_response_headers_are_read() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name plain swarmlab/tools:1.0 sleep 1000");
     let ask = |path: &str, more: &str, body: &str| {
@@ -72,7 +72,7 @@ fn output_waits_until_the_answer_s_head_is_read() {
         ask("/containers/plain/exec", "Connection: close\r\n", exec).read_to_string(&mut answer).unwrap();
         let id: String = answer.split_once("\"Id\":\"").unwrap().1.chars().take_while(|c| *c != '"').collect();
         let mut stream = ask(&format!("/exec/{id}/start"), "Connection: Upgrade\r\nUpgrade: tcp\r\n", "{}");
-        // longer than `echo` takes
+        // Wait longer than `echo` takes to run.
         std::thread::sleep(Duration::from_millis(60));
         let mut bytes = [0; 4096];
         let length = stream.read(&mut bytes).unwrap();

@@ -1,4 +1,4 @@
-//! The console: what its pages are told of a swarm, who is kept out, and a swarm worked with in a real browser.
+//! Tests the console: the updates that it sends to pages, its access control, and its use in a real browser.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 use crate::serve::Book;
 use crate::support::{Browser, Cluster};
 
-/// A label and a log line that would like to be more.
+/// An XSS payload, used as a label and as a log line.
 const HOSTILE: &str = "<img src=x onerror=hacked=1>";
 
 fn open(cluster: &Cluster, home: &str, more: &[&str]) -> Book {
@@ -18,7 +18,7 @@ fn open(cluster: &Cluster, home: &str, more: &[&str]) -> Book {
     Book::of(command)
 }
 
-/// What the page's scripts are to the server.
+/// A client that behaves like the page's scripts.
 pub struct Page {
     told: BufReader<TcpStream>,
     parts: Map<String, Value>,
@@ -33,7 +33,7 @@ impl Page {
         Self { told: BufReader::new(stream), parts: Map::new() }
     }
 
-    /// Waits until there is a part of this kind that has these values.
+    /// Waits until a part of this kind has these values.
     pub fn awaits(&mut self, kind: &str, values: &Value) {
         let wanted = values.as_object().unwrap();
         let fits = |part: &Value| wanted.iter().all(|(name, value)| part[name] == *value);
@@ -47,7 +47,7 @@ impl Page {
     }
 }
 
-/// The first line of the answer to a wish, and its body.
+/// Sends an action request, and returns the status line and body of the response.
 fn wish(console: &Book, origin: &str, wish: &Value) -> (String, Value) {
     let (mut stream, body) = (TcpStream::connect(console.host()).unwrap(), wish.to_string());
     let (path, length) = (console.address.split_once(console.host()).unwrap().1, body.len());
@@ -60,7 +60,7 @@ fn wish(console: &Book, origin: &str, wish: &Value) -> (String, Value) {
 }
 
 #[test]
-fn a_page_is_told_what_happens_and_changes_only_what_it_may() {
+fn pages_receive_updates_and_changes_need_permission() {
     let cluster = Cluster::one(1, 1);
     let console = open(&cluster, "one", &[]);
     let mut page = Page::open(&console);
@@ -68,20 +68,20 @@ fn a_page_is_told_what_happens_and_changes_only_what_it_may() {
     cluster.ok("manager1 service create -d --name shop --replicas 2 swarmlab/web:1.0");
     page.awaits("service:", &json!({ "name": "shop", "wanted": 2 }));
     page.awaits("task:", &json!({ "slot": 2, "state": "running" }));
-    // no event tells of this
+    // Docker emits no event for this.
     cluster.power("worker1", "kill");
     page.awaits("node:", &json!({ "name": "worker1", "state": "down" }));
 
     let id = cluster.ok("manager1 service inspect shop --format {{.ID}}").trim().to_owned();
     let remove = json!({ "do": "remove", "service": id });
-    assert_eq!(wish(&console, &own_of(&console), &remove).0, "HTTP/1.1 403 Forbidden", "it only shows");
+    assert_eq!(wish(&console, &own_of(&console), &remove).0, "HTTP/1.1 403 Forbidden", "the console is read-only");
     let path = console.address.split_once(console.host()).unwrap().1;
     for (path, host) in [("/", console.host()), (path, "example.org"), ("/live", console.host())] {
         assert_eq!(console.get(path, host).0, "HTTP/1.1 404 Not Found", "{path} of {host}");
     }
 
     let console = open(&cluster, "two", &["--allow-changes"]);
-    assert_eq!(wish(&console, "http://example.org", &remove).0, "HTTP/1.1 403 Forbidden", "another page");
+    assert_eq!(wish(&console, "http://example.org", &remove).0, "HTTP/1.1 403 Forbidden", "cross-origin request");
     let stale = json!({ "do": "scale", "service": id, "version": 1, "replicas": 5 });
     let (status, said) = wish(&console, &own_of(&console), &stale);
     assert_eq!(status, "HTTP/1.1 502 Bad Gateway");
@@ -94,10 +94,10 @@ fn own_of(console: &Book) -> String {
     format!("http://{}", console.host())
 }
 
-/// `.ci/run deep` runs it, and installs the browser.
+/// `.ci/run deep` installs the browser and runs this test.
 #[test]
 #[ignore = "needs chromium"]
-fn a_swarm_is_worked_with_by_a_browser_that_hostile_words_do_not_harm() {
+fn console_works_in_a_browser_and_escapes_html() {
     let cluster = Cluster::one(1, 1);
     let create = "manager1 service create -d --name loud --label";
     cluster.ok(&format!("{create} 'a={HOSTILE}' swarmlab/tools:1.0 sh -c 'echo \"{HOSTILE}\"; sleep 600'"));
@@ -106,7 +106,7 @@ fn a_swarm_is_worked_with_by_a_browser_that_hostile_words_do_not_harm() {
     browser.until("document.querySelectorAll('.node').length === 2");
     browser.until("document.querySelector('.task[data-state=running]')?.textContent === 'loud.1'");
 
-    // a service by its form
+    // Create a service with the form.
     browser.click("a[href='#services']");
     browser.click("summary");
     browser.click("input[name=name]");
@@ -115,7 +115,7 @@ fn a_swarm_is_worked_with_by_a_browser_that_hostile_words_do_not_harm() {
     browser.types("swarmlab/web:1.0\n");
     browser.until("[...document.querySelectorAll('tr')].some(row => /shop.*1 of 1/.test(row.textContent))");
 
-    // logs and labels are text
+    // Logs and labels are rendered as text, not HTML.
     browser.click("td a");
     browser.until("document.querySelector('h2').textContent === 'loud'");
     browser.until("document.querySelector('dl').textContent.includes('onerror')");
@@ -123,7 +123,7 @@ fn a_swarm_is_worked_with_by_a_browser_that_hostile_words_do_not_harm() {
     browser.until("document.querySelector('.logs').textContent.includes('onerror')");
     assert_eq!(browser.value("window.hacked === undefined && !document.querySelector('img')"), true);
 
-    // and it goes, once that was meant
+    // Remove the service, confirming the dialog.
     browser.click(".changes .danger");
     browser.click("dialog .danger");
     browser.until("location.hash === '#services' && !document.querySelector('main').textContent.includes('loud')");

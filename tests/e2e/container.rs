@@ -1,4 +1,4 @@
-//! `docker run` and what follows it, on one engine.
+//! Tests the container lifecycle on a single engine.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader};
@@ -9,7 +9,7 @@ use crate::support::Cluster;
 const TOOLS: &str = "swarmlab/tools:1.0";
 
 #[test]
-fn containers_run_answer_and_end_as_on_docker() {
+fn container_lifecycle_matches_docker() {
     for c in Cluster::each(1, 0) {
         let d = |line: &str| format!("manager1 {}", line.replace("TOOLS", TOOLS));
         assert_eq!(c.ok(&d("run --rm TOOLS echo hi")), "hi");
@@ -21,9 +21,9 @@ fn containers_run_answer_and_end_as_on_docker() {
         c.refused(&d("run --rm nosuch:1"), 125, "nosuch:1");
         c.refused(&d("run --nosuch TOOLS"), 125, "unknown flag: --nosuch");
         c.refused(&d("run --rm --network nowhere TOOLS true"), 125, "network nowhere not found");
-        assert_eq!(c.ok(&d("ps -aq")), "", "--rm leaves nothing, also after a start that failed");
+        assert_eq!(c.ok(&d("ps -aq")), "", "--rm leaves nothing, even after a failed start");
 
-        // names that are no beginning of an id
+        // Use names that can't be mistaken for the prefix of an id.
         c.ok(&d("run -d --name cup1 TOOLS sh -c 'echo one; echo two; exec sleep 1000'"));
         c.until(&d("logs cup1"), |out| out == "one\ntwo");
         assert_eq!(c.ok(&d("logs --tail 1 cup1")), "two");
@@ -53,7 +53,7 @@ fn containers_run_answer_and_end_as_on_docker() {
         c.ok(&d("rm cup2"));
         c.refused(&d("rm cup2"), 1, "No such container: cup2");
 
-        // the signal that an image or a flag asks for, within the grace period
+        // `docker stop` sends the configured stop signal and waits for the grace period.
         let trap = "trap \"echo bye; exit 42\" INT; while :; do sleep 0.05; done";
         c.ok(&d(&format!("run -d --name trap --stop-signal INT TOOLS sh -c '{trap}; echo ready'")));
         c.until(&d("inspect -f {{.State.Running}} trap"), |out| out == "true");
@@ -65,7 +65,7 @@ fn containers_run_answer_and_end_as_on_docker() {
 }
 
 #[test]
-fn logs_are_followed_to_the_end_and_health_is_told() {
+fn logs_can_be_followed_and_health_is_reported() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name talker swarmlab/tools:1.0 sh -c 'echo first; read line; echo last'");
     c.ok("manager1 rm -f talker");
@@ -75,7 +75,7 @@ fn logs_are_followed_to_the_end_and_health_is_told() {
     assert_eq!(lines.next().unwrap().unwrap(), "first");
     assert_eq!(c.feed("manager1 attach talker", b"word\n").code, Some(0));
     assert_eq!(lines.next().unwrap().unwrap(), "got word");
-    assert!(lines.next().is_none(), "it ends with the container");
+    assert!(lines.next().is_none(), "`logs -f` exits with the container");
     assert!(follow.wait().unwrap().success());
 
     c.ok("manager1 run -d --name sick --health-cmd false --health-interval 100ms --health-retries 2 swarmlab/tools:1.0 sleep 1000");
@@ -87,7 +87,7 @@ fn logs_are_followed_to_the_end_and_health_is_told() {
 }
 
 #[test]
-fn files_go_in_and_out_and_limits_change_while_it_stands_still() {
+fn cp_diff_export_pause_and_update_work() {
     for c in Cluster::each(1, 0) {
         c.ok("manager1 run -d --name one -v data:/data swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
         c.until("manager1 logs one", |out| out == "done");
@@ -117,9 +117,9 @@ fn files_go_in_and_out_and_limits_change_while_it_stands_still() {
 }
 
 #[test]
-fn any_user_of_a_container_opens_its_outputs_by_name() {
+fn any_container_user_can_open_dev_stdout_and_stderr() {
     if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: only root's labs are sure to have more than one user");
+        return eprintln!("skipped: only labs started by root always have more than one user");
     }
     let c = Cluster::each(1, 0).next().unwrap();
     let script = "sh -c 'echo one >/dev/stderr && echo two >/dev/stdout'";

@@ -1,5 +1,5 @@
-//! Three real managers whose power is cut, whose daemons are killed and whose cables are pulled, while clients write by all of them:
-//! what was acknowledged is there in the end, on every manager, and in an order that agrees with what the clients saw.
+//! Cuts the power of three managers, kills their daemons and partitions them while clients write through all of them.
+//! Every acknowledged write must end up on every manager, in an order consistent with what the clients saw.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use crate::support::{Cluster, poll};
 
 const MANAGERS: [&str; 3] = ["manager1", "manager2", "manager3"];
-/// Each client pauses so long, so that the store stays small.
+/// The delay between a client's writes, which keeps the store small.
 const PAUSE: Duration = Duration::from_millis(20);
-/// A manager that was cut off keeps a client waiting.
+/// The request timeout. A partitioned manager makes clients wait.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A write that was acknowledged.
@@ -25,7 +25,7 @@ struct Written {
     ended: Instant,
 }
 
-/// A request by a manager's API; `None` where the connection breaks.
+/// Sends a request to a manager's API. Returns `None` if the connection breaks.
 fn ask(socket: &Path, request: &str, body: &str) -> Option<String> {
     let mut stream = UnixStream::connect(socket).ok()?;
     stream.set_read_timeout(Some(PATIENCE)).ok()?;
@@ -36,7 +36,7 @@ fn ask(socket: &Path, request: &str, body: &str) -> Option<String> {
     Some(answer)
 }
 
-/// Makes one config after the other until nobody holds the other end of `end`.
+/// Creates configs in a loop until the sender of `end` is dropped.
 fn client(manager: &str, socket: &Path, acknowledged: &AtomicUsize, end: &Receiver<()>) -> Vec<Written> {
     let mut history = Vec::new();
     for number in 0.. {
@@ -53,7 +53,7 @@ fn client(manager: &str, socket: &Path, acknowledged: &AtomicUsize, end: &Receiv
     history
 }
 
-/// All configs that a manager knows, and at which index of raft's log each was made.
+/// Returns all configs on a manager, each with the Raft log index at which it was created.
 fn known(socket: &Path) -> BTreeMap<String, u64> {
     let answer = ask(socket, "GET /configs", "").unwrap_or_default();
     let Some(start) = answer.find("\r\n\r\n[") else { return BTreeMap::new() };
@@ -63,7 +63,7 @@ fn known(socket: &Path) -> BTreeMap<String, u64> {
     all.iter().map(|one| of(one).unwrap()).collect()
 }
 
-/// Each write that ended before another began stands before it in the log.
+/// Asserts that a write that finished before another started also precedes it in the log.
 fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     let mut by_end: Vec<&Written> = history.iter().collect();
     by_end.sort_by_key(|write| write.ended);
@@ -77,7 +77,7 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
         let index = log[&write.name];
         assert!(
             index > newest.0,
-            "{} (at {index}) was begun after {} (at {}) was there",
+            "{} (index {index}) started after {} (index {}) had finished",
             write.name,
             newest.1,
             newest.0
@@ -86,14 +86,14 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
 }
 
 #[test]
-#[ignore = "minutes: `.ci/run deep` runs it; SWARMLAB_ROUNDS and SWARMLAB_SEED choose how long and which"]
-fn no_acknowledged_write_is_lost_or_out_of_order_whatever_happens_to_the_managers() {
+#[ignore = "slow: `.ci/run deep` runs it; set SWARMLAB_ROUNDS and SWARMLAB_SEED to control it"]
+fn acknowledged_writes_survive_manager_faults_in_order() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let rounds = number("SWARMLAB_ROUNDS").unwrap_or(12);
     let mut seed = number("SWARMLAB_SEED").unwrap_or_else(|| std::process::id().into());
     println!("SWARMLAB_SEED={seed}");
     let mut draw = |below: u64| {
-        // Knuth's generator; its upper bits are the random ones
+        // This is Knuth's linear congruential generator, whose upper bits are the most random.
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         (seed >> 33) % below
     };
@@ -122,7 +122,7 @@ fn no_acknowledged_write_is_lost_or_out_of_order_whatever_happens_to_the_manager
             println!(
                 "round {round}: {} {}",
                 MANAGERS[victim],
-                ["power", "daemon", "cable", "power of two"][what as usize]
+                ["power", "daemon", "partition", "power (two managers)"][what as usize]
             );
             match what {
                 0 => {
@@ -148,11 +148,12 @@ fn no_acknowledged_write_is_lost_or_out_of_order_whatever_happens_to_the_manager
         clients.into_iter().flat_map(|client| client.join().unwrap()).collect::<Vec<Written>>()
     });
     let logs = || sockets.each_ref().map(|socket| known(socket));
-    let [log, ..] =
-        poll("all managers know the same", logs, |[one, two, three]| !one.is_empty() && one == two && two == three);
+    let [log, ..] = poll("all managers have the same configs", logs, |[one, two, three]| {
+        !one.is_empty() && one == two && two == three
+    });
     for write in &history {
         assert!(log.contains_key(&write.name), "{} was acknowledged and is lost", write.name);
     }
     check_order(&history, &log);
-    println!("{} writes acknowledged, {} there", history.len(), log.len());
+    println!("{} writes acknowledged, {} stored", history.len(), log.len());
 }

@@ -1,10 +1,10 @@
-//! A node's daemon killed and a node's power cut: what ran is found again, what was written is kept.
+//! Tests recovery after a node's daemon is killed or its power is cut.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
 #[test]
-fn a_cut_power_loses_nothing_that_was_acknowledged() {
+fn power_loss_keeps_acknowledged_state() {
     for c in Cluster::each(1, 1) {
         c.ok("manager1 service create -d --name web --replicas 2 swarmlab/tools:1.0 sleep 1000");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");
@@ -24,7 +24,7 @@ fn a_cut_power_loses_nothing_that_was_acknowledged() {
 }
 
 #[test]
-fn a_killed_daemon_comes_back_to_running_containers() {
+fn restarted_daemon_reattaches_to_running_containers() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name kept swarmlab/tools:1.0 sleep 1000");
     let state = "manager1 inspect -f '{{.State.Pid}} {{.State.StartedAt}} {{.State.Running}}' kept";

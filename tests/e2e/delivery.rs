@@ -1,22 +1,23 @@
-//! The way of an image: into a registry in the swarm, and from there into a service that follows its tag.
+//! Tests continuous delivery: an image is pushed to a registry in the swarm, and a service that follows its tag is
+//! redeployed.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
 const SHOP: &str = "127.0.0.1:5000/shop:1";
 
-/// Has the tag mean one of the web images.
+/// Points the tag at a version of the web image and pushes it.
 fn release(cluster: &Cluster, version: &str) {
     cluster.ok(&format!("manager1 tag swarmlab/web:{version} {SHOP}"));
     cluster.ok(&format!("manager1 push -q {SHOP}"));
 }
 
 #[test]
-fn a_service_follows_its_tag_but_not_to_what_was_rolled_back() {
+fn service_follows_its_tag_but_skips_rolled_back_images() {
     let cluster = Cluster::one(1, 1);
     cluster.ok("manager1 service create -q --name registry -p 5000:5000 swarmlab/registry:1.0");
     release(&cluster, "1.0");
-    // the bad release crashes after two seconds, and on a busy machine that is told late
+    // The bad release crashes after two seconds, and a busy machine reports that late, so monitor for longer.
     let create =
         "manager1 service create -q --name shop --replicas 2 --update-monitor 6s --update-failure-action rollback";
     cluster.ok(&format!("{create} --label swarmpit.service.deployment.autoredeploy=true {SHOP}"));
@@ -33,7 +34,7 @@ fn a_service_follows_its_tag_but_not_to_what_was_rolled_back() {
 
     release(&cluster, "crash");
     says("shop: was rolled back from");
-    // for a pipeline that is a failure, and still no reason to try again
+    // With `--once`, a rolled-back release is reported as a failure but isn't deployed again.
     let once = format!("manager1 run --rm --mount {socket} swarmlab/redeploy:1.0 --once");
     assert_eq!(cluster.docker(&once).code, Some(1));
     assert_eq!(cluster.ok(state).trim(), "rollback_completed");

@@ -1,4 +1,4 @@
-//! An engine that is reached by certificates, as a context names it, and by ssh: by `docker`, by the console, and as a lab's swarm.
+//! Tests reaching a remote engine over TLS and SSH, with `docker`, the console and `run --engine remote`.
 #![allow(clippy::unwrap_used)]
 
 use std::os::unix::fs::PermissionsExt as _;
@@ -14,7 +14,8 @@ use rustls::server::WebPkiClientVerifier;
 use crate::serve::Book;
 use crate::support::{Cluster, Done};
 
-/// Makes an authority and, by it, certificates for the engine and for one client; answers with the engine's side.
+/// Creates a CA and certificates for the engine and a client. Writes the client's files, and returns the engine's
+/// configuration.
 fn certificates(client: &Path) -> rustls::ServerConfig {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
@@ -47,7 +48,7 @@ fn certificates(client: &Path) -> rustls::ServerConfig {
         .unwrap()
 }
 
-/// Lets those in by TCP to a socket of this machine whom the certificates allow, as `dockerd --tlsverify` does; its port.
+/// Proxies authenticated TLS connections to a local socket, like `dockerd --tlsverify`. Returns the port.
 fn listen(config: rustls::ServerConfig, socket: PathBuf) -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
@@ -71,12 +72,12 @@ fn listen(config: rustls::ServerConfig, socket: PathBuf) -> u16 {
 }
 
 #[test]
-fn a_swarm_elsewhere_is_reached_by_certificates_and_by_ssh() {
+fn remote_swarm_is_reachable_over_tls_and_ssh() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("home");
     let port = listen(certificates(&home), c.socket("manager1"));
-    // ssh, but for the way to another machine
+    // A fake `ssh` runs the remote command locally.
     let ssh = home.join("ssh");
     let binary = c.user.command(&[]).get_program().to_str().unwrap().to_owned();
     let there = c.socket("manager1");
@@ -101,7 +102,7 @@ fn a_swarm_elsewhere_is_reached_by_certificates_and_by_ssh() {
         };
         let services = Done::of(run(&["docker", "service", "ls", "--format", "{{.Name}}"]).output().unwrap());
         assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{way:?}: {services:?}");
-        // a connection that becomes a stream
+        // `docker run` hijacks the connection for streaming.
         let said = Done::of(run(&["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]).output().unwrap());
         assert_eq!((said.code, said.out.trim()), (Some(0), "hi"), "{way:?}: {said:?}");
 

@@ -1,9 +1,9 @@
-//! Encrypted overlay networks in a swarm: what stands on the cable between two nodes.
+//! Tests encrypted overlay networks by capturing the traffic between two nodes.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
-/// Has a container on manager1 tell a secret to one on worker1 again and again, over this network.
+/// Makes a container on manager1 repeatedly send a secret to one on worker1 over `network`.
 fn talk(c: &Cluster, network: &str) {
     let service = format!("service create -d --network {network} --constraint node.hostname==");
     c.ok(&format!("manager1 {service}worker1 --name bank-{network} swarmlab/web:1.0"));
@@ -11,13 +11,13 @@ fn talk(c: &Cluster, network: &str) {
     c.ok(&format!("manager1 {service}manager1 --name till-{network} swarmlab/tools:1.0 sh -c '{line}'"));
 }
 
-/// So many packets on a node's cable that fit the filter, as text.
+/// Captures `count` packets that match `filter` on a node's `eth0`, and returns them as text.
 fn cable(c: &Cluster, node: &str, count: usize, filter: &str) -> String {
     c.user.sh(node, &format!("timeout 60 tcpdump -n -A -c {count} -i eth0 '{filter}' 2>/dev/null"))
 }
 
 #[test]
-fn the_cable_shows_what_networks_carry_unless_they_are_encrypted() {
+fn overlay_traffic_is_readable_unless_encrypted() {
     for c in Cluster::each(1, 1) {
         let who = c.user.name();
         c.ok("manager1 network create -d overlay open");
@@ -30,7 +30,7 @@ fn the_cable_shows_what_networks_carry_unless_they_are_encrypted() {
         c.ok("manager1 network create -d overlay --opt encrypted sealed");
         talk(&c, "sealed");
         for node in ["manager1", "worker1"] {
-            // what a request and its answer look like: something came back
+            // Capture enough packets to see traffic in both directions.
             let seen = cable(&c, node, 20, "esp or port 4789");
             assert_eq!(seen.matches(": ESP(spi=0x").count(), 20, "as {who}: {seen}");
             assert!(!seen.contains("card-4711"), "as {who}: {seen}");
@@ -38,7 +38,7 @@ fn the_cable_shows_what_networks_carry_unless_they_are_encrypted() {
                 assert!(seen.contains(&format!("IP {} > ", address(&c, other))), "as {who}: {seen}");
             }
         }
-        // the containers' connections outlive the daemon
+        // The containers' connections survive a daemon restart.
         c.restart_daemon("worker1");
         cable(&c, "manager1", 1, &format!("esp and src {}", address(&c, "worker1")));
         let mtu = c.container_of("manager1", "till-sealed");

@@ -1,5 +1,5 @@
-//! Faults of the network between nodes: what they cut, what they spare, and that they end. The engine is `bare`: faults
-//! act on the nodes' network, whatever runs there.
+//! Tests network faults between nodes: what they block, what they don't, and that they heal. The tests use the `bare`
+//! engine, because faults don't depend on what runs on the nodes.
 #![allow(clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
@@ -10,7 +10,7 @@ use crate::support::{User, eventually, users};
 
 const PORT: u16 = 8000;
 
-/// Cluster `c` of three nodes; the first has a web server.
+/// Starts the cluster `c` with three nodes, and a web server on the first.
 fn up(user: &User) {
     user.ok(&["cluster", "up", "c", "--plain", "3", "--engine", "bare"]);
     serve(user);
@@ -24,7 +24,7 @@ fn serve(user: &User) {
     });
 }
 
-/// Whether the web server of node1 is reached from this node within a second, long before TCP tries for the third time.
+/// Returns whether node1's web server is reachable from a node within a second, well before TCP's third attempt.
 fn probe(user: &User, from: &str) -> bool {
     let line = format!("timeout 1 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
     user.sh(from, &line) == "reached\n"
@@ -45,7 +45,7 @@ fn refused(user: &User, line: &str, words: &str) {
 }
 
 #[test]
-fn partitions_blocks_and_losses_cut_what_they_say_until_they_are_healed() {
+fn partitions_blocks_and_losses_apply_until_healed() {
     for user in users() {
         up(&user);
         assert_eq!(fault(&user, "partition node1 --from node2"), "node1 is cut off from node2\n");
@@ -79,7 +79,7 @@ fn partitions_blocks_and_losses_cut_what_they_say_until_they_are_healed() {
 }
 
 #[test]
-fn a_node_that_is_started_again_finds_the_network_as_broken_as_it_was() {
+fn network_faults_survive_a_node_restart() {
     for user in users() {
         up(&user);
         fault(&user, "partition node1 --from node2");
@@ -94,13 +94,13 @@ fn a_node_that_is_started_again_finds_the_network_as_broken_as_it_was() {
         fault(&user, "pause node1");
         assert!(fault(&user, "heal").contains("node1: frozen; `swarmlab fault start node1` lets it run"));
         fault(&user, "start node1");
-        assert!(probe(&user, "node2"), "the network of a frozen node is mended too");
+        assert!(probe(&user, "node2"), "a paused node's network is healed too");
         user.ok(&["cluster", "down", "c"]);
     }
 }
 
 #[test]
-fn what_makes_no_sense_is_refused_and_changes_nothing() {
+fn invalid_faults_are_rejected_and_change_nothing() {
     let user = users().pop().unwrap();
     up(&user);
     refused(&user, "partition nod1", "no node `nod1` in this cluster; did you mean `node1`");
@@ -114,7 +114,7 @@ fn what_makes_no_sense_is_refused_and_changes_nothing() {
     user.ok(&["cluster", "down", "c"]);
 }
 
-/// The shortest of some connections to node1.
+/// Returns the shortest of three connection times to node1.
 fn connecting(user: &User) -> Duration {
     let once = || {
         let began = Instant::now();
@@ -124,7 +124,7 @@ fn connecting(user: &User) -> Duration {
     (0..3).map(|_| once()).min().unwrap()
 }
 
-/// Whether packets can be delayed here: by the kernel's netem, or by a program between two tap devices.
+/// Returns whether this machine can delay packets, with netem or with a relay between two tap devices.
 fn delays(user: &User) -> bool {
     let told: Value = serde_json::from_str(&user.ok(&["doctor", "--format", "json"])).unwrap();
     let found = told["findings"].as_array().unwrap();
@@ -132,13 +132,13 @@ fn delays(user: &User) -> bool {
 }
 
 #[test]
-fn a_delay_holds_packets_back_until_it_is_healed_on_kernels_with_and_without_netem() {
+fn delay_applies_until_healed_with_or_without_netem() {
     for user in users() {
         up(&user);
         if !delays(&user) {
             refused(&user, "delay node1 400", "Remedy, one of both: ");
             assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-            println!("not run as {}: no netem in this kernel, and no right to make tap devices", user.name());
+            println!("skipped as {}: this kernel has no netem, and the user can't create tap devices", user.name());
             user.ok(&["cluster", "down", "c"]);
             continue;
         }
@@ -155,12 +155,12 @@ fn a_delay_holds_packets_back_until_it_is_healed_on_kernels_with_and_without_net
             let line = format!("timeout 5 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
             if user.sh("node2", &line) == "reached\n" { Ok(()) } else { Err("not yet".into()) }
         });
-        assert!(connecting(&user) >= Duration::from_millis(600), "as broken as it was");
+        assert!(connecting(&user) >= Duration::from_millis(600), "the delay survives a restart");
         assert!(fault(&user, "ls").ends_with(changed));
 
         fault(&user, "heal");
         assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-        eventually("nothing is held back", || match connecting(&user) {
+        eventually("packets are no longer delayed", || match connecting(&user) {
             short if short < Duration::from_millis(300) => Ok(()),
             long => Err(format!("{long:?}")),
         });

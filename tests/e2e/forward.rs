@@ -1,5 +1,5 @@
-//! Published ports on the learner's own machine: found by the nodes' Docker APIs, here played by the test, and reached
-//! over the forwarder. The engine is `bare`: what an engine does behind a published port is not the matter here.
+//! Tests forwarding published ports to the learner's machine. The tests use the `bare` engine and fake the nodes'
+//! Docker API, through which the forwarder discovers the ports.
 #![allow(clippy::unwrap_used)]
 
 use std::fs::File;
@@ -14,12 +14,12 @@ use serde_json::{Value, json};
 
 use crate::support::{User, eventually, processes, users};
 
-/// What a node's Docker API says, until it says something else.
+/// A fake Docker API for one node.
 #[derive(Clone, Default)]
 struct Said(Arc<Mutex<(Value, Value, Vec<UnixStream>)>>);
 
 impl Said {
-    /// Services and containers from now on; whoever listens to events hears of it.
+    /// Replaces the services and containers, and sends an event to all subscribers.
     fn now(&self, services: Value, containers: Value) {
         let mut said = self.0.lock().unwrap();
         (said.0, said.1) = (services, containers);
@@ -51,7 +51,7 @@ impl Said {
     }
 }
 
-/// Plays the Docker API of a node of cluster `c`.
+/// Serves a fake Docker API for a node of the cluster `c`.
 fn play(user: &User, node: &str) -> Said {
     let socket = user.state().join("c/nodes").join(node).join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
@@ -75,12 +75,12 @@ fn published(name: &str, protocol: &str, port: u16) -> Value {
     json!({"Spec": {"Name": name, "EndpointSpec": {"Ports": ports}}, "Endpoint": {"Ports": ports}})
 }
 
-/// A port that nobody listens at, here and now.
+/// Returns a local port that is currently free.
 fn free_port() -> u16 {
     TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap().local_addr().unwrap().port()
 }
 
-/// `GET /`, or why there was no answer.
+/// Sends `GET /`, and returns the response or the reason for the failure.
 fn get(at: impl Into<SocketAddr>) -> Result<String, String> {
     let mut stream = TcpStream::connect_timeout(&at.into(), Duration::from_secs(5)).map_err(|e| e.to_string())?;
     stream.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
@@ -90,7 +90,7 @@ fn get(at: impl Into<SocketAddr>) -> Result<String, String> {
     if answer.starts_with("HTTP/1.1 200") { Ok(answer) } else { Err(answer) }
 }
 
-/// Starts the lab web server in a node, which says its host's name.
+/// Starts the lab's web server on a node. Its responses contain the hostname.
 fn web(user: &User, node: &str, port: u16) {
     user.sh(node, &format!("swarmlab lab-image web --port {port} >/dev/null 2>&1 &"));
 }
@@ -124,7 +124,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
         assert_eq!(told, format!("web  http://localhost:{port}  (published port {port})\n"));
         assert_eq!(ports(&user)[0]["url"], format!("http://localhost:{port}"));
 
-        // node1 does not answer any more: any other node of the mesh will do
+        // When node1 stops responding, the forwarder uses another node of the routing mesh.
         web(&user, "node2", port);
         user.ok(&["cluster", "node", "c", "node1", "kill"]);
         eventually("another node answers", || {
@@ -137,9 +137,9 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             Ok(_) => Err("open".into()),
             Err(_) => Ok(()),
         });
-        assert_eq!(user.ok(&["cluster", "ports", "c"]), "No port is published.\n");
+        assert_eq!(user.ok(&["cluster", "ports", "c"]), "No ports are published.\n");
         user.ok(&["cluster", "down", "c"]);
-        eventually("the forwarder has ended", || match user.processes() {
+        eventually("the forwarder has exited", || match user.processes() {
             left if left.is_empty() => Ok(()),
             left => Err(format!("{left:?}")),
         });
@@ -147,7 +147,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
 }
 
 #[test]
-fn a_port_that_is_taken_or_forbidden_is_reachable_at_another_and_told() {
+fn unavailable_port_is_forwarded_from_another_and_reported() {
     for user in users() {
         up(&user, &[]);
         let said = play(&user, "node1");
@@ -156,7 +156,7 @@ fn a_port_that_is_taken_or_forbidden_is_reachable_at_another_and_told() {
         web(&user, "node1", port);
         web(&user, "node2", 80);
         let own = json!([{"Names": ["/own"], "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]}]);
-        // one swarm, of which both managers say the same
+        // Both managers belong to one swarm, so they report the same services.
         let services = json!([published("web", "tcp", port)]);
         said.now(services.clone(), json!([]));
         play(&user, "node2").now(services, own);
@@ -179,9 +179,9 @@ fn a_port_that_is_taken_or_forbidden_is_reachable_at_another_and_told() {
 }
 
 #[test]
-fn datagrams_go_there_and_back() {
+fn udp_is_forwarded_in_both_directions() {
     if !nix::unistd::geteuid().is_root() {
-        println!("not run: an ordinary user's test cannot open a socket in a node");
+        println!("skipped: only root can open a socket in a node's network namespace");
         return;
     }
     for user in users() {
@@ -207,13 +207,13 @@ fn datagrams_go_there_and_back() {
         for (number, client) in clients.iter().enumerate() {
             let mut bytes = [0; 64];
             let length = client.recv(&mut bytes).unwrap();
-            assert_eq!(bytes[..length], *format!("hello {number}").as_bytes(), "each client its own answer");
+            assert_eq!(bytes[..length], *format!("hello {number}").as_bytes(), "each client gets its own response");
         }
         user.ok(&["cluster", "down", "c"]);
     }
 }
 
-/// Runs something in a node's network namespace.
+/// Runs `act` in a node's network namespace.
 fn in_node<T: Send>(user: &User, node: &str, act: impl FnOnce() -> T + Send) -> T {
     let marker = format!("8{}", free_port());
     user.sh(node, &format!("sleep {marker} >/dev/null 2>&1 &"));
@@ -231,12 +231,12 @@ fn in_node<T: Send>(user: &User, node: &str, act: impl FnOnce() -> T + Send) -> 
 }
 
 #[test]
-fn other_addresses_are_listened_at_only_when_asked_for() {
+fn other_addresses_are_bound_only_with_listen() {
     for user in users() {
         let refused = user.run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare", "--listen", "192.0.2.1"]);
         assert_eq!(refused.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&refused.stderr).contains("--listen 192.0.2.1"), "{refused:?}");
-        // every address of 127.0.0.0/8 is this machine's own
+        // Every address in 127.0.0.0/8 is local.
         let other = Ipv4Addr::new(127, 0, 0, 2);
         for (args, listened) in [(&[] as &[&str], false), (&["--listen", "127.0.0.2"], true)] {
             up(&user, args);

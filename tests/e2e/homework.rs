@@ -1,4 +1,5 @@
-//! What a student solves in the lab is what the teacher grades: from the node's shell through `submit` to the mark.
+//! Tests that the teacher grades what the student solved in the lab, from the node's shell through `submit` to the
+//! grade.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -43,7 +44,8 @@ struct Student {
 }
 
 impl Student {
-    /// An assignment with these exercises, each `(id, from)`. The labs `tea` and `more` are its own.
+    /// Creates an assignment with these exercises, each given as `(id, from)`. The labs `tea` and `more` belong to the
+    /// assignment.
     fn with(settings: &str, exercises: &[(&str, &str)]) -> Self {
         let user = users().pop().unwrap();
         let teacher = user.folder("teacher");
@@ -98,7 +100,7 @@ impl Student {
         fs::read_to_string(self.folder.join("sheet.md")).unwrap()
     }
 
-    /// The teacher's grade of each exercise in the packed submission.
+    /// Grades the packed submission as the teacher, and returns the result for each exercise.
     fn grades(&self) -> Vec<Value> {
         let (packed, teacher) = (self.folder.join("hw-ada.zip"), self.teacher.to_str().unwrap());
         let json = self.user.ok(&[
@@ -144,7 +146,7 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
     assert!(unsafe { start.pre_exec(ignore) }.output().unwrap().status.success());
     let mut shell = student.terminal();
     enter(&mut shell, "mkdir -p app/parts && cd app && FIRST=$(hostname)");
-    // `tee` stands in for an editor: it writes what is typed, and is on every machine
+    // `tee` stands in for an editor, because it writes typed input to a file and exists on every machine.
     for (part, then) in [("gr", "A=$(cat parts/p)"), ("een", "B=$(cat parts/p)")] {
         shell.types(&format!("echo $((6*7))ready; tee parts/p >/dev/null && {then}\n"));
         shell.until("42ready");
@@ -221,7 +223,7 @@ fn submit_shows_no_verdict_when_checks_are_hidden() {
     assert!(said.contains(GREEN) && !said.contains("Replay"), "{said}");
 }
 
-/// `SWARMLAB_CHAPTERS=2,10` chooses chapters.
+/// Set `SWARMLAB_CHAPTERS=2,10` to test only some chapters.
 #[test]
 #[ignore = "slow: `.ci/run deep` runs it"]
 fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
@@ -247,7 +249,7 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
             failed.lock().unwrap().extend((!passed).then_some(from));
         }
     };
-    // A student mostly waits.
+    // Students mostly wait, so run several per CPU.
     let students = 3 * std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
     let (failed, tried) = (failed.into_inner().unwrap(), exercises.len());
@@ -264,7 +266,7 @@ fn solve_submit_and_grade(from: &str, step: &lab::Step) {
         let unsolved = Done::of(student.command(&["check"]).output().unwrap());
         assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
     }
-    // a student copies from the screen what the solution saves in a variable
+    // Where the solution saves output in a variable, a student would copy it from the screen.
     let mut copied = String::new();
     for command in &step.solution {
         if command.node == lab::LAB_NODE {
@@ -282,7 +284,7 @@ fn solve_submit_and_grade(from: &str, step: &lab::Step) {
             copied.push_str(&format!("export {name}={}\n", classroom::shell::quote(value.trim())));
         }
     }
-    // `check` gives up while the swarm is still busy, and a student then asks again
+    // `check` may give up while the swarm is converging, and a student would then run it again.
     let solved = || student.command(&["check"]).output().unwrap().status.success();
     assert!((0..10).any(|_| solved()), "the lab doesn't accept the solution");
     student.submit(&["--no-replay"]);

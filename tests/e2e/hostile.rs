@@ -1,4 +1,4 @@
-//! Hostile and broken input over the node's socket and its port: refused, and the daemon stays up.
+//! Tests that the daemon rejects malformed and malicious input on its socket and swarm port, and stays up.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{Read as _, Write as _};
@@ -15,10 +15,10 @@ fn request(method: &str, path: &str, body: &str) -> Vec<u8> {
     .into_bytes()
 }
 
-/// Sends bytes, returns what comes back until the end.
+/// Sends bytes, and returns everything received until the connection closes.
 fn exchange(c: &Cluster, bytes: &[u8]) -> String {
     let mut stream = c.connect("manager1");
-    // one that refuses early does not read to the end
+    // The write may fail, because the daemon can reject a request without reading all of it.
     let _ = stream.write_all(bytes);
     let mut answer = Vec::new();
     let _ = stream.read_to_end(&mut answer);
@@ -26,7 +26,7 @@ fn exchange(c: &Cluster, bytes: &[u8]) -> String {
 }
 
 #[test]
-fn bad_requests_are_refused_with_docker_s_status_and_change_nothing() {
+fn bad_requests_get_docker_status_codes_and_change_nothing() {
     let c = Cluster::one(1, 0);
     let create = "/v1.50/services/create";
     let deep = "[".repeat(100_000);
@@ -69,7 +69,7 @@ fn bad_requests_are_refused_with_docker_s_status_and_change_nothing() {
 }
 
 #[test]
-fn half_requests_many_connections_and_garbage_on_the_swarm_port_leave_the_daemon_answering() {
+fn daemon_survives_partial_requests_connection_floods_and_garbage() {
     let c = Cluster::one(1, 1);
     let mut held: Vec<UnixStream> = Vec::new();
     for part in [
@@ -82,7 +82,7 @@ fn half_requests_many_connections_and_garbage_on_the_swarm_port_leave_the_daemon
         held.push(stream);
     }
     for _ in 0..1000 {
-        // a full backlog would block; whatever is refused is the bound at work
+        // A refused connection is fine: it shows that the connection limit works.
         match UnixStream::connect(c.socket("manager1")) {
             Ok(stream) => {
                 stream.set_write_timeout(Some(Duration::from_millis(100))).unwrap();

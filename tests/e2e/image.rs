@@ -1,21 +1,21 @@
-//! `docker image`: what is there, other names for it, archives good and bad.
+//! Tests `docker image`: listing, tagging, and loading valid and invalid archives.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
-/// exit(7)
+/// Machine code for `exit(7)`.
 #[cfg(target_arch = "x86_64")]
 const EXIT: [u8; 12] = [0xb8, 60, 0, 0, 0, 0xbf, 7, 0, 0, 0, 0x0f, 0x05];
 
-/// The smallest program for this machine. An image of it has no C library.
+/// Wraps machine code in a minimal x86-64 ELF executable that needs no C library.
 #[cfg(target_arch = "x86_64")]
 pub fn program(code: [u8; 12]) -> Vec<u8> {
     let word = |value: u64| value.to_le_bytes();
     let mut bytes = b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\x3e\0\x01\0\0\0".to_vec();
-    // entry, program headers, no section headers, flags and sizes
+    // The rest of the ELF header: entry point, program header offset, no section headers, flags and sizes.
     bytes.extend([word(0x40_0078), word(64), word(0)].concat());
     bytes.extend([0, 0, 0, 0, 64, 0, 56, 0, 1, 0, 64, 0, 0, 0, 0, 0]);
-    // the whole file, to be read and run
+    // One readable and executable segment covers the whole file.
     bytes.extend([1, 0, 0, 0, 5, 0, 0, 0]);
     bytes.extend([word(0), word(0x40_0000), word(0x40_0000), word(132), word(132), word(4096)].concat());
     bytes.extend(code);
@@ -36,7 +36,7 @@ fn an_image_without_a_c_library_runs_with_an_init_too() {
     }
 }
 
-/// A docker-save archive of one image that has one file; `layer` goes in as it is.
+/// Returns a `docker save` archive of an image with one layer. `layer` is included unchanged.
 pub fn archive(layer: &[u8], digest: &str) -> Vec<u8> {
     let config = serde_json::json!({
         "architecture": "amd64", "os": "linux", "created": "2024-01-01T00:00:00Z",

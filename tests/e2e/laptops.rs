@@ -1,5 +1,5 @@
-//! `swarmlab node`: machines of their own that form one swarm. Each is a network namespace here, joined by a cable, and has this
-//! machine's files. Only root can have such nodes.
+//! Tests `swarmlab node` with two simulated machines, which are network namespaces joined by a veth pair. They share
+//! this machine's file system. The test needs root.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader};
@@ -11,27 +11,27 @@ use nix::unistd::Pid;
 
 use crate::support::{binary, eventually};
 
-/// Two of them; gone when dropped.
+/// Two simulated machines, which are removed on drop.
 struct Laptops {
     home: tempfile::TempDir,
 }
 
-/// A node that runs.
+/// A running `swarmlab node` process.
 struct Node {
     process: Child,
-    /// What it said until it was ready.
+    /// Its output up to the point where it was ready.
     words: String,
 }
 
 impl Laptops {
-    /// None, with the reason, where they cannot be had.
+    /// Creates the machines, or prints the reason and returns `None` if that isn't possible.
     fn new() -> Option<Self> {
         if !nix::unistd::geteuid().is_root() {
             eprintln!("skipped: only root can make this machine a node");
             return None;
         }
         if Command::new("ip").arg("-V").output().is_err() {
-            eprintln!("skipped: no `ip` to make network namespaces by");
+            eprintln!("skipped: `ip` is needed to create network namespaces");
             return None;
         }
         let laptops = Self { home: tempfile::Builder::new().prefix("lap-").tempdir_in("/tmp").unwrap() };
@@ -56,7 +56,7 @@ impl Laptops {
         self.home.path().join(format!("{number}.sock"))
     }
 
-    /// `swarmlab node` on one of them, with the files of this number.
+    /// Returns the `swarmlab node` command for machine `number`, using the state and socket of machine `files`.
     fn command(&self, number: u8, files: u8) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", self.namespace(number))).arg(binary());
@@ -70,7 +70,7 @@ impl Laptops {
         let mut process = self.command(number, number).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let mut words = String::new();
-        while !words.contains("Ctrl-C ends the node") {
+        while !words.contains("Ctrl-C to stop the node") {
             words += &lines.next().unwrap_or_else(|| panic!("laptop{number} did not start: {words}")).unwrap();
             words.push('\n');
         }
@@ -96,12 +96,12 @@ impl Laptops {
         });
     }
 
-    /// The processes in a laptop's network, by number. A container's own hang on its shim, which is there.
+    /// Returns the PIDs in a machine's network namespace. Containers are represented by their shims.
     fn processes(&self, number: u8) -> String {
         ip(&format!("netns pids {}", self.namespace(number)))
     }
 
-    /// Names of the interfaces.
+    /// Returns the names of a machine's network interfaces.
     fn interfaces(&self, number: u8) -> Vec<String> {
         let listed = ip(&format!("-n {} -o link show", self.namespace(number)));
         listed
@@ -161,7 +161,7 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
         laptops.until(1, "exec customer curl -s http://web", |out| out.contains(slot));
     }
 
-    for (files, why) in [(2, "choose another --socket"), (3, "this machine is a node already")] {
+    for (files, why) in [(2, "choose another --socket"), (3, "this machine is already a node")] {
         let refused = laptops.command(2, files).output().unwrap();
         assert_eq!(refused.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&refused.stderr).contains(why), "{refused:?}");
@@ -171,17 +171,17 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     assert_eq!(laptops.processes(2), "");
     assert_eq!(laptops.interfaces(2), ["lo", "eth0"]);
     let again = laptops.start(2);
-    assert!(again.words.contains("in the swarm that it was in before"), "{}", again.words);
+    assert!(again.words.contains("still a member of its previous swarm"), "{}", again.words);
     laptops.until(1, "node ls --format {{.Status}}", |out| out == "Ready\nReady");
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
 
-    // whatever becomes of who started it, no process of a node goes on
+    // No process of a node survives `swarmlab node`, even if that is killed.
     one.end(Signal::SIGKILL);
     eventually("the first machine's processes end", || match laptops.processes(1) {
         none if none.is_empty() => Ok(()),
         left => Err(left),
     });
-    // what it could not take away then is taken away by the next one
+    // The next run cleans up what the killed one left behind.
     let one = laptops.start(1);
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
     assert_eq!(one.end(Signal::SIGTERM), Some(0));

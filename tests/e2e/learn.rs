@@ -1,4 +1,4 @@
-//! `swarmlab learn` as its learner meets it: on a terminal, and in plain lines. The real program, a real lab.
+//! Tests `swarmlab learn` with a real lab, both on a terminal and in plain-text mode.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -114,7 +114,8 @@ fn a_learner_works_through_a_chapter_in_one_window() {
         window.until("\x1b[?1049h");
         window.until_shown("A node can carry a label.");
         window.until_shown("manager1$");
-        // what holds in any case is ticked off when its command was run; the book types it, the learner runs it
+        // A step that always passes is marked as done once its command has run. The workbook types it, and the learner
+        // runs it.
         window.until_shown("○ Two machines are there.");
         window.types("\x07\r\r");
         window.until_shown("✓ Two machines are there.");
@@ -125,33 +126,33 @@ fn a_learner_works_through_a_chapter_in_one_window() {
         window.until_shown("✓ Done.");
         window.types("\x07n");
         window.until_shown("Exercise 3 of 3");
-        // who types a command has the shell in mind
+        // Typing a command moves the focus to the shell.
         window.types("docker node update --label-add disk=slow manager1\r");
         window.until_shown("✓ Well done!");
-        // the learner's own machine knows this very program
+        // The shell on the learner's own machine has this binary in its PATH.
         window.types("\x073");
         window.until_shown("lab$");
         window.types("swarmlab status | head -n 2\r");
-        window.until_shown("3 of 3 steps through");
+        window.until_shown("3 of 3 steps finished");
         window.types("\x07q");
         window.until("\x1b[?1049l");
-        window.until("chapter-7 goes on running.");
-        assert!(window.echoes(), "the terminal is as it was");
+        window.until("chapter-7 is still running.");
+        assert!(window.echoes(), "the terminal is restored");
         assert_eq!(window.finish(), Some(0));
 
-        // a window that is closed leaves the lab as well
+        // Closing the window also leaves the lab running.
         let mut window = Terminal::open(learner.command(&["learn"]), (24, 80));
         window.until_shown("manager1$");
         window.signal(nix::libc::SIGHUP);
         window.until("\x1b[?1049l");
-        assert!(window.echoes(), "the terminal is as it was");
+        assert!(window.echoes(), "the terminal is restored");
         window.finish();
         learner.ends();
     }
 }
 
 #[test]
-fn without_a_terminal_the_same_is_told_in_lines() {
+fn learn_prints_plain_text_without_a_terminal() {
     for learner in Learner::all() {
         let mut command = learner.command(&["learn", "7"]);
         let mut told = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

@@ -1,6 +1,5 @@
-//! A learner's way through a lab: `start`, `status`, `check`, `hint`, `solve`, `reset`, `shell`, `stop`, what it forgives
-//! and what it does not give away; and a playground by `cluster up`, `env`, `down`. With real containers on the embedded
-//! engine.
+//! Tests the learner's commands (`start`, `status`, `check`, `hint`, `solve`, `reset`, `shell`, `stop`) and playground
+//! clusters, with real containers on the embedded engine.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -186,7 +185,7 @@ fn contains(text: &str, parts: &[&str]) {
 }
 
 #[test]
-fn a_learner_works_through_a_lab_and_finds_it_again() {
+fn learner_works_through_a_lab_and_resumes_it() {
     for learner in learners() {
         contains(&learner.says("status", 2), &["swarmlab start CHAPTER"]);
         let said = learner.says("start 7", 0);
@@ -196,7 +195,7 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
         );
         contains(&learner.says("start 7", 0), &["still running; nothing in it was changed"]);
         let status = learner.says("status", 0);
-        contains(&status, &["0 of 6 steps through, 0 of 4 points", "manager1, worker1"]);
+        contains(&status, &["0 of 6 steps finished, 0 of 4 points", "manager1, worker1"]);
         contains(
             &status,
             &[">           1  Look at the nodes", "            2  Two of a kind       exercise, 1 point"],
@@ -205,7 +204,10 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
         contains(&said, &["pass  Both nodes are ready.\n", "Exercise 2: Two of a kind (scale)", "two replicas"]);
         assert_eq!(learner.state("look"), "done");
 
-        contains(&learner.says("check", 1), &["not yet: Two tasks of `web` run.", "Not yet. `swarmlab hint 2` helps"]);
+        contains(
+            &learner.says("check", 1),
+            &["not yet: Two tasks of `web` run.", "Not yet. Run `swarmlab hint 2` for help"],
+        );
         let first = learner.says("hint", 0);
         contains(
             &first,
@@ -213,20 +215,20 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
                 "wanted  2 running tasks\n  now     service web not found",
                 "docker service ps web",
                 "Hint 1 of 3: `docker service create` makes one.",
-                "`swarmlab hint` again tells more.",
+                "Run `swarmlab hint` again for the next hint.",
             ],
         );
         assert!(!first.contains("Hint 2"), "{first}");
         contains(&learner.says("hint scale", 0), &["Hint 1 of 3", "Hint 2 of 3"]);
 
-        // another way than the author's, which is as good; it is judged while the swarm is still at it
+        // A solution that differs from the author's also passes, even if it's checked while the swarm is converging.
         learner.docker("network create -d overlay inside");
         learner.docker("service create -q --name web --network inside swarmlab/web:1.0");
         learner.docker("service scale -d web=2");
         let said = learner.says("check 2", 0);
         contains(&said, &["pass  `tasks.web` means both of them.\n", "A task reaches `web` by its name."]);
         assert_eq!(learner.state("scale"), "done");
-        contains(&learner.says("reset", 0), &["You can try it again: Exercise 2: Two of a kind (scale)."]);
+        contains(&learner.says("reset", 0), &["You can try this step again: Exercise 2: Two of a kind (scale)."]);
         assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
         contains(&learner.says("solve", 0), &["docker service create", "Exercise 3: Out into the world (publish)"]);
         assert_eq!(learner.state("scale"), "skipped");
@@ -241,19 +243,19 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
         contains(&learner.says("fault start worker1", 0), &["worker1: running"]);
         contains(&learner.says("fault kill worker9", 2), &["no node `worker9`", "did you mean `worker1`"]);
 
-        // what was made by hand is there after a night's rest, and so is what runs
+        // The learner's files, containers and services survive a stop and start.
         learner.sh("worker1", "echo mine > /root/note; docker run -d --name alone swarmlab/web:1.0");
-        contains(&learner.says("stop", 0), &["is switched off", "goes on where you are"]);
+        contains(&learner.says("stop", 0), &["Shut down the cluster", "resume where you left off"]);
         contains(&learner.says("status", 2), &["no lab is open"]);
-        // without a chapter it is the last one
-        contains(&learner.says("start", 0), &["goes on where you stopped", &told, "Nothing is left (tidy)"]);
+        // Without an argument, `start` resumes the most recent chapter.
+        contains(&learner.says("start", 0), &["Resumed chapter-7 where you left off", &told, "Nothing is left (tidy)"]);
         let found = learner.sh("worker1", "cat /root/note; docker ps --filter name=alone --format '{{.Names}}'");
         assert_eq!(
             (found.as_str(), learner.docker("service ls --format {{.Name}}").as_str()),
             ("mine\nalone\n", "web")
         );
 
-        // without its disks the steps are done again
+        // If the disks were discarded, the finished steps are replayed.
         contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
         learner.leaves_nothing();
         let again = learner.says("start sample", 0);
@@ -267,31 +269,35 @@ fn a_learner_works_through_a_lab_and_finds_it_again() {
 }
 
 #[test]
-fn nothing_is_had_for_nothing_and_any_step_can_be_tried_at_any_time() {
+fn steps_need_real_work_and_can_be_tried_in_any_order() {
     for learner in learners() {
         learner.says("start 7", 0);
-        // true on a fresh lab, and nobody's doing
+        // The check passes on a fresh lab, without any work by the learner.
         let said = learner.says("check tidy", 1);
         contains(
             &said,
-            &["pass  There is no service.", "nobody had to do anything for it", "There is a service `web`."],
+            &[
+                "pass  There is no service.",
+                "pass only because the exercise isn't set up yet",
+                "There is a service `web`.",
+            ],
         );
         assert_eq!(learner.state("tidy"), "open");
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
-        assert_eq!(learner.state("look"), "open", "naming a step credits nobody with those before it");
+        assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
         let said = learner.says("solve 5", 0);
-        contains(&said, &["begins when this is so, and now it is not", "Doing again what was done: 2 steps."]);
+        contains(&said, &["isn't set up. It requires:", "Doing again what was done: 2 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
         contains(
             &learner.says("reset 5", 0),
-            &["You can try it again: Exercise 5: Nothing is left (tidy).", "Remove `web`."],
+            &["You can try this step again: Exercise 5: Nothing is left (tidy).", "Remove `web`."],
         );
         assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
         learner.docker("service rm web");
         learner.says("check 5", 0);
         assert_eq!(learner.state("tidy"), "done");
 
-        // a riddle keeps its answer, whichever way one asks
+        // Neither `check` nor `hint` reveals the answer to a riddle.
         learner.sh("worker1", "echo worker1 > /root/leader");
         let said = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
         contains(&said, &["not yet: The file names the leader.", "no answer yet, or another"]);
@@ -301,9 +307,9 @@ fn nothing_is_had_for_nothing_and_any_step_can_be_tried_at_any_time() {
 }
 
 #[test]
-fn whoever_sets_the_lab_to_a_step_is_asked_about_that_one_whatever_was_done_before() {
+fn start_at_makes_that_step_current_regardless_of_progress() {
     for learner in learners() {
-        // the first time its step was done for the learner, then they did it, then they do it once more
+        // The step is first skipped, then solved by the learner, and then solved again.
         learner.says("start 7 --at publish", 0);
         assert_eq!(learner.state("scale"), "skipped");
         for _ in 0..2 {
@@ -320,10 +326,10 @@ fn whoever_sets_the_lab_to_a_step_is_asked_about_that_one_whatever_was_done_befo
 }
 
 #[test]
-fn what_learners_made_themselves_is_not_lost_without_their_word() {
+fn own_work_is_not_discarded_without_confirmation() {
     for learner in learners() {
         learner.says("start 7 --at publish", 0);
-        // all there is comes from the steps
+        // Everything in the lab was created by the steps, so no confirmation is needed.
         learner.says("start 7 --at publish", 0);
         learner.docker("config create mine /etc/hostname");
         learner.sh("worker1", "echo mine > /root/note");
@@ -331,10 +337,10 @@ fn what_learners_made_themselves_is_not_lost_without_their_word() {
             let said = learner.says(line, 2);
             contains(&said, &["would be lost", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
-        // it needs no fresh machines; the second time it does
+        // The first `solve` needs no rebuild, but the second one does.
         learner.says("solve tidy", 0);
         let said = learner.says("solve tidy", 2);
-        contains(&said, &["begins when this is so, and now it is not", "the config mine", "`--yes`"]);
+        contains(&said, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
         learner.says("stop", 0);
         contains(&learner.says("start 7 --at publish", 2), &["the config mine", "`--yes`"]);
         learner.says("start 7", 0);
@@ -353,7 +359,7 @@ fn what_learners_made_themselves_is_not_lost_without_their_word() {
 }
 
 #[test]
-fn managers_that_were_switched_off_have_a_leader_when_the_lab_is_back() {
+fn resumed_lab_has_a_leader() {
     let chapter = "# Three\n\n```console {step=look}\nmanager1$ docker node ls -q | wc -l\n3\n```\n";
     let lab = "format_version = 1\ntitle = \"Three\"\n[cluster]\nmanagers = 3\n[[step]]\nid = \"look\"\n[[step.check]]\n\
                kind = \"api\"\npath = \"/nodes\"\nexpect = { count = 3 }\nalways = \"it only shows\"\nwords = \"Three.\"\n";
@@ -368,7 +374,7 @@ fn managers_that_were_switched_off_have_a_leader_when_the_lab_is_back() {
 }
 
 #[test]
-fn what_is_to_stay_as_it_was_is_judged_once_a_command_has_taken_effect() {
+fn invariants_are_checked_after_an_update_takes_effect() {
     let chapter = "# A lab\n\n```exercise {step=mark}\nGive `web` a label, and leave its tasks alone.\n```\n";
     let lab = r#"
 format_version = 1
@@ -408,7 +414,7 @@ words = "The tasks of `web` are those that were there."
 }
 
 #[test]
-fn who_prepares_the_lab_while_another_does_waits_and_says_so() {
+fn concurrent_reset_waits_for_the_lock_with_a_message() {
     let learner = learners().last().unwrap();
     learner.says("start 7", 0);
     let lock = fs::File::open(learner.home.join(".local/state/swarmlab/open.lock")).unwrap();
@@ -427,8 +433,8 @@ fn who_prepares_the_lab_while_another_does_waits_and_says_so() {
 }
 
 #[test]
-fn a_lab_goes_on_when_the_program_is_built_anew() {
-    // only who may give the program a second name is safe from that: its owner
+fn lab_survives_a_rebuild_of_the_binary() {
+    // Only the binary's owner may hard-link it, which is what protects a lab from a rebuild.
     let learner = learners().next().unwrap();
     learner.says("start 7", 0);
     learner.user.build_anew();
@@ -438,11 +444,11 @@ fn a_lab_goes_on_when_the_program_is_built_anew() {
 }
 
 #[test]
-fn inside_a_node_the_lab_is_asked_and_nothing_else_of_the_learner_s() {
+fn node_shell_offers_lab_commands_but_no_host_commands() {
     for learner in learners() {
         learner.says("start 7", 0);
         let inside = |line: &str, code: i32| learner.says(&format!("shell worker1 -- swarmlab {line}"), code);
-        contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps through"]);
+        contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps finished"]);
         contains(&inside("check 1", 0), &["pass  Both nodes are ready.", "Two of a kind (scale)"]);
         contains(&inside("hint", 0), &["Two tasks of `web` run."]);
         contains(&inside("stop", 2), &["this is worker1, a node of the lab", "belongs on your own machine"]);
@@ -458,7 +464,7 @@ fn inside_a_node_the_lab_is_asked_and_nothing_else_of_the_learner_s() {
 
         let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
         shell.until("manager1$ ");
-        // a mistake is corrected with the arrow keys, and Tab knows docker's words and the names of things
+        // The arrow keys edit the line, and Tab completes `docker` commands.
         shell.types("docker node ls --format '{{.Host}}'\x1b[D\x1b[D\x1b[Dname\r");
         shell.until("manager1\r\nworker1\r\n");
         shell.types("docker node insp\tself --format '{{.Spec.Role}}'\r");
@@ -468,7 +474,7 @@ fn inside_a_node_the_lab_is_asked_and_nothing_else_of_the_learner_s() {
         assert_eq!(shell.finish(), Some(5));
         let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
         shell.until("manager1$ ");
-        // what was typed in the last shell is found again
+        // The previous shell's history is available.
         shell.types("\x1b[A\x1b[A\r");
         shell.until("manager\r");
         shell.types("exit\r");
@@ -478,7 +484,7 @@ fn inside_a_node_the_lab_is_asked_and_nothing_else_of_the_learner_s() {
 }
 
 #[test]
-fn a_start_that_is_interrupted_loses_nothing_and_two_at_once_do_not_cross() {
+fn interrupted_and_concurrent_starts_are_safe() {
     let learner = learners().last().unwrap();
     learner.says("start 7", 0);
     learner.says("solve 3", 0);
@@ -504,13 +510,13 @@ fn a_start_that_is_interrupted_loses_nothing_and_two_at_once_do_not_cross() {
     let mut codes = both.each_ref().map(|done| done.code);
     codes.sort();
     assert_eq!(codes, [Some(0), Some(2)], "{both:?}");
-    contains(&format!("{both:?}"), &["is open; `swarmlab stop` closes it first"]);
+    contains(&format!("{both:?}"), &["is already open; run `swarmlab stop` to close it first"]);
     learner.says("stop --discard", 0);
     learner.leaves_nothing();
 }
 
 #[test]
-fn a_chapter_runs_and_its_checks_hold_both_ways() {
+fn run_and_verify_pass_on_a_chapter() {
     for learner in learners() {
         let said = learner.says("run 7 --format plain", 0);
         contains(&said, &["Reach it", "Your own browser sees it."]);
@@ -518,12 +524,12 @@ fn a_chapter_runs_and_its_checks_hold_both_ways() {
     }
     let learner = learners().last().unwrap();
     let said = learner.says("verify 7", 0);
-    contains(&said, &["every check holds both ways"]);
+    contains(&said, &["every check fails before its step and passes after it"]);
     learner.leaves_nothing();
 }
 
 #[test]
-fn what_the_learner_s_machine_does_not_know_is_told_with_file_and_line() {
+fn invalid_host_commands_are_reported_with_file_and_line() {
     let learner = learners().last().unwrap();
     let chapter = learner.home.join("book/src/chapter-7.md");
     let text = fs::read_to_string(&chapter).unwrap();
@@ -540,27 +546,27 @@ fn what_the_learner_s_machine_does_not_know_is_told_with_file_and_line() {
 }
 
 #[test]
-fn solve_waits_for_a_task_that_is_starting_and_does_not_set_the_lab_back() {
+fn solve_waits_for_a_starting_task_instead_of_resetting() {
     let running = "path = '/tasks'\nwhere = { '/Status/State' = 'running' }\nexpect = { count = 1 }";
     let lab = LAB.replace("path = \"/services\"\nexpect = { count = 1 }", running);
     for learner in Learner::all(CHAPTER, &lab) {
         learner.says("start 7", 0);
-        // it counts as running with its first health check
+        // The task only counts as running after its first health check.
         learner.docker("service create -d --name web --health-cmd true --health-interval 6s swarmlab/web:1.0");
         let said = learner.says("solve tidy", 0);
-        contains(&said, &["One moment: a task of `web` is starting.", "docker service rm web"]);
-        assert!(!said.contains("go back"), "{said}");
+        contains(&said, &["Waiting for the swarm: a task of `web` is starting.", "docker service rm web"]);
+        assert!(!said.contains("has to be reset"), "{said}");
         learner.says("stop", 0);
     }
 }
 
 #[test]
-fn a_playground_is_entered_by_its_environment() {
+fn cluster_env_points_docker_at_a_playground() {
     for learner in learners() {
         let up = learner.says("cluster up mine --managers 1 --workers 1", 0);
         contains(
             &up,
-            &["worker1 is in the swarm", "eval \"$(swarmlab cluster env mine)\"", "swarmlab cluster down mine"],
+            &["worker1 joined the swarm", "eval \"$(swarmlab cluster env mine)\"", "swarmlab cluster down mine"],
         );
         contains(&learner.says("cluster up mine", 2), &["already running"]);
         let hosts: Vec<String> = ["cluster env mine", "cluster env mine worker1"]
@@ -574,16 +580,16 @@ fn a_playground_is_entered_by_its_environment() {
         }
         contains(&learner.says("cluster env mine worker7", 2), &["no node `worker7`", "did you mean `worker1`"]);
         contains(&learner.says("cluster env other", 2), &["no cluster named \"other\" is running (running: mine)"]);
-        contains(&learner.says("cluster ports mine", 0), &["No port is published."]);
+        contains(&learner.says("cluster ports mine", 0), &["No ports are published."]);
         contains(&learner.says("cluster ls", 0), &["mine", "embedded", "manager1 worker1"]);
         contains(&learner.says("cluster down mine", 0), &["mine is down."]);
-        contains(&learner.says("cluster ls", 0), &["No cluster runs."]);
+        contains(&learner.says("cluster ls", 0), &["No clusters are running."]);
         learner.leaves_nothing();
     }
 }
 
 #[test]
-fn who_has_named_a_later_step_is_not_taken_back_to_a_demo() {
+fn naming_a_later_step_does_not_return_to_a_demo() {
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start chapter-7", 0);
         learner.says("fault partition worker1", 0);
@@ -596,7 +602,7 @@ fn who_has_named_a_later_step_is_not_taken_back_to_a_demo() {
 }
 
 #[test]
-fn a_signal_ends_a_run_whose_messages_nobody_reads() {
+fn sigterm_stops_a_run_whose_stderr_is_closed() {
     let chapter = "# A lab\n```console {step=wait}\nmanager1$ touch /root/waits; sleep 600\n```\n";
     let lab =
         "format_version = 1\ntitle = \"A lab\"\n[cluster]\nworkers = 0\n[[step]]\nid = \"wait\"\ntimeout = \"10m\"\n";

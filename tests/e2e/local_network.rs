@@ -1,23 +1,23 @@
-//! Networks of one engine with real packets: users' bridges, names, several networks for a container, published ports,
-//! and all of it after the daemon's death.
+//! Tests a single engine's networking with real traffic: user-defined bridges, DNS, multiple networks, published ports,
+//! and recovery after a daemon restart.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
-/// A line for the one node, with what `TOOLS`, `WEB` and `FETCH` stand for.
+/// Returns a command line for `manager1`, with the placeholders `TOOLS`, `WEB` and `FETCH` expanded.
 fn line(text: &str) -> String {
     let text = text.replace("FETCH", "curl -s -m 3").replace("TOOLS", "swarmlab/tools:1.0");
     format!("manager1 {}", text.replace("WEB", "swarmlab/web:1.0"))
 }
 
-/// Fetches a page until it is the web server's: a container runs before the server in it listens.
+/// Retries a request until the web server responds, because a container runs before its server listens.
 #[track_caller]
 fn reach(c: &Cluster, text: &str) {
     c.until(&line(text), |out| out.contains("hostname"));
 }
 
 #[test]
-fn containers_on_a_network_of_their_own_find_and_reach_each_other() {
+fn containers_on_a_user_defined_network_reach_each_other() {
     for c in Cluster::each(1, 0) {
         let d = |text: &str| c.ok(&line(text));
         let id = d("network create --subnet 10.77.0.0/24 --label tier=front own");
@@ -31,12 +31,12 @@ fn containers_on_a_network_of_their_own_find_and_reach_each_other() {
         assert!(d("run --rm --network own TOOLS nslookup 10.77.0.9").contains("web.own"));
         assert!(d("exec web cat /etc/hosts").contains("10.77.0.9"));
         assert!(d("exec web cat /etc/resolv.conf").contains("nameserver 127.0.0.11"));
-        // not from the default network: neither by name nor by address
-        // (unknown at once, or only after the machine's own name server has not answered)
+        // The container is unreachable from the default network, both by name and by address. The lookup may fail
+        // immediately, or only after the host's DNS server times out.
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://web/")).code, Some(0));
         assert_ne!(c.docker(&line("run --rm TOOLS FETCH http://10.77.0.9/")).code, Some(0));
 
-        // a second network, while it runs
+        // Connect the running container to a second network.
         d("network connect --alias late other web");
         assert!(d("exec web ls /sys/class/net").contains("eth1"));
         reach(&c, "run --rm --network other TOOLS FETCH http://late/");
@@ -48,10 +48,10 @@ fn containers_on_a_network_of_their_own_find_and_reach_each_other() {
         );
         d("network disconnect other web");
         assert!(!d("exec web ls /sys/class/net").contains("eth1"));
-        reach(&c, "run --rm --network own TOOLS FETCH http://web/"); // the first one stays
+        reach(&c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
         assert_eq!(d("network rm other"), "other");
 
-        // a third party in its namespace
+        // Another container joins its network namespace.
         reach(&c, "run --rm --network container:web TOOLS FETCH http://127.0.0.1/");
         assert_eq!(d("run --rm --network container:web TOOLS hostname"), d("exec web hostname"));
         c.refused(
@@ -60,7 +60,7 @@ fn containers_on_a_network_of_their_own_find_and_reach_each_other() {
             "port publishing and the container type",
         );
 
-        // and at its end
+        // Removing the container removes its endpoint.
         d("rm -f web");
         assert_eq!(d("network inspect -f '{{len .Containers}}' own"), "0");
         assert_eq!(d("network rm own"), "own");
@@ -69,7 +69,7 @@ fn containers_on_a_network_of_their_own_find_and_reach_each_other() {
 }
 
 #[test]
-fn published_ports_lead_to_their_containers_and_to_nobody_else() {
+fn published_ports_reach_only_their_containers() {
     for c in Cluster::each(1, 0) {
         let d = |text: &str| c.ok(&line(text));
         d("run -d --name web -p 8080:80 WEB");
@@ -83,7 +83,7 @@ fn published_ports_lead_to_their_containers_and_to_nobody_else() {
             }
             reach(&c, &format!("run --rm --network host TOOLS FETCH http://{host}:8080/"));
         }
-        // from a container, by the node's address: also from itself
+        // Containers, including the publishing one, can reach the port at the node's address.
         reach(&c, "run --rm TOOLS FETCH http://172.17.0.1:8080/");
         reach(&c, "exec web curl -s -m 3 http://172.17.0.1:8080/");
         reach(&c, &format!("run --rm TOOLS FETCH http://{address}/"));
@@ -99,7 +99,7 @@ fn published_ports_lead_to_their_containers_and_to_nobody_else() {
         assert!(port.parse::<u16>().unwrap() >= 32768, "{port}");
         reach(&c, &format!("run --rm --network host TOOLS FETCH http://127.0.0.1:{port}/"));
 
-        // a port is free again with its container's end, and taken again with its next start
+        // A port is released when its container stops, and allocated again when it starts.
         d("stop -t 0 web");
         assert_eq!(d("port web"), "");
         d("run -d --rm --name next -p 8080:80 WEB");
@@ -122,16 +122,16 @@ fn networks_names_and_ports_outlive_the_daemon() {
     let before = d(shown);
     c.restart_daemon("manager1");
     assert_eq!(c.until(&line(shown), |out| !out.is_empty()), before);
-    reach(&c, "exec client curl -s -m 3 http://web/"); // names are answered again
+    reach(&c, "exec client curl -s -m 3 http://web/"); // DNS works again.
     reach(&c, "run --rm --network host TOOLS FETCH http://127.0.0.1:8080/");
     c.refused(&line("run --rm -p 8080:80 WEB"), 125, "port is already allocated");
     d("run -d --name third --network own TOOLS sleep infinity");
     let third = d("inspect -f '{{.NetworkSettings.Networks.own.IPAddress}}' third");
-    assert!(!before.starts_with(&third), "an address is not given twice");
+    assert!(!before.starts_with(&third), "an address is not allocated twice");
     d("rm -f web client third");
     d("network rm own");
 
-    // without power everything ends but what is on disk
+    // Networks and restart policies survive a power cut.
     d("network create --subnet 10.77.0.0/24 kept");
     d("run -d --name always --restart always --network kept --ip 10.77.0.7 WEB");
     c.power("manager1", "kill");
@@ -141,7 +141,7 @@ fn networks_names_and_ports_outlive_the_daemon() {
 }
 
 #[test]
-fn containers_join_overlays_by_hand_and_tasks_publish_on_their_own_node() {
+fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
     let c = Cluster::one(1, 1);
     let d = |text: &str| c.ok(&line(text));
     d("network create -d overlay --attachable --subnet 10.88.0.0/24 att");
@@ -158,11 +158,11 @@ fn containers_join_overlays_by_hand_and_tasks_publish_on_their_own_node() {
         let page = c.until(&format!("worker1 exec far curl -s -m 3 http://{name}/"), |out| !out.is_empty());
         assert!(page.contains("hostname"), "{page}");
     }
-    assert!(far("exec far ip route").out.contains("default via 172.18.0.1"), "docker_gwbridge leads out");
+    assert!(far("exec far ip route").out.contains("default via 172.18.0.1"), "the default route uses docker_gwbridge");
     c.refused(&line("network rm att"), 1, "");
     d("network disconnect att both");
     assert!(!d("exec both ls /sys/class/net").contains("eth1"));
-    reach(&c, "run --rm --network own TOOLS FETCH http://both/"); // the local one stays
+    reach(&c, "run --rm --network own TOOLS FETCH http://both/"); // The local network is still connected.
     assert_eq!(far("rm -f far").code, Some(0));
     c.until(&line("network rm att"), |out| out == "att");
 
@@ -181,7 +181,7 @@ fn containers_join_overlays_by_hand_and_tasks_publish_on_their_own_node() {
 }
 
 #[test]
-fn cleaning_up_leaves_published_ports_their_way_in() {
+fn prune_keeps_docker_gwbridge_while_in_a_swarm() {
     let c = Cluster::one(1, 0);
     let d = |text: &str| c.ok(&line(text));
     let page = line("run --rm --network host TOOLS curl -s -m 3 http://127.0.0.1:8080/");

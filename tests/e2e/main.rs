@@ -1,7 +1,7 @@
-//! End-to-end tests: the real binary, real namespaces, real processes. One binary, one module per subject.
+//! End-to-end tests that run the real binary with real namespaces and processes, with one module per topic.
 //!
-//! They leave nothing behind and need nothing of the machine but unprivileged user namespaces. As root, every test
-//! that speaks of users runs twice: as root and as an ordinary user.
+//! They clean up after themselves and only need unprivileged user namespaces. When run as root, every test that
+//! iterates over users runs twice: as root and as an ordinary user.
 
 mod build;
 mod classroom;

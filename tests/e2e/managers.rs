@@ -1,10 +1,10 @@
-//! Three managers: the leader dies, another answers, the dead one comes back.
+//! Tests leader failover, quorum loss and disaster recovery with three managers.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::{Cluster, Done};
 
 #[test]
-fn a_new_leader_answers_when_the_leader_loses_its_power_and_the_old_one_returns() {
+fn leader_fails_over_and_the_old_leader_rejoins() {
     let c = Cluster::one(3, 0);
     let list = "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'";
     c.until(&format!("manager1 {list}"), |out| out.matches("Reachable").count() == 2);
@@ -21,7 +21,7 @@ fn a_new_leader_answers_when_the_leader_loses_its_power_and_the_old_one_returns(
     let names = c.until("manager1 service ls --format {{.Name}}", |out| out.lines().count() == 2);
     assert_eq!(names, "kept\nlater");
 
-    // two of three gone: no majority, and nobody pretends that there is one
+    // With two of three managers down, there is no quorum and writes must fail.
     c.power("manager2", "kill");
     c.power("manager3", "kill");
     let done = c.docker("manager1 service create -d --name lost --replicas 0 swarmlab/tools:1.0 sleep 1000");
@@ -31,7 +31,7 @@ fn a_new_leader_answers_when_the_leader_loses_its_power_and_the_old_one_returns(
 }
 
 #[test]
-fn a_manager_that_lost_the_others_for_good_goes_on_alone_with_all_that_it_has() {
+fn force_new_cluster_recovers_from_quorum_loss() {
     let c = Cluster::one(3, 0);
     let list = "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'";
     c.until(&format!("manager1 {list}"), |out| out.matches("Reachable").count() == 2);
@@ -45,10 +45,10 @@ fn a_manager_that_lost_the_others_for_good_goes_on_alone_with_all_that_it_has() 
     c.power("manager1", "kill");
     c.power("manager3", "kill");
 
-    // What is refused costs nothing, also here where nobody could help any more.
+    // A rejected `swarm init` must not damage the last remaining manager.
     c.refused("manager2 swarm init --force-new-cluster --advertise-addr 0.0.0.0", 1, "advertise address must be");
     c.refused("manager2 swarm init", 1, "This node is already part of a swarm.");
-    // With short heartbeats it is soon known who is gone; the other settings stay.
+    // A short heartbeat detects the lost nodes quickly. The other settings are kept.
     let made = c.ok("manager2 swarm init --force-new-cluster --dispatcher-heartbeat 1s");
     assert!(made.contains("is now a manager.") && made.contains(&token), "{made}");
     c.until(&format!("manager2 {list}"), |out| out.contains("manager2 Ready Leader"));
@@ -58,10 +58,10 @@ fn a_manager_that_lost_the_others_for_good_goes_on_alone_with_all_that_it_has() 
     c.until("manager2 service ps -q --filter node=manager2 --filter desired-state=running web", |out| {
         out.lines().count() == 3
     });
-    // The two that ran on dead nodes count by what was last heard of them, as with Docker.
+    // As with Docker, the two tasks on the lost nodes still count as running.
     c.until("manager2 service ls --format {{.Replicas}}", |out| out == "5/3");
 
-    // Two of three, who could go on without it: they come to it all the same.
+    // The two old managers could form a quorum on their own, but they join the new cluster.
     c.power("manager1", "start");
     c.power("manager3", "start");
     c.until(&format!("manager2 {list}"), |out| out.matches("Ready Reachable").count() == 2);
@@ -69,7 +69,7 @@ fn a_manager_that_lost_the_others_for_good_goes_on_alone_with_all_that_it_has() 
 }
 
 #[test]
-fn a_backup_brings_a_locked_swarm_back_on_another_machine() {
+fn backup_restores_a_locked_swarm_on_another_node() {
     let c = Cluster::one(3, 1);
     c.until("manager1 node ls --format {{.ManagerStatus}}", |out| out.matches("Reachable").count() == 2);
     c.ok("manager1 swarm update --autolock");
@@ -92,7 +92,7 @@ fn a_backup_brings_a_locked_swarm_back_on_another_machine() {
     c.power("manager1", "kill");
     c.power("manager3", "kill");
 
-    // at an address that the worker knows
+    // Restore on a node whose address the worker already knows.
     assert_eq!(backup("restore", "manager3").code, Some(0));
     c.power("manager3", "start");
     c.refused("manager3 service ls", 1, "Swarm is encrypted and needs to be unlocked");

@@ -1,4 +1,4 @@
-//! Looking into the kernel's network: by `netview` in a node and by `swarmlab net` outside.
+//! Tests inspecting kernel networking, with `netview` on a node and `swarmlab net` on the host.
 #![allow(clippy::unwrap_used)]
 
 use serde_json::Value;
@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::support::{Cluster, users};
 
 #[test]
-fn a_node_without_any_tool_shows_its_interfaces_and_faults() {
+fn bare_node_shows_its_interfaces_and_faults() {
     for user in users() {
         user.ok(&["cluster", "up", "c", "--plain", "2", "--engine", "bare"]);
         let page = user.sh("node1", "netview");
@@ -26,7 +26,7 @@ fn a_node_without_any_tool_shows_its_interfaces_and_faults() {
         let unknown = user.run(&["net", "--cluster", "c", "node3"]);
         assert_eq!(unknown.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&unknown.stderr).contains("did you mean `node1`"), "{unknown:?}");
-        // there is no Docker to ask
+        // The `bare` engine has no Docker API to look up networks.
         let network = user.run(&["net", "--cluster", "c", "node1", "web"]);
         assert_eq!(network.status.code(), Some(1));
         assert!(String::from_utf8_lossy(&network.stderr).contains("Docker does not tell its networks"), "{network:?}");
@@ -35,7 +35,7 @@ fn a_node_without_any_tool_shows_its_interfaces_and_faults() {
 }
 
 #[test]
-fn an_overlay_network_is_shown_by_its_name_as_the_kernel_has_it() {
+fn overlay_kernel_state_is_shown_by_network_name() {
     for c in Cluster::each(1, 1) {
         c.ok("manager1 network create -d overlay --attachable inside");
         c.ok("manager1 service create -q --name web --network inside --replicas 2 --detach=false swarmlab/web:1.0");

@@ -1,4 +1,4 @@
-//! The swarm's networks with real packets: names, virtual addresses, the routing mesh, faults between nodes.
+//! Tests swarm networking with real traffic: DNS, virtual IPs, the routing mesh and node failures.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -6,14 +6,16 @@ use std::time::{Duration, Instant};
 
 use crate::support::Cluster;
 
-/// The task's host name that answers a request which a container makes.
+/// Sends a request from a container, and returns the hostname of the task that responded.
 fn answering(c: &Cluster, node: &str, container: &str, url: &str) -> Option<String> {
     let page = c.fetch(node, container, url)?;
     Some(page.lines().find_map(|line| line.strip_prefix("hostname:")).unwrap_or(&page).trim().to_owned())
 }
 
-/// How often each of so many tasks answers `count` requests that a container makes, once all of them answer: a task runs
-/// before the server in it listens, and each node hears of it in its own time.
+/// Sends `count` requests from a container, and returns how many each task served.
+///
+/// It first waits until all `tasks` respond, because a task runs before its server listens, and each node learns of it
+/// at a different time.
 fn shares(c: &Cluster, node: &str, container: &str, url: &str, tasks: usize, count: usize) -> BTreeMap<String, usize> {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {
@@ -49,12 +51,12 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
             let vip = c.ok(&format!("{node} exec {client} nslookup web"));
             assert_eq!(vip.matches("10.5.0.").count(), 1, "{vip}");
         }
-        // What stops leaves, what starts comes.
+        // Scaling down removes the stopped tasks from DNS and the load balancer.
         c.ok("manager1 service scale -d web=1");
         let client = c.container_of("worker1", "client");
         c.until(&format!("worker1 exec {client} nslookup tasks.web"), |out| out.matches("10.5.0.").count() == 1);
         assert_eq!(shares(&c, "worker1", &client, "http://web/", 1, 3).len(), 1);
-        // Nobody else's names are known, nobody else's addresses are reached.
+        // Names and addresses on other networks are neither resolvable nor reachable.
         c.ok("manager1 network create -d overlay other");
         c.ok("manager1 service create -d --name lonely --network other --constraint node.hostname==worker1 swarmlab/tools:1.0 sleep infinity");
         c.running("lonely", "1/1");
@@ -72,9 +74,13 @@ fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
     for c in Cluster::each(1, 1) {
         c.ok("manager1 network create -d overlay --subnet 10.5.0.0/24 shop");
         c.ok("manager1 network create -d overlay idle");
-        assert_eq!(c.ok("manager1 network inspect -f '{{json .Containers}}' shop"), "null", "no task, no part in it");
+        assert_eq!(
+            c.ok("manager1 network inspect -f '{{json .Containers}}' shop"),
+            "null",
+            "a node without tasks isn't attached"
+        );
         c.refused("worker1 network inspect shop", 1, "network shop not found");
-        // a manager knows a `host` and a `bridge` of the swarm besides its own
+        // A manager has swarm-scoped `host` and `bridge` networks in addition to its local ones.
         c.refused("manager1 network create host", 1, "network with name host already exists");
         c.refused("manager1 network create -d overlay bridge", 1, "network with name bridge already exists");
         c.refused("manager1 network create none", 1, "operation is not permitted on predefined none network");
@@ -103,7 +109,7 @@ fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
         }
         let swarm = |node: &str| c.ok(&format!("{node} network ls -f scope=swarm --format '{{{{.Name}}}}'"));
         assert_eq!(swarm("manager1"), "idle\ningress\nshop");
-        assert_eq!(swarm("worker1"), "ingress\nshop", "a worker knows those that it takes part in");
+        assert_eq!(swarm("worker1"), "ingress\nshop", "a worker lists only the networks that it's attached to");
         c.refused("worker1 network rm shop", 1, "This node is not a swarm manager");
         c.refused("manager1 network rm shop", 1, "is in use by service");
         c.ok("manager1 service rm web");
@@ -139,7 +145,7 @@ fn a_published_port_answers_on_every_node_and_spreads_evenly() {
 }
 
 #[test]
-fn existing_services_go_on_without_any_manager() {
+fn services_keep_running_without_a_manager() {
     let c = Cluster::one(1, 2);
     c.ok("manager1 network create -d overlay shop");
     c.ok("manager1 service create -d --name web --network shop --replicas 2 --constraint node.role==worker swarmlab/web:1.0");
@@ -157,7 +163,7 @@ fn existing_services_go_on_without_any_manager() {
 }
 
 #[test]
-fn a_container_that_could_not_join_its_second_network_leaves_no_name_on_its_first() {
+fn failed_second_attachment_leaves_no_dns_record_on_the_first_network() {
     let c = Cluster::one(1, 0);
     c.user.sh("manager1", "ip link add taken type vxlan id 5000 dstport 4789");
     c.ok("manager1 network create -d overlay --attachable first");

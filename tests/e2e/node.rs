@@ -1,4 +1,4 @@
-//! `docker node` on a cluster of one manager and two workers.
+//! Tests `docker node` on a cluster with one manager and two workers.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;

@@ -1,4 +1,4 @@
-//! Engine labels and generic resources: a lab gives them to its nodes, and services ask for them.
+//! Tests engine labels and generic resources, which a lab assigns to its nodes and services request.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -61,7 +61,7 @@ words = "The engine tells what it has."
 "#;
 
 #[test]
-fn services_find_the_labels_and_resources_of_a_lab_s_nodes() {
+fn services_are_scheduled_by_engine_labels_and_generic_resources() {
     let user = users().pop().unwrap();
     let folder = user.folder("offers");
     for (name, text) in [("book/src/chapter-7.md", CHAPTER), ("labs/chapter-7/lab.toml", LAB)] {

@@ -1,10 +1,11 @@
-//! A swarm that is divided and grows together again: what goes on in its parts meanwhile, and that afterwards every node
-//! knows the same, and nothing of what is no more.
+//! Tests network partitions: what keeps working on each side, and that all nodes agree afterwards, with no stale
+//! entries.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::{Cluster, Shares, poll};
 
-/// A network, a service on workers that publishes port 8080, one client on each node, and one in each node's own network.
+/// Creates a network, a service on the workers that publishes port 8080, and two clients per node: one on the overlay
+/// and one on the host network.
 fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.ok("manager1 network create -d overlay --subnet 10.5.0.0/24 shop");
     c.ok(&format!(
@@ -18,8 +19,8 @@ fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.running("client", &format!("{0}/{0}", nodes.len()));
 }
 
-/// A client on this node finds these tasks of a service, each once, and reaches each of them in its turn by the name.
-/// The client is looked for each time: that of a node which was cut off is replaced when the node is back.
+/// Waits until a node's client resolves exactly these tasks of a service and reaches each by the service name. The
+/// client is looked up every time, because it's replaced when a partitioned node returns.
 fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     let names = || {
         let client = c.container_of(node, "client");
@@ -30,7 +31,7 @@ fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     spreads(c, node, || c.container_of(node, "client"), &format!("http://{service}/"), tasks.len());
 }
 
-/// Connections that a container makes go to this number of tasks in turn.
+/// Waits until a container's connections are spread evenly over this number of tasks.
 fn spreads(c: &Cluster, node: &str, container: impl Fn() -> String, url: &str, tasks: usize) {
     let even = vec![2; tasks];
     let what = format!("as {}: an even spread of {url} from {node}", c.user.name());
@@ -38,12 +39,12 @@ fn spreads(c: &Cluster, node: &str, container: impl Fn() -> String, url: &str, t
     poll(&what, || c.tried(node, &container(), url, tasks * 2), even);
 }
 
-/// The same of the published port at one of a node's addresses, in the network of a node.
+/// Like [`spreads`], but for the published port at `address`, from a node's host network.
 fn published(c: &Cluster, node: &str, address: &str, tasks: usize) {
     spreads(c, node, || "probe".to_owned(), &format!("http://{address}:8080/"), tasks);
 }
 
-/// The addresses of a service's tasks that run on a node, as its containers say.
+/// Returns the addresses of a service's containers on a node.
 fn on(c: &Cluster, node: &str, service: &str) -> Vec<String> {
     let ids = c.ok(&format!("{node} ps -q -f label=com.docker.swarm.service.name={service}"));
     let ids: Vec<&str> = ids.split_whitespace().collect();
@@ -54,7 +55,7 @@ fn on(c: &Cluster, node: &str, service: &str) -> Vec<String> {
 }
 
 #[test]
-fn services_go_on_in_every_part_of_a_swarm_without_quorum_and_it_grows_together_again() {
+fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
     let nodes = ["manager1", "manager2", "manager3", "worker1", "worker2"];
     for c in Cluster::each(3, 2) {
         shop(&c, &nodes, 4);
@@ -114,7 +115,7 @@ fn services_go_on_in_every_part_of_a_swarm_without_quorum_and_it_grows_together_
 }
 
 #[test]
-fn nobody_keeps_an_address_of_a_task_that_died_or_was_replaced_while_its_node_was_cut_off() {
+fn no_node_keeps_stale_task_addresses_after_a_partition() {
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         shop(&c, &nodes, 2);
@@ -126,7 +127,7 @@ fn nobody_keeps_an_address_of_a_task_that_died_or_was_replaced_while_its_node_wa
         }
 
         assert_eq!(c.fault("partition worker2"), "worker2 is cut off from manager1, worker1\n");
-        // one dies with nobody to tell, the other runs on without being wanted
+        // One task dies without the managers knowing, and the other keeps running although it has been replaced.
         c.ok(&format!("worker2 kill {}", c.container_of("worker2", "web")));
         for service in services {
             let nodes = format!(
@@ -156,12 +157,12 @@ fn nobody_keeps_an_address_of_a_task_that_died_or_was_replaced_while_its_node_wa
 }
 
 #[test]
-fn without_gossip_alone_connections_among_those_who_hear_each_other_go_on_and_afterwards_all_know_the_same() {
+fn blocked_gossip_only_breaks_connections_to_unknown_tasks_and_recovers() {
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         shop(&c, &nodes, 2);
         let all = c.given("web");
-        // A request that is not finished before it is told so, over each of two connections: one to each task.
+        // Open one connection to each task, and keep the requests unfinished until `/tmp/finish` exists.
         let request = "trap \"\" PIPE; \
                        for at in 3 4; do eval \"exec $at<>/dev/tcp/web/80\"; printf \"GET / HTTP/1.0\\r\\n\" >&$at; done; \
                        touch /tmp/open; \
@@ -176,12 +177,12 @@ fn without_gossip_alone_connections_among_those_who_hear_each_other_go_on_and_af
 
         c.fault("block worker1 --port 7946");
         let known = |node: &str| c.addresses(node, &c.container_of(node, "client"), "tasks.web").len();
-        poll("worker1's word is missed", || known("manager1"), |count| *count == 1);
-        poll("worker1 misses the others'", || known("worker1"), |count| *count == 1);
+        poll("manager1 drops worker1's task", || known("manager1"), |count| *count == 1);
+        poll("worker1 drops the remote task", || known("worker1"), |count| *count == 1);
         for (node, client) in &clients {
             c.ok(&format!("{node} exec {client} touch /tmp/finish"));
             c.until(&format!("{node} exec {client} ls /tmp"), |out| out.contains("done"));
-            // The one to the task that is still heard of goes on; the other was ended, not left hanging.
+            // The connection to the task that is still known survives. The other was closed rather than left hanging.
             let pages = c.ok(&format!("{node} exec {client} cat /tmp/page"));
             assert_eq!(pages.matches("version: 1.0").count(), 1, "as {}: {node}: {pages}", c.user.name());
             spreads(&c, node, || client.clone(), "http://web/", 1);

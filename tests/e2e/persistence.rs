@@ -27,7 +27,7 @@ expect = { contains = "note" }
 words = "`/root/note` exists."
 "#;
 const NAME: &str = "lab-chapter-7";
-const RESUMED: &str = "goes on where you stopped";
+const RESUMED: &str = "Resumed chapter-7 where you left off";
 const GONE: &str = "The disks of chapter-7 are gone";
 
 fn accounts() -> impl Iterator<Item = Account> {
@@ -103,7 +103,7 @@ fn start_reports_disks_that_are_gone_unless_they_were_discarded() {
     account.expect("start", 0, &[GONE]);
 
     account.expect("stop", 0, &[]);
-    account.expect("stop --discard", 0, &["is gone"]);
+    account.expect("stop --discard", 0, &["Deleted the cluster"]);
     expect_nothing_left(&account);
     assert!(!account.expect("start", 0, &[]).contains(GONE));
 }

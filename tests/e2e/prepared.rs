@@ -1,4 +1,5 @@
-//! A lab state that took long to prepare is restored the next time, with the same tasks and without the learner's changes.
+//! Tests that a lab state that was slow to prepare is restored from a snapshot, with the same tasks and without the
+//! learner's changes.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -72,7 +73,7 @@ fn start(learner: &Learner) -> String {
     prepare(learner, &["start", "chapter-7", "--at", "scale", "--yes"])
 }
 
-/// Runs a command with a cache that no other test has.
+/// Runs a command with a cache that is private to this test.
 fn prepare(learner: &Learner, args: &[&str]) -> String {
     let mut command = learner.command(args);
     let done = Done::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
@@ -80,7 +81,7 @@ fn prepare(learner: &Learner, args: &[&str]) -> String {
     done.err
 }
 
-/// What must be the same in a restored lab.
+/// Returns the state that must be identical in a restored lab.
 fn state(learner: &Learner) -> String {
     let line =
         "cat /root/run; ls /root; docker service ps web --format '{{.ID}} {{.DesiredState}}'; docker ps -q | sort";
@@ -112,7 +113,7 @@ fn a_state_that_was_prepared_before_is_restored() {
         });
         learner.says("check", 1);
 
-        // A power cut in a restored lab is a power cut.
+        // A power cut in a restored lab fails the node's tasks, as in any other lab.
         learner.says("fault kill worker1", 0);
         learner.says("fault start worker1", 0);
         eventually("its task has failed", || {

@@ -1,4 +1,4 @@
-//! Images by way of a registry that the swarm itself runs: pushed at one node, pulled by all.
+//! Tests pushing an image from one node to a registry in the swarm, and pulling it on all nodes.
 #![allow(clippy::unwrap_used)]
 #![cfg(target_arch = "x86_64")]
 
@@ -6,10 +6,10 @@ use crate::clients::genuine;
 use crate::image::{archive, layer, program, sha256};
 use crate::support::Cluster;
 
-/// pause(), again and again
+/// Machine code that calls `pause()` in a loop.
 const WAIT: [u8; 12] = [0xb8, 34, 0, 0, 0, 0x0f, 0x05, 0xeb, 0xf7, 0x90, 0x90, 0x90];
 
-/// Three nodes, a registry on port 5000 of each, and at manager1 an image that no other node has.
+/// Starts three nodes and a registry published on port 5000, and loads an image on manager1 only.
 fn with_registry(options: &str) -> Cluster {
     let c = Cluster::one(1, 2);
     if options.contains("users") {
@@ -31,7 +31,7 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
     let digest = pushed.split(' ').find(|word| word.starts_with("sha256:")).unwrap();
     c.ok("manager1 service create -d --name all --mode global 127.0.0.1:5000/team/made:1");
     c.until("manager1 service ls --filter name=all --format {{.Replicas}}", |out| out == "3/3");
-    // The tag may move: each node runs what it meant when the service was made.
+    // The service pins the image by digest, so moving the tag doesn't affect it.
     let image = c.ok("manager1 service inspect --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' all");
     assert_eq!(image, format!("127.0.0.1:5000/team/made:1@{digest}"));
 
@@ -48,7 +48,7 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
     let done = c.docker("worker2 run --rm --pull always 127.0.0.1:5000/team/made:2");
     assert!(done.code == Some(125) && done.err.contains("manifest unknown"), "{done:?}");
 
-    // What nobody has is said by the task.
+    // A missing image is reported as the task's error.
     c.ok("manager1 service create -d --name none --no-resolve-image 127.0.0.1:5000/nosuch:1");
     let told = "No such image: 127.0.0.1:5000/nosuch:1";
     c.until("manager1 service ps none --no-trunc --format {{.Error}}", |out| out.contains(told));
@@ -80,7 +80,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn docker_s_own_client_pushes_and_pulls_and_says_the_same() {
+fn both_clients_push_and_pull_with_the_same_output() {
     if std::process::Command::new("docker").arg("--version").output().is_err() {
         println!("SKIPPED: no docker client is installed");
         return;
@@ -112,7 +112,7 @@ fn docker_s_own_client_pushes_and_pulls_and_says_the_same() {
 }
 
 #[test]
-fn nodes_log_in_with_what_the_service_was_given_and_nobody_is_shown_it() {
+fn nodes_use_registry_credentials_without_exposing_them() {
     let c = with_registry(
         "--secret users -e REGISTRY_AUTH=htpasswd -e REGISTRY_AUTH_HTPASSWD_REALM=lab -e REGISTRY_AUTH_HTPASSWD_PATH=/run/secrets/users",
     );
@@ -132,14 +132,14 @@ fn nodes_log_in_with_what_the_service_was_given_and_nobody_is_shown_it() {
     c.ok(&format!("{own} logout 127.0.0.1:5000"));
     let all = "manager1 service ls --filter name=all --format {{.Replicas}}";
     c.until(all, |out| out == "3/3");
-    // An update by somebody who knows no login keeps it.
+    // An update by a user who isn't logged in keeps the credentials.
     c.ok("manager1 service update -d --env-add A=b all");
     c.until("manager1 service inspect --format '{{.UpdateStatus.State}}' all", |out| out == "completed");
     c.until(all, |out| out == "3/3");
-    // No disk has the login either: managers' logs are sealed, and agents keep tasks without it.
+    // The credentials aren't on any disk in plain text: Raft logs are encrypted, and agents store tasks without them.
     let login = "eyJ1c2VybmFtZSI6ImFubiI";
     let found = std::process::Command::new("grep").args(["-rlaF", login]).arg(c.user.state()).output().unwrap();
-    // an ordinary user cannot read all of what a lab's containers have
+    // `grep` may exit with 2, because an ordinary user can't read all of the containers' files.
     assert!(found.stdout.is_empty() && found.status.code() != Some(0), "{found:?}");
     let shown = c.user.sh("manager1", "docker service inspect all; docker inspect $(docker ps -q)");
     assert!(

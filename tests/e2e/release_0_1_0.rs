@@ -55,7 +55,7 @@ fn text(name: &str) -> &'static str {
     std::str::from_utf8(FIXTURES.iter().find(|(path, _)| *path == name).unwrap().1).unwrap()
 }
 
-/// An ordinary user with all the fixtures in the home directory.
+/// Returns an ordinary user's account with all the fixtures in its home directory.
 fn account() -> Account {
     let account = Account::new(users().pop().unwrap());
     for (path, contents) in FIXTURES {
@@ -64,7 +64,7 @@ fn account() -> Account {
     account
 }
 
-/// A learner who upgraded swarmlab after `swarmlab stop`.
+/// Returns the account of a learner who upgraded swarmlab after `swarmlab stop`.
 fn learner() -> Account {
     let account = account();
     account.write(PROGRESS, text("progress.json").replace("@COURSE@", account.home.join("course").to_str().unwrap()));
@@ -100,7 +100,7 @@ fn expect_refusals(account: &Account, path: &Path, line: &str) {
 #[test]
 fn progress_a_stopped_lab_and_its_backup_are_resumed() {
     let account = learner();
-    account.expect("start", 0, &["Moved the disks of lab-chapter-7", "goes on where you stopped"]);
+    account.expect("start", 0, &["Moved the disks of lab-chapter-7", "Resumed chapter-7 where you left off"]);
     let status = json(&account, &["status", "--format", "json"]);
     let states: Vec<&Value> = status["steps"].as_array().unwrap().iter().map(|step| &step["state"]).collect();
     assert_eq!(states, ["done", "done", "open"]);
@@ -133,7 +133,7 @@ fn damaged_or_newer_progress_and_lab_state_are_refused_and_left_untouched() {
     assert!(lab.join("sandbox.json").exists() && lab.join("nodes/manager1/home/notes.txt").exists());
     assert_eq!(subdirectories(&account.labs()), [] as [&str; 0]);
 
-    account.expect("start", 0, &["goes on where you stopped"]);
+    account.expect("start", 0, &["Resumed chapter-7 where you left off"]);
     account.expect("stop", 0, &[]);
     expect_refusals(&account, &account.labs().join(LAB).join("kept"), "start");
 }
@@ -223,7 +223,7 @@ fn a_sheet_from_a_newer_release_is_neither_rewritten_nor_graded() {
 #[test]
 fn an_open_class_continues_with_its_code_and_students() {
     let account = account();
-    // A class is over 12 hours after it was last saved.
+    // A class expires 12 hours after it was last saved.
     let mut class: Value = serde_json::from_str(text("class.json")).unwrap();
     class["at"] = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().into();
     let path = account.write(CLASS, class.to_string());

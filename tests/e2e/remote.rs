@@ -1,4 +1,5 @@
-//! `run --engine remote`: a chapter on a swarm that is not the lab's. It uses what it makes, touches nothing else, and takes it away.
+//! Tests `run --engine remote`, which runs a chapter on an existing swarm. It must touch only its own objects and
+//! remove them afterwards.
 #![allow(clippy::unwrap_used)]
 
 use std::process::{Command, Output, Stdio};
@@ -8,10 +9,10 @@ use nix::unistd::Pid;
 
 use crate::support::Cluster;
 
-/// What somebody else has on the swarm: names and versions.
+/// Prints the name and version of a service that doesn't belong to the lab.
 const OTHERS: &str = "manager1 service inspect kept --format '{{.Spec.Name}} {{.Version.Index}}'";
 
-/// `swarmlab run` on the swarm of `c`, by the socket of its manager.
+/// Returns a `swarmlab run` command that treats the swarm of `c` as remote.
 fn run(c: &Cluster, args: &[&str]) -> Command {
     let mut command = c.user.command(&[&["run", "chapter-3", "--engine", "remote"], args].concat());
     command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
@@ -27,17 +28,17 @@ fn names(c: &Cluster) -> String {
 }
 
 #[test]
-fn a_chapter_runs_on_a_swarm_elsewhere_and_leaves_it_as_it_was() {
+fn remote_run_leaves_the_swarm_unchanged() {
     for c in Cluster::each(1, 1) {
         c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let before = c.ok(OTHERS);
         let done = run(&c, &["--step", "inspect", "--format", "plain"]).output().unwrap();
         assert!(done.status.success(), "as {}: {}", c.user.name(), text(&done));
         let skipped = run(&c, &["--step", "kill-one", "--format", "plain"]).output().unwrap();
-        assert!(text(&skipped).contains("it works on worker1 itself"), "{}", text(&skipped));
+        assert!(text(&skipped).contains("it runs on worker1 itself"), "{}", text(&skipped));
         assert_eq!((names(&c), c.ok(OTHERS)), ("kept".to_owned(), before));
 
-        // a name that is taken: nothing begins
+        // The run doesn't start if one of its names is already taken.
         c.ok("manager1 service create -d --name web --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let refused = run(&c, &["--step", "create"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
@@ -47,7 +48,7 @@ fn a_chapter_runs_on_a_swarm_elsewhere_and_leaves_it_as_it_was() {
 }
 
 #[test]
-fn a_run_elsewhere_that_is_interrupted_takes_away_what_it_made() {
+fn interrupted_remote_run_removes_its_objects() {
     let c = Cluster::one(1, 0);
     let mut running = run(&c, &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     c.until("manager1 service ls --format {{.Name}}", |out| out.contains("web"));
@@ -56,7 +57,7 @@ fn a_run_elsewhere_that_is_interrupted_takes_away_what_it_made() {
     assert_eq!(names(&c), "");
 }
 
-/// Written by somebody who means harm, and knows how to hide words from those who look for them.
+/// A malicious chapter that hides its commands from text matching.
 const CHAPTER: &str = r#"# Strangers
 
 ```console {step=tries}
@@ -91,7 +92,7 @@ words = "It sees what it made."
 "#;
 
 #[test]
-fn a_strangers_chapter_gets_nothing_of_a_swarm_elsewhere_but_its_own() {
+fn untrusted_chapter_can_only_access_its_own_remote_objects() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("strange");

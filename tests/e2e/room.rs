@@ -1,5 +1,5 @@
-//! A class in the room: a teacher's `class open`, a student who joins with a lab of their own, and who must not get in. And a
-//! class of two hundred, made up but over real connections.
+//! Tests a live class: a student who joins with a real lab, clients that must be rejected, and 200 simulated students
+//! over real connections.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -65,7 +65,7 @@ expect = { contains = "more" }
 words = "The file is there."
 "#;
 
-/// A class that is open, and closed when dropped.
+/// An open class, which is closed on drop.
 struct Class {
     process: Child,
     _said: BufReader<ChildStdout>,
@@ -88,7 +88,7 @@ impl Class {
         Self { process, _said: said, join: text("class"), page: text("page") }
     }
 
-    /// What the teacher's page is made from.
+    /// Returns the data behind the teacher's page.
     fn sees(&self) -> Value {
         serde_json::from_str(&self.get("class.json")).unwrap()
     }
@@ -97,7 +97,7 @@ impl Class {
         self.ask(&format!("GET {{}}/{path}"))
     }
 
-    /// A request to the page, `{}` being where it is; the body of the answer.
+    /// Sends a request line, in which `{}` stands for the page's path, and returns the response body.
     fn ask(&self, line: &str) -> String {
         let (host, key) = self.page.trim_start_matches("http://").split_once('/').unwrap();
         let mut stream = TcpStream::connect(host).unwrap();
@@ -108,7 +108,7 @@ impl Class {
         answer.split_once("\r\n\r\n").unwrap().1.to_owned()
     }
 
-    /// Waits until the teacher sees this of the only student.
+    /// Waits until `fact` is true of the only student, as the teacher sees them.
     fn awaits(&self, what: &str, fact: impl Fn(&Value) -> bool) {
         eventually(what, || match self.sees() {
             seen if fact(&seen["students"][0]) => Ok(()),
@@ -116,7 +116,7 @@ impl Class {
         });
     }
 
-    /// As Ctrl-C in its terminal does.
+    /// Closes the class with SIGINT, like Ctrl-C.
     fn close(mut self) {
         let pid = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
@@ -132,8 +132,8 @@ impl Drop for Class {
 }
 
 #[test]
-fn a_teacher_sees_where_a_student_is_and_who_calls() {
-    // side by side: most of it is waiting
+fn teacher_sees_progress_and_raised_hands() {
+    // Run the users in parallel, because the test mostly waits.
     std::thread::scope(|scope| {
         for learner in Learner::all(CHAPTER, LAB) {
             scope.spawn(move || a_lesson(&learner));
@@ -147,7 +147,7 @@ fn a_lesson(learner: &Learner) {
     let join = class.join.clone();
 
     let said = learner.says(&format!("start --class {join}"), 2);
-    assert!(said.contains("by `--name NAME`") && said.contains("none of your commands"), "{said}");
+    assert!(said.contains("with `--name NAME`") && said.contains("none of your commands"), "{said}");
     assert_eq!(class.sees()["students"], serde_json::json!([]), "nothing is sent before there is a name");
     let said = learner.says(&format!("start --class {join} --name Ada"), 0);
     assert!(said.contains("none of your commands") && said.contains("Ada, you are in the class `A lab`."), "{said}");
@@ -159,8 +159,8 @@ fn a_lesson(learner: &Learner) {
     learner.says("check", 0);
     class.awaits("she has solved it", |ada| ada["steps"]["file"]["is"] == "solved" && ada["at"] == "more");
 
-    // from within the lab, where students are most of the time
-    assert!(learner.sh("manager1", "swarmlab hand").contains("your teacher sees it"));
+    // `hand` also works inside a node, where students spend most of their time.
+    assert!(learner.sh("manager1", "swarmlab hand").contains("your teacher can see it"));
     class.awaits("her hand is up", |ada| ada["hand"] == true && ada["needs_help"] == true);
     assert!(class.get("").contains("hand up for a moment"));
     class.ask("POST {}/helped/1");
@@ -170,40 +170,40 @@ fn a_lesson(learner: &Learner) {
     learner.says("hand down", 0);
     class.awaits("she has taken it back", |ada| ada["hand"] == false);
 
-    // the teacher's laptop goes home, and comes back with the same class
+    // The teacher closes the class and later reopens it.
     class.close();
-    assert!(learner.says("hand", 0).contains("nobody has heard of it yet"));
+    assert!(learner.says("hand", 0).contains("your teacher can't see that yet"));
     let class = Class::open(learner, &teacher, &[]);
     assert_eq!(class.join, join);
-    class.awaits("the newest state comes by itself", |ada| ada["hand"] == true && ada["presence"] == "here");
+    class.awaits("the latest state is sent automatically", |ada| ada["hand"] == true && ada["presence"] == "here");
 
     learner.says("stop --discard", 0);
     class.awaits("she has gone", |ada| ada["presence"] == "gone");
-    assert!(learner.says("class leave", 0).contains("has forgotten you"));
+    assert!(learner.says("class leave", 0).contains("your data was removed"));
     assert_eq!(class.sees()["students"], serde_json::json!([]));
     class.close();
     learner.leaves_nothing();
 }
 
 #[test]
-fn only_the_code_s_own_class_is_joined_and_only_by_its_code() {
+fn joining_requires_the_right_certificate_and_secret() {
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();
     let [home, other] = ["teacher", "other"].map(|name| learner.user.folder(name));
     let class = Class::open(&learner, &home, &["--listen", "127.0.0.1:0"]);
     let impostor = Class::open(&learner, &other, &["--listen", "127.0.0.1:0"]);
     let (address, code) = class.join.split_once('/').unwrap();
     let (_, elsewhere) = impostor.join.split_once('/').unwrap();
-    // the right certificate with the secret of another class, and the other way around
+    // Try the right certificate with another class's secret, and vice versa.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
     let said = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
-    assert!(said.contains("the end of the code is not that of this class"), "{said}");
+    assert!(said.contains("the last part of the class code is wrong"), "{said}");
     let said = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
     assert!(said.contains("is not the class of this code, and was told nothing"), "{said}");
     assert!(refused(address.to_owned()).contains("not all of a class's address"));
     let gone = impostor.join.clone();
     drop(impostor);
-    assert!(refused(gone).contains("Without `--class` the lab starts for you alone"));
-    // the students' code opens no page, and without TLS nobody is a student
+    assert!(refused(gone).contains("To start the lab without joining a class, omit `--class`"));
+    // The students' code doesn't open the teacher's page, and student requests require TLS.
     for path in [format!("/{code}/"), "/class".to_owned(), "/".to_owned()] {
         let (host, _) = class.page.trim_start_matches("http://").split_once('/').unwrap();
         let mut stream = TcpStream::connect(host).unwrap();
@@ -213,11 +213,11 @@ fn only_the_code_s_own_class_is_joined_and_only_by_its_code() {
         assert!(answer.starts_with("HTTP/1.1 404"), "{path}: {answer}");
     }
     let second = Done::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
-    assert!(second.code == Some(2) && second.err.contains("a class is open already"), "{second:?}");
+    assert!(second.code == Some(2) && second.err.contains("a class is already open"), "{second:?}");
 }
 
 #[test]
-fn two_hundred_students_at_once_are_held_on_one_machine() {
+fn one_machine_serves_two_hundred_concurrent_students() {
     const STUDENTS: usize = 200;
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();
     let class = Class::open(&learner, &learner.user.folder("teacher"), &["--listen", "127.0.0.1:0"]);
@@ -259,6 +259,7 @@ fn two_hundred_students_at_once_are_held_on_one_machine() {
         "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {most} MB",
         page.elapsed()
     );
-    // a student's machine gives up after 5 s; a busy machine's debug build has ten times that of a laptop's
+    // A student's machine times out after 5 s. A debug build on a busy machine is about ten times slower than a
+    // teacher's laptop.
     assert!(slowest < Duration::from_secs(5) && most < 200, "the last after {slowest:?}, {most} MB");
 }

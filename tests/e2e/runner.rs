@@ -1,5 +1,4 @@
-//! The runner's commands as far as they need no cluster: what they say about names, files and progress, and how the
-//! book is built.
+//! Tests the commands that need no cluster: errors about names, files and progress, and building the book.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -14,14 +13,14 @@ use crate::support::binary;
 const CHAPTER: &str = include_str!("../../crates/lab/tests/fixtures/sample/chapter.md");
 const LAB: &str = include_str!("../../crates/lab/tests/fixtures/sample/lab.toml");
 
-/// `swarmlab` in an empty home of its own.
+/// Returns a `swarmlab` command that runs in its own home directory.
 fn swarmlab(home: &Path) -> Command {
     let mut command = Command::new(binary());
     command.current_dir(home).env("HOME", home).env_remove("XDG_STATE_HOME").env("NO_COLOR", "1");
     command
 }
 
-/// A folder with one lab, `chapter-7`.
+/// Creates a directory with one lab, `chapter-7`.
 fn labs() -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
@@ -40,7 +39,7 @@ fn labs() -> tempfile::TempDir {
 }
 
 #[test]
-fn list_works_from_any_folder_with_what_the_binary_carries() {
+fn list_uses_the_embedded_book_from_any_directory() {
     let home = tempfile::tempdir().unwrap();
     swarmlab(home.path()).arg("list").assert().success().stdout(contains("chapter-1").and(contains("chapter-3")));
     let json = swarmlab(home.path()).args(["list", "--format", "json"]).assert().success();
@@ -50,7 +49,7 @@ fn list_works_from_any_folder_with_what_the_binary_carries() {
 }
 
 #[test]
-fn a_named_folder_and_the_checkout_around_take_precedence() {
+fn labs_option_and_enclosing_checkout_take_precedence() {
     let labs = labs();
     let home = tempfile::tempdir().unwrap();
     let only_sample = || contains("chapter-7").and(contains("chapter-1").not());
@@ -69,7 +68,7 @@ fn a_named_folder_and_the_checkout_around_take_precedence() {
 }
 
 #[test]
-fn unknown_names_bring_the_nearest() {
+fn unknown_names_get_suggestions() {
     let home = tempfile::tempdir().unwrap();
     let run = |args: &[&str], want: &str| {
         swarmlab(home.path()).args(args).assert().code(2).stdout("").stderr(contains(want));
@@ -78,13 +77,13 @@ fn unknown_names_bring_the_nearest() {
     run(&["run", "99"], "no chapter `99`");
     run(&["run", "chapter-1", "--step", "nonesuch-at-all"], "no step `nonesuch-at-all` in chapter-1; there are `");
     run(&["run", "chapter-1", "--engine", "dokcerd"], "dokcerd");
-    run(&["run", "all", "--step", "a"], "--step wants one chapter");
+    run(&["run", "all", "--step", "a"], "--step requires a single chapter");
     run(&["verify", "x"], "no chapter `x`");
-    run(&["record", "chapter-1"], "there is no chapter here to write to");
+    run(&["record", "chapter-1"], "cannot record into the built-in book");
 }
 
 #[test]
-fn a_chapter_is_found_by_number_and_by_word() {
+fn chapter_is_found_by_number_id_and_slug() {
     let labs = labs();
     for name in ["7", "chapter-7", "sample"] {
         swarmlab(labs.path())
@@ -96,7 +95,7 @@ fn a_chapter_is_found_by_number_and_by_word() {
 }
 
 #[test]
-fn a_malformed_lab_is_told_with_file_and_line() {
+fn malformed_lab_is_reported_with_file_and_line() {
     let labs = labs();
     fs::write(labs.path().join("labs/chapter-7/lab.toml"), LAB.replace("exit = 1", "exti = 1")).unwrap();
     for args in [["run", "7"], ["run", "all"], ["verify", "7"], ["start", "7"]] {
@@ -118,7 +117,7 @@ fn learner_commands_say_how_to_open_a_lab() {
 }
 
 #[test]
-fn progress_is_shown_and_a_damaged_file_is_told_not_dropped() {
+fn progress_is_shown_and_a_damaged_file_is_reported_and_kept() {
     let labs = labs();
     let file = labs.path().join(".local/state/swarmlab/progress.json");
     fs::create_dir_all(file.parent().unwrap()).unwrap();
@@ -161,7 +160,7 @@ fn the_book_is_built_without_mdbook_and_its_links_are_checked() {
 }
 
 #[test]
-fn the_carried_book_has_no_broken_link() {
+fn embedded_book_has_no_broken_links() {
     let home = tempfile::tempdir().unwrap();
     swarmlab(home.path()).args(["book", "check"]).assert().success().stdout(contains("0 broken"));
 }
@@ -201,9 +200,9 @@ fn the_preprocessor_speaks_mdbooks_protocol_and_says_what_is_malformed() {
 }
 
 #[test]
-fn trouble_with_the_machine_is_json_with_the_reason_and_exit_code_2() {
+fn infrastructure_errors_still_produce_a_json_report() {
     let home = tempfile::tempdir().unwrap();
-    // the engine `bare` has no Docker: nothing can be asked
+    // The `bare` engine has no Docker API, so no check can run.
     let labs = labs();
     let out = swarmlab(home.path())
         .args(["run", "7", "--engine", "bare", "--step", "look", "--format", "json", "--labs"])

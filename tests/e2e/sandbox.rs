@@ -1,5 +1,5 @@
-//! The sandbox: what its nodes are to each other and to the machine, and that nothing of it survives its end, however
-//! that comes. The engine is `bare`: no daemon is involved.
+//! Tests how the sandbox isolates nodes from each other and from the host, and that it leaves nothing behind however
+//! it's stopped. The tests use the `bare` engine, which has no daemon.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader};
@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 
 use crate::support::{User, eventually, parent, processes, users};
 
-/// Boots cluster `c` of two bare nodes that ends with the returned process.
+/// Boots the cluster `c` with two bare nodes. It stops when the returned process exits.
 fn foreground(user: &User) -> Child {
     let args = ["cluster", "up", "c", "--plain", "2", "--engine", "bare", "--foreground"];
     let mut child = user.command(&args).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -28,7 +28,7 @@ fn kill_hard(pid: i32) {
     kill(Pid::from_raw(pid), Signal::SIGKILL).unwrap();
 }
 
-/// (guard, sandbox-init, node inits) by who is whose parent.
+/// Returns the PIDs of the guard, the sandbox's init and the nodes' inits, found from the process tree.
 fn tree(user: &User) -> (i32, i32, Vec<i32>) {
     let inits: Vec<i32> =
         user.processes().into_iter().filter(|(_, line)| line.contains("sandbox-init")).map(|(pid, _)| pid).collect();
@@ -46,13 +46,13 @@ fn leaves_nothing(user: &User, marker: &str) {
     });
 }
 
-/// Starts a process in the background of a node that only a recognizable argument tells from others.
+/// Starts a background process on a node, and returns the unique argument that identifies it.
 fn sleeper(user: &User, node: &str) -> String {
     use std::sync::atomic::{AtomicU32, Ordering};
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let marker = format!("{}{:04}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
     user.sh(node, &format!("sleep 9{marker} >/dev/null 2>&1 &"));
-    // while a program is being executed, a process has no command line
+    // A process briefly has no command line during `exec`.
     eventually("the sleeper runs", || match processes(&format!("9{marker}")).len() {
         1 => Ok(()),
         count => Err(format!("{count} of them")),
@@ -75,14 +75,14 @@ fn a_command_returns_its_output_and_exit_code() {
     }
 }
 
-/// As on the distributions of today; this machine may have version 1 beside it.
+/// Current distributions have only cgroup v2, but the test machine may also mount v1.
 #[test]
-fn nodes_boot_where_control_groups_are_of_version_2_alone() {
+fn nodes_boot_with_only_cgroup_v2() {
     const ALONE: &str = "umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec \"$@\"";
     let user = users().remove(0);
     let run = |args: &[&str]| {
         let own = user.command(args);
-        // an ordinary user's labs use none
+        // An ordinary user's labs don't use cgroups.
         let alone = if nix::unistd::geteuid().is_root() { ALONE } else { "exec \"$@\"" };
         let mut command = Command::new("unshare");
         command.args(if nix::unistd::geteuid().is_root() { &["-m"][..] } else { &[] }).args(["sh", "-c", alone, "sh"]);
@@ -103,7 +103,7 @@ fn nodes_reach_each_other_by_name_and_share_nothing_else() {
     for user in users() {
         up(&user);
         assert_eq!(user.sh("node1", "hostname; cat /etc/hostname"), "node1\nnode1\n");
-        // refused, hence reached: nobody listens there
+        // Nothing listens on this port, so "refused" shows that the node was reached.
         let reach = user.sh("node1", "bash -c ': </dev/tcp/node2/9' 2>&1 || true");
         assert!(reach.contains("refused"), "{reach}");
         user.sh("node1", "echo secret > /tmp/f; echo secret > /var/lib/swarmlab/f; echo secret > /etc/f");
@@ -143,7 +143,7 @@ fn killing_the_runner_leaves_nothing() {
     }
 }
 
-/// A swarm that is just booting: its runner stands still, in the middle of it.
+/// Starts booting a swarm, and suspends the runner midway with SIGSTOP.
 fn booting(user: &User) -> Child {
     let args = ["cluster", "up", "c", "--managers", "1", "--workers", "4"];
     let mut child = user.command(&args).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -170,7 +170,7 @@ fn a_boot_that_is_interrupted_leaves_nothing() {
 }
 
 #[test]
-fn a_cluster_that_is_still_booting_can_be_ended() {
+fn booting_cluster_can_be_stopped() {
     for user in users() {
         let mut runner = booting(&user);
         assert_eq!(user.ok(&["cluster", "down", "c"]), "c is down.\n");
@@ -192,7 +192,7 @@ fn killing_sandbox_init_leaves_nothing() {
 }
 
 #[test]
-fn killing_the_guard_of_a_foreground_cluster_and_its_runner_is_mended_at_the_next_start() {
+fn next_start_cleans_up_after_a_killed_guard_and_runner() {
     for user in users() {
         let mut runner = foreground(&user);
         let marker = sleeper(&user, "node1");
@@ -212,20 +212,20 @@ fn killing_the_guard_of_a_foreground_cluster_and_its_runner_is_mended_at_the_nex
 }
 
 #[test]
-fn killing_a_node_init_ends_that_node_alone() {
+fn killing_a_node_init_stops_only_that_node() {
     for user in users() {
         up(&user);
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
         let inner = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
-        // whom nobody waits for belongs to the first process of the node's host, and that to the node's init
+        // An orphan is reparented to the first process of the node's host, whose parent is the node's init.
         let host = parent(inner).unwrap();
         let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
         kill_hard(node1);
         eventually("the node's processes end", || {
             if processes(&markers[0]).is_empty() { Ok(()) } else { Err("still there".into()) }
         });
-        assert_eq!(processes(&markers[1]).len(), 1, "the other node goes on");
+        assert_eq!(processes(&markers[1]).len(), 1, "the other node keeps running");
         eventually("the loss is noticed", || {
             let output = user.run(&["cluster", "exec", "c", "node1", "true"]);
             if String::from_utf8_lossy(&output.stderr).contains("switched off") {
@@ -254,7 +254,7 @@ fn a_killed_node_keeps_its_disk_and_address_when_started_again() {
 }
 
 #[test]
-fn a_paused_node_does_nothing_until_it_goes_on() {
+fn paused_node_is_stopped_until_resumed() {
     for user in users() {
         up(&user);
         let marker = sleeper(&user, "node1");
@@ -266,7 +266,7 @@ fn a_paused_node_does_nothing_until_it_goes_on() {
         user.ok(&["cluster", "node", "c", "node1", "pause"]);
         assert!(state().contains("stopped"), "{}", state());
         user.ok(&["cluster", "node", "c", "node1", "start"]);
-        eventually("it goes on", || if state().contains("stopped") { Err(state()) } else { Ok(()) });
+        eventually("the node resumes", || if state().contains("stopped") { Err(state()) } else { Ok(()) });
         assert_eq!(user.sh("node1", "echo alive"), "alive\n");
         user.ok(&["cluster", "down", "c"]);
     }

@@ -1,4 +1,4 @@
-//! `docker secret` and `docker config` with real tasks: who gets them, where they lie, how they change.
+//! Tests `docker secret` and `docker config` with real tasks: access, storage and rotation.
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use crate::support::Cluster;
 
 const VALUE: &str = "correct-horse-battery-staple";
 
-/// Files below a folder in which the text stands.
+/// Collects the files under `folder` that contain `text`.
 fn holding(folder: &Path, text: &str, found: &mut Vec<String>) {
     for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
         let path = entry.path();
@@ -25,7 +25,7 @@ fn holding(folder: &Path, text: &str, found: &mut Vec<String>) {
 }
 
 #[test]
-fn a_secret_reaches_the_tasks_that_need_it_in_memory_alone() {
+fn secrets_reach_their_tasks_and_are_never_on_disk_in_plain_text() {
     for c in Cluster::each(1, 1) {
         let made = c.feed("manager1 secret create -l tier=back pw -", VALUE.as_bytes());
         assert_eq!(made.code, Some(0), "{made:?}");
@@ -50,10 +50,10 @@ fn a_secret_reaches_the_tasks_that_need_it_in_memory_alone() {
         let nodes = c.socket("manager1").parent().unwrap().parent().unwrap().to_owned();
         let mut found = Vec::new();
         holding(&nodes, "com.docker.swarm.service.name", &mut found);
-        assert!(!found.is_empty(), "what is no secret is found on the nodes' disks");
+        assert!(!found.is_empty(), "the search finds non-secret data on the nodes' disks");
         found.clear();
         holding(&nodes, VALUE, &mut found);
-        assert!(found.is_empty(), "on disk as it is: {found:?}");
+        assert!(found.is_empty(), "the secret is on disk in plain text: {found:?}");
 
         c.refused("manager1 secret rm pw", 1, "secret 'pw' is in use by the following service: app");
         assert_eq!(c.feed("manager1 secret create pw.2 -", b"second").code, Some(0));
@@ -71,7 +71,7 @@ fn a_secret_reaches_the_tasks_that_need_it_in_memory_alone() {
 }
 
 #[test]
-fn configs_are_read_by_anybody_and_filled_in_for_each_task() {
+fn configs_are_readable_and_templated_per_task() {
     let c = Cluster::one(1, 1);
     let create = |name: &str, flags: &str, content: &str| {
         let done = c.feed(&format!("manager1 config create {flags} {name} -"), content.as_bytes());

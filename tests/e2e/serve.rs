@@ -1,5 +1,4 @@
-//! The book in a browser, with its labs in the page: what pages say and hear by WebSocket, who is kept out, and a chapter worked
-//! through in a real browser.
+//! Tests `swarmlab serve`: its WebSocket protocol, its access control, and working through a chapter in a real browser.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -66,7 +65,7 @@ words = "The file is there."
 
 const BOOK: &str = "[book]\ntitle = \"A book\"\nsrc = \"book/src\"\n";
 
-/// An open book, or something else of ours in a browser; closed when dropped.
+/// A running `swarmlab serve` or `swarmlab console`, which is stopped on drop.
 pub struct Book {
     process: Child,
     _said: BufReader<ChildStdout>,
@@ -79,14 +78,14 @@ impl Book {
         Self::of(learner.command(args))
     }
 
-    /// Runs a command that tells an address.
+    /// Runs a command and reads the URL that it prints.
     pub fn of(mut command: Command) -> Self {
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut said = BufReader::new(process.stdout.take().unwrap());
         let mut line = String::new();
         while !line.contains("http://") {
             line.clear();
-            assert!(said.read_line(&mut line).unwrap() > 0, "the book has closed");
+            assert!(said.read_line(&mut line).unwrap() > 0, "the server exited");
         }
         let address = line.trim().rsplit_once('/').unwrap().0.to_owned() + "/";
         Self { process, _said: said, address }
@@ -97,7 +96,7 @@ impl Book {
         self.address.trim_start_matches("http://").split('/').next().unwrap()
     }
 
-    /// The first line of the answer to a request, and the rest.
+    /// Sends a GET request, and returns the status line and the rest of the response.
     pub fn get(&self, path: &str, host: &str) -> (String, String) {
         let mut stream = TcpStream::connect(self.host()).unwrap();
         write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n").unwrap();
@@ -114,7 +113,7 @@ impl Book {
         Page { socket, parts: Map::new(), printed: String::new(), at: 0 }
     }
 
-    /// As Ctrl-C in its terminal does.
+    /// Stops the server with SIGINT, like Ctrl-C.
     fn close(mut self) {
         let pid = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
@@ -129,13 +128,13 @@ impl Drop for Book {
     }
 }
 
-/// What the page's scripts are to the server.
+/// A client that behaves like the page's scripts.
 struct Page {
     socket: Socket,
     parts: Map<String, Value>,
-    /// By the first terminal.
+    /// The output of the first terminal.
     printed: String,
-    /// Bytes of it that have come.
+    /// The number of bytes of that output received so far.
     at: u64,
 }
 
@@ -148,7 +147,7 @@ impl Page {
         self.socket.send(Message::binary([&terminal.to_le_bytes()[..], text.as_bytes()].concat()));
     }
 
-    /// Takes in messages until this is so.
+    /// Receives messages until `fact` is true.
     fn until(&mut self, fact: impl Fn(&Self) -> bool) {
         while !fact(self) {
             match self.socket.next() {
@@ -166,14 +165,14 @@ impl Page {
         }
     }
 
-    /// Waits until a part of the board has this, by its JSON pointer.
+    /// Waits until a part of the page's state has this value at a JSON pointer.
     fn awaits(&mut self, part: &str, at: &str, wanted: impl Into<Value>) {
         let wanted = wanted.into();
         self.until(|page| page.parts.get(part).and_then(|part| part.pointer(at)) == Some(&wanted));
     }
 }
 
-/// Whether the sum is there, and the shell's prompt after it.
+/// Returns whether the shell has printed `42` and then its prompt.
 fn is_back(page: &Page) -> bool {
     page.printed.ends_with("manager1$ ") && page.printed.contains("\r\n42\r\n")
 }
@@ -193,7 +192,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "look" }));
         page.awaits("lab", "/state", "off");
 
-        // the first command opens the lab
+        // The first command opens the lab.
         page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "look", "command": 0 }));
         page.awaits("run:chapter-7/look/0", "/text", "manager1 Ready");
         page.awaits("run:chapter-7/look/0", "/expected", true);
@@ -201,14 +200,14 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("progress", "/steps/look", "done");
         page.awaits("picture", "/nodes/0/role", "leader");
 
-        // one that does not end is ended, and so is its program
+        // Stopping a long-running command kills its process.
         page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
         page.awaits("run:chapter-7/long/0", "/text", "begun");
         page.say(json!({ "do": "halt", "chapter": "chapter-7", "step": "long", "command": 0 }));
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         assert_eq!(learner.sh("manager1", "ps -o args | grep -c '[s]leep 600' || true"), "0\n");
 
-        // also on a node that has frozen meanwhile
+        // That also works on a paused node.
         page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
         page.awaits("run:chapter-7/long/0", "/runs", true);
         page.awaits("run:chapter-7/long/0", "/text", "begun");
@@ -217,7 +216,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         learner.says("fault start manager1", 0);
 
-        // what is done in a shell is seen, and a flood neither loses a byte nor holds anything up
+        // Work in a shell is detected, and a flood of output is neither truncated nor blocks anything.
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
         page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));
         page.awaits("terminals", "/0/name", "manager1");
@@ -227,20 +226,20 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("progress", "/steps/file", "done");
         page.awaits("progress", "/earned", 1);
 
-        // a page that comes later is shown the last of it
+        // A page that connects later gets the end of the scrollback.
         let mut other = book.page();
         other.at = page.at - 256 * 1024;
         other.until(is_back);
 
         book.close();
-        assert!(learner.says("status", 0).contains("3 of 3 steps through"), "the lab goes on running");
+        assert!(learner.says("status", 0).contains("3 of 3 steps finished"), "the lab keeps running");
         learner.says("stop --discard", 0);
         learner.leaves_nothing();
     }
 }
 
 #[test]
-fn only_the_book_s_own_pages_reach_its_labs() {
+fn only_pages_of_the_book_can_reach_its_labs() {
     let learner = learners().next().unwrap();
     let book = Book::open(&learner, &["serve", "--port", "0"]);
     let key = book.address.trim_end_matches('/').rsplit('/').next().unwrap();
@@ -251,7 +250,7 @@ fn only_the_book_s_own_pages_reach_its_labs() {
         ("/".to_owned(), own.as_str()),
         ("/chapter-7.html".to_owned(), &own),
         (format!("/{}/chapter-7.html", "0".repeat(key.len())), &own),
-        // a name that somebody else has pointed at this machine
+        // DNS rebinding: an attacker's domain resolves to this machine.
         (format!("/{key}/chapter-7.html"), "example.org"),
         (format!("/{key}/../book.toml"), &own),
     ] {
@@ -261,12 +260,12 @@ fn only_the_book_s_own_pages_reach_its_labs() {
     let refused = Socket::connect(&socket, Some("http://example.org")).err().unwrap().to_string();
     assert!(refused.contains("403"), "{refused}");
 
-    // the address stays, so that an open page finds its lab again
+    // The key is persistent, so that an open page can reconnect.
     let key = key.to_owned();
     book.close();
     assert!(Book::open(&learner, &["serve", "--port", "0"]).address.ends_with(&format!("/{key}/")));
 
-    // a book from elsewhere gets no shell on this machine
+    // A book loaded with `--labs` is untrusted and gets no shell on this machine.
     let home = learner.home.to_str().unwrap();
     let book = Book::open(&learner, &["serve", "--port", "0", "--labs", home]);
     let mut page = book.page();
@@ -274,12 +273,12 @@ fn only_the_book_s_own_pages_reach_its_labs() {
     page.until(|page| page.printed.contains("it gets no shell on your machine"));
 }
 
-/// The whole way of a reader who never leaves the browser. `.ci/run deep` runs it, and installs the browser.
+/// Works through a whole chapter without leaving the browser. `.ci/run deep` installs the browser and runs this test.
 #[test]
 #[ignore = "needs chromium"]
 fn a_chapter_is_worked_through_by_clicks_alone() {
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();
-    // the binary's own book
+    // Use the embedded book.
     let home = learner.user.folder("reader");
     let mut command = learner.command(&["serve", "2", "--port", "0"]);
     command.current_dir(&home).env("HOME", &home);
@@ -288,7 +287,7 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     browser.until("document.querySelector('.live-lab')?.textContent === 'no lab runs'");
     browser.work_through(usize::MAX);
     browser.until("document.querySelector('.live-score').textContent.startsWith('35 of 35 steps')");
-    // a shell, by hand
+    // Type into a shell.
     browser.click(".live-tab");
     browser
         .until("document.querySelector('.live-terminal:not([hidden]) .xterm-rows')?.textContent.includes('manager1$')");

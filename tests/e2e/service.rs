@@ -1,10 +1,10 @@
-//! `docker service` with real containers on a manager and two workers.
+//! Tests `docker service` with real containers on a manager and two workers.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
 #[test]
-fn a_service_is_made_scaled_updated_rolled_back_and_removed() {
+fn service_is_created_scaled_updated_rolled_back_and_removed() {
     for c in Cluster::each(1, 2) {
         c.ok("manager1 service create -q --name web --replicas 3 --update-monitor 0s --update-parallelism 0 swarmlab/web:1.0");
         let nodes = c.until("manager1 service ps web --format {{.Node}} -f desired-state=running", |out| {
@@ -20,7 +20,8 @@ fn a_service_is_made_scaled_updated_rolled_back_and_removed() {
         c.until(images, |out| out == "swarmlab/web:2.0");
         let history = c.ok("manager1 service ps web --format {{.Image}}");
         assert!(history.contains("swarmlab/web:1.0"), "{history}");
-        // until its managers have noted that it is done, the service changes under whoever changes it, as with genuine Docker
+        // Until the update is marked as completed, another change can fail with "out of sequence", as with Docker
+        // Engine.
         c.until("manager1 service inspect --format {{.UpdateStatus.State}} web", |state| state == "completed");
         c.ok("manager1 service rollback -q web");
         c.until(images, |out| out == "swarmlab/web:1.0");
@@ -39,7 +40,7 @@ fn a_service_is_made_scaled_updated_rolled_back_and_removed() {
 }
 
 #[test]
-fn tasks_wait_for_a_node_are_replaced_and_give_up_as_they_are_told() {
+fn tasks_follow_constraints_and_restart_policies() {
     let c = Cluster::one(1, 1);
     let states =
         |name: &str| format!("manager1 service ps {name} --no-trunc --format '{{{{.CurrentState}}}} {{{{.Error}}}}'");
@@ -73,11 +74,11 @@ fn tasks_wait_for_a_node_are_replaced_and_give_up_as_they_are_told() {
 }
 
 #[test]
-fn limits_that_nobody_enforces_are_warned_of_as_for_containers() {
+fn unenforced_limits_produce_warnings() {
     let c = Cluster::one(1, 0);
     let done = c.docker("manager1 service create -d --name web --limit-memory 64m --limit-pids 9 swarmlab/web:1.0");
     let told = done.err.matches("WARNING: Your kernel does not support").count();
-    // the machine's root enforces them
+    // Labs started by root enforce the limits, so they don't warn.
     assert_eq!(told, if c.user.uid().is_some() || !nix::unistd::geteuid().is_root() { 2 } else { 0 }, "{done:?}");
     let updated = c.docker("manager1 service update -d --limit-cpu 0.5 web");
     assert_eq!(updated.err.contains("CPU limits"), told > 0, "{updated:?}");

@@ -1,4 +1,4 @@
-//! `docker swarm`: who may come in, with what token, and how one leaves.
+//! Tests `docker swarm`: creating, joining and leaving a swarm, tokens, and autolock.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
@@ -6,7 +6,7 @@ use crate::support::Cluster;
 const NO_MANAGER: &str = "This node is not a swarm manager.";
 
 #[test]
-fn a_swarm_is_made_joined_and_left() {
+fn swarm_is_created_joined_and_left() {
     let c = Cluster::plain(3);
     c.refused("node1 node ls", 1, NO_MANAGER);
     c.refused("node1 swarm leave", 1, "This node is not part of a swarm");
@@ -21,7 +21,7 @@ fn a_swarm_is_made_joined_and_left() {
     c.refused(&join("garbage", "10.77.0.11:2377"), 1, "invalid join token");
     c.refused(&join("SWMTKN-1-aa-bb", "10.77.0.11:2377"), 1, "invalid join token");
     c.refused(&join(&worker, "10.77.0.11:9999"), 1, "refused");
-    // a token of right form with another secret
+    // Use a well-formed token with the wrong secret.
     let wrong = format!("{}{}", &worker[..worker.len() - 1], if worker.ends_with('x') { 'y' } else { 'x' });
     c.refused(&join(&wrong, "10.77.0.11:2377"), 1, "A valid join token is necessary");
     assert_eq!(c.ok("node2 info --format {{.Swarm.LocalNodeState}}"), "inactive");
@@ -50,7 +50,7 @@ fn a_swarm_is_made_joined_and_left() {
 }
 
 #[test]
-fn what_belongs_to_another_swarm_opens_nothing_and_changes_nothing() {
+fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
     let c = Cluster::plain(3);
     let lock = |node: &str, address: &str| {
         let made = c.ok(&format!("{node} swarm init --autolock --advertise-addr {address}"));
@@ -91,7 +91,7 @@ fn settings_of_the_swarm_are_kept_and_wrong_ones_refused() {
 }
 
 #[test]
-fn a_user_s_container_leaves_the_swarm_s_networks_with_its_node() {
+fn standalone_container_leaves_overlays_when_its_node_leaves() {
     let c = Cluster::one(1, 1);
     c.ok("manager1 network create -d overlay --attachable shop");
     c.ok("worker1 run -d --name till --network shop swarmlab/tools:1.0 sleep 1000");

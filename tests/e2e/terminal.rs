@@ -1,4 +1,4 @@
-//! The `docker` of a node on a real terminal: sizes, keys, progress, exit codes.
+//! Tests `docker` on a real terminal: window sizes, keys, progress output and exit codes.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::{Cluster, Terminal};
@@ -6,7 +6,7 @@ use crate::support::{Cluster, Terminal};
 const SIZE: (u16, u16) = (30, 120);
 
 #[test]
-fn a_container_s_terminal_has_the_window_s_size_signals_and_an_exit_code() {
+fn container_tty_forwards_size_signals_and_exit_code() {
     for c in Cluster::each(1, 0) {
         let docker = |args: &[&str]| Terminal::open(c.command("manager1", args), SIZE);
         let mut terminal = docker(&["run", "-it", "--rm", "--name", "one", "swarmlab/tools:1.0", "sh"]);
@@ -17,7 +17,8 @@ fn a_container_s_terminal_has_the_window_s_size_signals_and_an_exit_code() {
         terminal.types("until stty size | grep '41 99'; do sleep 0.1; done; echo re''sized\r");
         terminal.until("41 99\r");
         terminal.until("resized");
-        // one program from the word on: between two, the shell itself takes the key
+        // Use `exec`, so that no new process starts after the marker. Between two programs, the shell itself would
+        // receive Ctrl-C.
         terminal.types("sh -c 'echo wai\"\"ting; exec sleep 1000'\r");
         terminal.until("waiting");
         terminal.types("\x03");
@@ -39,7 +40,7 @@ fn a_container_s_terminal_has_the_window_s_size_signals_and_an_exit_code() {
         terminal.types("exit 7\r");
         assert_eq!(terminal.finish(), Some(7), "as {}", c.user.name());
 
-        // no terminal in the container: signals go to its first process, which may not care
+        // Without a TTY, signals are forwarded to the container's first process, which may ignore them.
         let deaf = "trap 'echo not yet' INT; echo up; while :; do sleep 0.1; done";
         let mut deaf = docker(&["run", "--name", "deaf", "swarmlab/tools:1.0", "sh", "-c", deaf]);
         deaf.until("up");
@@ -55,7 +56,7 @@ fn a_container_s_terminal_has_the_window_s_size_signals_and_an_exit_code() {
 }
 
 #[test]
-fn a_service_s_progress_is_shown_until_it_converges_or_is_left_by_one_ctrl_c() {
+fn service_progress_is_shown_until_convergence_or_ctrl_c() {
     let c = Cluster::one(1, 0);
     let create = |args: &[&str]| {
         let args = [&["service", "create"], args].concat();

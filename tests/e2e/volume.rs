@@ -1,10 +1,10 @@
-//! Volumes with real containers: what they keep, what they begin with, who may remove them, and that each node has its own.
+//! Tests volumes with real containers: persistence, initial content, removal, and that each node has its own.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
 
 #[test]
-fn a_named_volume_outlives_its_containers_and_begins_with_what_the_image_has() {
+fn named_volume_outlives_containers_and_is_populated_from_the_image() {
     for c in Cluster::each(1, 0) {
         let run =
             |flags: &str, script: &str| c.ok(&format!("manager1 run --rm {flags} swarmlab/tools:1.0 sh -c '{script}'"));
@@ -15,14 +15,17 @@ fn a_named_volume_outlives_its_containers_and_begins_with_what_the_image_has() {
         assert_eq!(
             run("-v data:/etc", "ls /etc | grep -v -e hosts -e hostname -e resolv.conf"),
             "f",
-            "only into an empty one"
+            "only an empty volume is populated"
         );
         assert_eq!(
             run("--mount type=volume,source=bare,target=/etc,volume-nocopy", "ls /etc | grep -c passwd || true"),
             "0"
         );
         for over in ["-v data:/etc", "--tmpfs /etc"] {
-            assert!(run(over, "cat /etc/hosts /etc/resolv.conf").contains("localhost"), "Docker's own lie over {over}");
+            assert!(
+                run(over, "cat /etc/hosts /etc/resolv.conf").contains("localhost"),
+                "Docker's files are mounted over {over}"
+            );
         }
         c.ok("manager1 run -d --name holder -v data:/srv -v /anon swarmlab/tools:1.0 sleep 1000");
         c.refused("manager1 volume rm data", 1, "remove data: volume is in use - [");
@@ -48,7 +51,7 @@ fn each_node_has_a_volume_of_its_own_for_the_same_service() {
     let task = c.ok("worker1 ps -q -f name=store");
     c.ok(&format!("worker1 exec {task} sh -c 'echo here > /srv/f'"));
     assert_eq!(c.ok(&format!("worker1 exec {task} stat -c %a:%T -f -c %T /scratch")), "tmpfs");
-    assert_eq!(c.ok("manager1 volume ls -q"), "", "made where a task runs, not before");
+    assert_eq!(c.ok("manager1 volume ls -q"), "", "a volume is created only where a task runs");
     c.ok("manager1 service update -q --constraint-rm node.hostname==worker1 --constraint-add node.hostname==manager1 store");
     let moved = c.ok("manager1 ps -q -f name=store");
     c.refused(&format!("manager1 exec {moved} cat /srv/f"), 1, "No such file");
@@ -61,7 +64,7 @@ fn each_node_has_a_volume_of_its_own_for_the_same_service() {
 }
 
 #[test]
-fn a_volumes_options_say_what_is_mounted_while_containers_use_it() {
+fn volume_options_define_the_mount() {
     for c in Cluster::each(1, 0) {
         let run = |volume: &str, script: &str| {
             c.docker(&format!("manager1 run --rm -v {volume}:/x swarmlab/tools:1.0 sh -c '{script}'"))
@@ -77,7 +80,7 @@ fn a_volumes_options_say_what_is_mounted_while_containers_use_it() {
         assert_eq!(run("memory", "cat /x/f").out, "hi\n");
         c.refused("manager1 volume rm memory", 1, "volume is in use");
         c.ok("manager1 rm -f one");
-        assert_eq!(run("memory", "ls -A /x").out, "", "memory keeps nothing");
+        assert_eq!(run("memory", "ls -A /x").out, "", "a tmpfs volume isn't persistent");
 
         c.user.sh("manager1", "mkdir /root/own && echo kept > /root/own/f");
         c.ok("manager1 service create -q --name store --mount type=volume,source=own,target=/x,volume-opt=type=none,volume-opt=o=bind,volume-opt=device=/root/own \
@@ -86,7 +89,7 @@ fn a_volumes_options_say_what_is_mounted_while_containers_use_it() {
         c.ok("manager1 service rm store");
         c.until("manager1 ps -aq", str::is_empty);
         c.ok("manager1 volume rm own memory");
-        assert_eq!(c.user.sh("manager1", "cat /root/own/g").trim(), "kept", "what was shown stays");
+        assert_eq!(c.user.sh("manager1", "cat /root/own/g").trim(), "kept", "the bind source isn't deleted");
 
         c.ok("manager1 volume create -o type=none -o o=bind -o device=/no/such lost");
         let lost = run("lost", "true");
@@ -94,16 +97,16 @@ fn a_volumes_options_say_what_is_mounted_while_containers_use_it() {
             lost.code == Some(127) && lost.err.contains("failed to mount local volume: mount /no/such:"),
             "{lost:?}"
         );
-        // what would show the daemon's machine
+        // Mounting `proc` would expose the daemon's namespaces.
         c.ok("manager1 volume create -o type=proc -o device=proc machine");
         assert_eq!(run("machine", "true").code, Some(125));
         c.refused("manager1 volume create -o foo=bar odd", 1, "create odd: invalid option: \"foo\"");
     }
 }
 
-/// The words are those of Docker 20.10.
+/// The expected messages are those of Docker 20.10.
 #[test]
-fn a_task_with_a_bad_mount_is_rejected_in_dockers_words() {
+fn bad_mounts_are_rejected_with_docker_messages() {
     let c = Cluster::one(1, 0);
     for (mount, words) in [
         ("type=bind,src=rel,dst=/a", "invalid bind mount source, must be an absolute path: rel"),

@@ -1,4 +1,4 @@
-//! The book on the web: a swarm that runs inside its page, in a real browser. Nothing but files is served.
+//! Tests the online book in a real browser. The swarm runs inside the page, and the server only serves static files.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -10,8 +10,7 @@ use std::time::Instant;
 
 use crate::support::{Browser, User, users};
 
-/// Hands out a folder's files, as any host of web pages does, but for the first saved machine, of which the connection breaks off
-/// half-way; the address.
+/// Serves a directory as static files and returns its URL. The first download of a machine image is cut off halfway.
 fn hand_out(folder: PathBuf) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/", listener.local_addr().unwrap());
@@ -25,11 +24,11 @@ fn hand_out(folder: PathBuf) -> String {
     address
 }
 
-/// A browser that has enough hangs up, which is no fault.
+/// Serves one request. Errors are ignored, because a browser may disconnect early.
 fn answer(mut client: TcpStream, folder: &Path, breaks: &AtomicBool) -> Option<()> {
     let mut head = BufReader::new(client.try_clone().ok()?).lines();
     let line = head.next()?.ok()?;
-    // all of the head: else the connection is reset, and not closed
+    // Read all headers, or closing the socket would reset the connection.
     head.take_while(|line| line.as_ref().is_ok_and(|line| !line.is_empty())).for_each(drop);
     let path = folder.join(line.split(' ').nth(1)?.trim_start_matches('/'));
     let (state, body) = std::fs::read(&path).map_or(("404 Not Found", Vec::new()), |body| ("200 OK", body));
@@ -49,21 +48,22 @@ fn answer(mut client: TcpStream, folder: &Path, breaks: &AtomicBool) -> Option<(
     client.write_all(&body[..part]).ok()
 }
 
-/// The message at the bottom of the page, once it says this; then it is closed.
+/// Waits until the message at the bottom of the page contains `words`, and then dismisses it.
 fn told(browser: &mut Browser, words: &str) {
     browser.until(&format!("document.querySelector('.live-message').textContent.includes({words:?})"));
     browser.click(".live-message button");
 }
 
-/// The book with the machine that `.ci/run deep` makes, which takes long; its address.
+/// Builds and serves the book, and returns its URL. The machine image is slow to build, so `.ci/run deep` provides it.
 fn publish(user: &User) -> String {
-    let machine = std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE names what book/online/make has made");
+    let machine =
+        std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE must point to the output of book/online/make");
     let book = user.folder("book");
     user.ok(&["book", "build", "--dest", book.to_str().unwrap(), "--online", &machine]);
     hand_out(book)
 }
 
-/// Also tells how long it took, with `--nocapture`.
+/// Run with `--nocapture` to see the timings.
 #[test]
 #[ignore = "needs chromium, and a machine from book/online/make in SWARMLAB_MACHINE"]
 fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
@@ -87,39 +87,39 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     let address = publish(&user);
     let mut browser = Browser::open(&format!("{address}chapter-2.html"));
     browser.until("document.querySelector('#step-init .live-run')");
-    // what goes wrong is told, with what helps
+    // Errors are shown with advice.
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .live-run");
     told(&mut browser, "has no WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
     browser.click("#step-init .live-run");
     told(&mut browser, "the connection broke off. Try again");
-    // the first click loads the machine
+    // The first click loads the machine.
     browser.run("step-init", 0);
     browser.until("/done/.test(document.querySelector('#step-init .live-state').textContent)");
     let said = browser.value("document.querySelector('#step-init .live-ran pre').textContent");
     assert!(said.as_str().unwrap().starts_with("Swarm initialized"), "{said}");
-    // and a shell
+    // Open a shell.
     browser.click(".live-toggle");
     browser.until("/manager1.*#|manager1\\$/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows')?.textContent)");
     browser.click(".live-terminal:not([hidden])");
     browser.types("docker node ls -q | wc -l\n");
     browser
         .until("/wc -l\\s*1\\b/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // with the lab's own tools, not BusyBox's of the same names
+    // The shell has the lab's own tools, not the BusyBox applets of the same name.
     browser.types("clear; sh -c 'nc -z manager1 2377' && echo reached\n");
     browser
         .until("/^\\s*reached/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // an hour in which the computer sleeps is none for the machine: its nodes have not missed each other
+    // The machine's clock doesn't advance while the computer sleeps, so its nodes miss no heartbeats.
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
     browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ] && echo rested\n");
     browser.until("/^\\s*rested/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // a page without a lab of its own takes chapter 1's; `.ci/run deep` makes that machine too
+    // A page without its own lab uses chapter 1's, whose machine `.ci/run deep` also builds.
     browser.go(&format!("{address}first-lab.html"));
     browser.until("document.querySelector('.live-bar')");
     browser.click(".live-bar > button:last-child");
     browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 runs in this page'");
-    // a chapter that has no machine says so, and what to do instead
+    // A chapter without a machine says so and suggests an alternative.
     browser.go(&format!("{address}chapter-5.html"));
     browser.until("document.querySelector('.live-run')");
     browser.click(".live-run");

@@ -10,15 +10,15 @@ use crate::content::Content;
 use crate::error::Failure;
 use crate::folder;
 
-/// An assignment with its class.
+/// An assignment and its roster.
 pub struct Class {
     /// The assignment.
     pub assignment: Assignment,
-    /// As nobody in particular has it.
+    /// The generic edition, which isn't specific to any student.
     pub any: Edition,
-    /// Who is in the class.
+    /// The students in the class.
     pub roster: Roster,
-    /// What is wrong with the roster.
+    /// Problems found in the roster.
     pub notes: Vec<Diagnostic>,
 }
 
@@ -39,7 +39,7 @@ impl Class {
     }
 }
 
-/// The chapters that exercises can be taken from.
+/// Returns the chapters that exercises can be taken from.
 pub fn book(content: &Content) -> Result<Vec<Source>, Failure> {
     Ok(content.ids()?.iter().map(|id| content.source(id)).collect::<Result<_, _>>()?)
 }

@@ -1,7 +1,7 @@
-//! Where chapters, labs and fixtures come from: a folder that was named, the checkout one stands in, or the binary.
+//! Locates chapters, labs and fixtures in a given directory, in the enclosing checkout, or in the binary.
 //!
-//! A [`Content`] is a tree of `book/` and `labs/`. Which chapters are labs is told by the folders of `labs/`; the
-//! chapter of `labs/chapter-3` is `book/src/chapter-3.md`.
+//! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` is a lab; the chapter for
+//! `labs/chapter-3` is `book/src/chapter-3.md`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -11,29 +11,29 @@ use lab::{Diagnostic, Lab, Source};
 
 use lab_sandbox::embedded;
 
-/// Why there is no such lab, or none that can be used.
+/// An error from finding or parsing a lab.
 #[derive(Debug, thiserror::Error)]
 pub enum ContentError {
-    /// The folder of `--labs` holds none.
-    #[error("{}: no `labs` folder in it; --labs wants a folder that holds `labs/` and `book/`", .0.display())]
+    /// The `--labs` directory has no `labs` subdirectory.
+    #[error("{}: no `labs` folder found; pass --labs a folder that contains `labs/` and `book/`", .0.display())]
     NoLabs(PathBuf),
     /// A file or folder cannot be read or written.
     #[error("{}: {why}", path.display())]
     Io {
         /// The file or folder.
         path: PathBuf,
-        /// The system's words.
+        /// The underlying error.
         why: io::Error,
     },
-    /// This is the program of a lab's nodes.
-    #[error("here, inside a lab, this program carries neither book nor labs: use it on your own machine")]
+    /// This is the copy of the binary on a lab's nodes, which has no embedded content.
+    #[error("the book and its labs aren't available inside a lab; run this command on your own machine")]
     Inside,
     /// No chapter has this name.
     #[error("no chapter `{name}`{help}")]
     Unknown {
-        /// The name asked for.
+        /// The requested name.
         name: String,
-        /// The nearest names.
+        /// A suggestion of similar names.
         help: String,
     },
     /// The chapter or its `lab.toml` is malformed.
@@ -44,18 +44,18 @@ pub enum ContentError {
 /// A tree of chapters and labs.
 #[derive(Debug, Clone)]
 pub enum Content {
-    /// What the binary carries.
+    /// The content embedded in the binary.
     Embedded,
-    /// A folder that holds `book/` and `labs/`.
+    /// A directory that contains `book/` and `labs/`.
     Folder(PathBuf),
-    /// An assignment as a student was handed it: its own labs in `exercises/`, the others are the binary's.
+    /// A student's handout. Its own labs are in `exercises/`, and all others come from the binary.
     Assignment(PathBuf),
 }
 
-/// The file by which an assignment's folder is known, and the line by which one that was handed out is.
+/// The file that identifies an assignment folder, and the line in it that marks a handout.
 const ASSIGNMENT: (&str, &str) = ("assignment.toml", "handout = true");
 
-/// As [`Source::parse`], which knows nothing of what the runner's own machine can do: that is looked at here.
+/// Parses a lab like [`Source::parse`], and also validates the commands and checks that run on the host (`lab$`).
 pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
     let lab = source.parse(false)?;
     let (chapter_path, lab_path) = (&source.chapter_path, &source.lab_path);
@@ -90,14 +90,15 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
         if let lab::CheckKind::Http { url, .. } = &check.kind
             && let Some(why) = lab_cluster::host_http::objection(url)
         {
-            wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` of your own machine"), why));
+            wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` on your own machine"), why));
         }
     }
     if wrong.is_empty() { Ok(lab) } else { Err(wrong) }
 }
 
 impl Content {
-    /// `--labs DIR`, else the assignment or the checkout around the current folder, else what the binary carries.
+    /// Returns the content in `named` (`--labs DIR`), or else the current handout or enclosing checkout, or else the
+    /// embedded content.
     pub fn find(named: Option<&Path>) -> Result<Self, ContentError> {
         let handed_out = |folder: &Path| {
             let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
@@ -124,7 +125,7 @@ impl Content {
         }
     }
 
-    /// The folder, where there is one: only there can something be recorded.
+    /// Returns the content's directory, or `None` for embedded content.
     pub fn folder(&self) -> Option<&Path> {
         match self {
             Self::Embedded => None,
@@ -132,7 +133,7 @@ impl Content {
         }
     }
 
-    /// The ids of all labs, in order of their numbers.
+    /// Returns the ids of all labs in numerical order.
     pub fn ids(&self) -> Result<Vec<String>, ContentError> {
         let mut ids: Vec<String> = match self {
             Self::Embedded => {
@@ -162,7 +163,7 @@ impl Content {
         Ok(ids)
     }
 
-    /// The files of the lab `id`.
+    /// Reads the source files of the lab `id`.
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {
             if !self.is_exercise(id) {
@@ -207,7 +208,7 @@ impl Content {
         }
     }
 
-    /// Whether the lab is an assignment's own, as students are handed it: it may lack what they are not to know.
+    /// Returns whether the lab belongs to a handout. Such a lab may omit what students must not see.
     fn is_exercise(&self, id: &str) -> bool {
         matches!(self, Self::Assignment(folder) if folder.join("exercises").join(id).join("lab.toml").is_file())
     }
@@ -217,7 +218,7 @@ impl Content {
         parsed.map_err(ContentError::Malformed)
     }
 
-    /// Parses one lab: by id, slug or number.
+    /// Finds a lab by id, slug or number, and parses it.
     pub fn lab(&self, name: &str) -> Result<(Source, Lab), ContentError> {
         let ids = self.ids()?;
         let wanted = if name.chars().all(|c| c.is_ascii_digit()) { format!("chapter-{name}") } else { name.to_owned() };
@@ -228,7 +229,7 @@ impl Content {
         }
         let mut slugs = BTreeMap::new();
         for id in &ids {
-            // A malformed neighbour does not keep this lab from being found.
+            // Ignore malformed labs, so that they don't prevent finding this one.
             if let Ok(source) = self.source(id)
                 && let Ok(lab) = self.parse(&source)
             {
@@ -257,8 +258,8 @@ impl Content {
         if wrong.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(wrong)) }
     }
 
-    /// A folder with the fixtures of a lab, `None` where it has none. For what the binary carries they are written to
-    /// `into`, which must live as long as they are used.
+    /// Returns the directory with a lab's fixtures, or `None` if it has none. Embedded fixtures are extracted to
+    /// `into`, which must exist for as long as they are used.
     pub fn fixtures(&self, id: &str, into: &Path) -> Result<Option<PathBuf>, ContentError> {
         match self {
             Self::Folder(folder) => {
@@ -278,7 +279,7 @@ impl Content {
         }
     }
 
-    /// A folder with the whole tree, as `mdbook` wants one; written to `into` for what the binary carries.
+    /// Returns a directory with the whole tree, as mdBook requires. Embedded content is extracted to `into`.
     pub fn tree(&self, into: &Path) -> Result<PathBuf, ContentError> {
         match self {
             Self::Folder(folder) => Ok(folder.clone()),
@@ -290,7 +291,7 @@ impl Content {
     }
 }
 
-/// Writes the carried files below `prefix`; tells how many there were.
+/// Extracts the embedded files under `prefix`, and returns how many there were.
 fn write_files(prefix: &str, into: &Path) -> Result<usize, ContentError> {
     let mut written = 0;
     for (path, from, to) in embedded::index() {
@@ -307,7 +308,7 @@ fn write_files(prefix: &str, into: &Path) -> Result<usize, ContentError> {
     Ok(written)
 }
 
-/// The path as one would type it from here.
+/// Returns the path relative to the current directory, if it's inside it.
 fn short(path: &Path) -> String {
     let here = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(&here).unwrap_or(path).display().to_string()

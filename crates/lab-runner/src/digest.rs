@@ -1,8 +1,8 @@
-//! Names cache entries by everything that they depend on.
+//! Derives cache keys from everything that an entry depends on.
 
 use sha2::{Digest, Sha256};
 
-/// A name for something that consists of these parts.
+/// Returns a hash of `parts` as 32 hex digits.
 pub fn key(parts: &[&[u8]]) -> String {
     let mut digest = Sha256::new();
     for part in parts {
@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_boundaries_between_parts_count() {
+    fn key_depends_on_the_boundaries_between_parts() {
         assert_ne!(key(&[b"ab", b"c"]), key(&[b"a", b"bc"]));
     }
 }

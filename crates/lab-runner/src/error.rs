@@ -1,4 +1,4 @@
-//! The error of a command that couldn't do its work.
+//! The error type of `swarmlab` commands.
 
 use std::fmt::Display;
 use std::process::ExitCode;
@@ -6,35 +6,35 @@ use std::process::ExitCode;
 use crate::content::ContentError;
 use lab_cluster::engine::EngineError;
 
-/// Why a command could not do its work: exit code 2.
+/// An error that prevents a command from doing its work. It results in exit code 2.
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
-    /// The content.
+    /// A chapter or lab couldn't be found or parsed.
     #[error(transparent)]
     Content(#[from] ContentError),
-    /// The engine.
+    /// The cluster's engine failed.
     #[error(transparent)]
     Engine(#[from] EngineError),
-    /// An error of a crate above this one.
+    /// An error from a crate that depends on this one.
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
-    /// A wrong command line, or a name that is not known.
+    /// An invalid command line, an unknown name, or another error that is only a message.
     #[error("{0}")]
     Usage(String),
 }
 
 impl Failure {
-    /// A wrong command line.
+    /// Creates an error from a message.
     pub fn usage(text: impl Into<String>) -> Self {
         Self::Usage(text.into())
     }
 
-    /// Names what could not be read or written.
+    /// Returns a function that wraps an I/O error, prefixing it with `what`.
     pub fn io<E: Display>(what: &'static str) -> impl Fn(E) -> Self {
         move |error| Self::Usage(format!("{what}: {error}"))
     }
 
-    /// Tells the failure.
+    /// Prints the error to standard error and returns exit code 2.
     pub fn report(self) -> ExitCode {
         eprintln!("swarmlab: {self}");
         ExitCode::from(2)

@@ -1,5 +1,5 @@
-//! What lies on the disk: an assignment's folder, and what students have handed in. Links are never followed, and no more is
-//! read than can be used. What it means is the `classroom` crate's to say.
+//! Reads assignment folders and submissions from disk, for the `classroom` crate to interpret. Symbolic links are never
+//! followed, and all reads are limited in size.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -13,20 +13,20 @@ use serde::Deserialize;
 
 use crate::error::Failure;
 
-/// The file of an assignment by which its folder is known.
+/// The file that identifies an assignment folder.
 pub const ASSIGNMENT: &str = "assignment.toml";
-/// When each parcel was handed in, beside the parcels: `name,submitted`.
+/// The file next to the submissions that lists their times as `name,submitted`.
 const TIMES: &str = "submitted.csv";
-/// What Gradescope tells of a submission, in the folder above it.
+/// Gradescope's metadata file, in the parent folder of a submission.
 const GRADESCOPE: &str = "submission_metadata.json";
 
-/// The folder of an assignment: the one that was named, or the nearest around one of these folders.
+/// Returns the assignment folder: `named` if given, or else the nearest one that contains a folder in `around`.
 pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Failure> {
     if let Some(folder) = named {
         return match folder.join(ASSIGNMENT).is_file() {
             true => Ok(folder.to_owned()),
             false => Err(Failure::usage(format!(
-                "{}: no `{ASSIGNMENT}` in it; `swarmlab class new NAME --chapters 2,3` makes an assignment's folder",
+                "{}: no `{ASSIGNMENT}` found; create an assignment with `swarmlab class new NAME --chapters 2,3`",
                 folder.display()
             ))),
         };
@@ -35,12 +35,13 @@ pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Fai
     let found = whole.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
     found.map(Path::to_owned).ok_or_else(|| {
         Failure::usage(format!(
-            "no `{ASSIGNMENT}` here or above: name the assignment's folder, or make one with `swarmlab class new`"
+            "no `{ASSIGNMENT}` in this folder or its parents; pass the assignment folder, or create one with \
+             `swarmlab class new`"
         ))
     })
 }
 
-/// What belongs to an assignment in its folder; submissions and reports may lie there as well.
+/// Reads an assignment's own files, ignoring any submissions and reports in its folder.
 pub fn read(folder: &Path) -> Result<Files, Failure> {
     let mut files = Files::new();
     let mut all = Vec::new();
@@ -56,7 +57,7 @@ pub fn read(folder: &Path) -> Result<Files, Failure> {
         let Entry::File(content) = entry else {
             let path = folder.join(path);
             return Err(Failure::usage(format!(
-                "{}: a link, or not readable; put the file itself there",
+                "{}: is a symbolic link or can't be read; replace it with a regular file",
                 path.display()
             )));
         };
@@ -66,7 +67,7 @@ pub fn read(folder: &Path) -> Result<Files, Failure> {
     Ok(files)
 }
 
-/// What was handed in: every entry of the folder, or the folder itself.
+/// Lists the submissions in `folder`. If `one` is set, `folder` itself is the only submission.
 pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Waiting>, Failure> {
     let unreadable = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display()));
     let own = |path: PathBuf, submitted| {
@@ -77,7 +78,7 @@ pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Wa
     if one {
         let (by, submitted) = told_by_gradescope(&whole);
         let mut one = own(whole, submitted);
-        // the folder of a checkout is called as its repository, which only helps where nobody says whose it is
+        // A checkout is named after its repository, so use the folder name only if the student isn't known otherwise.
         one.name = student.map(str::to_owned).or(by).unwrap_or(one.name);
         return Ok(vec![one]);
     }
@@ -94,14 +95,14 @@ pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Wa
     all.sort_by(|a, b| a.name.cmp(&b.name));
     if all.is_empty() {
         return Err(Failure::usage(format!(
-            "{}: nothing in it; it wants a sheet, a folder or a .zip for each student, as course systems give them",
+            "{} is empty; it should contain a sheet, folder or .zip for each student, as exported by course systems",
             folder.display()
         )));
     }
     Ok(all)
 }
 
-/// A parcel that is not read yet: all of them need not be in memory.
+/// A submission that hasn't been read yet, so that they don't all have to be in memory at once.
 pub struct Waiting {
     name: String,
     path: PathBuf,
@@ -109,7 +110,7 @@ pub struct Waiting {
 }
 
 impl Waiting {
-    /// Reads it.
+    /// Reads the submission from disk.
     pub fn read(self) -> Parcel {
         let content = match entry(&self.path) {
             Entry::File(bytes) => Content::File(bytes),
@@ -124,7 +125,7 @@ impl Waiting {
     }
 }
 
-/// A file's content, as much of it as can be used.
+/// Reads a file, up to one byte more than the size limit.
 fn entry(path: &Path) -> Entry {
     match fs::symlink_metadata(path) {
         Ok(data) if data.is_symlink() => return Entry::Link,
@@ -169,7 +170,7 @@ fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
             None if name == "name" => {}
             None => {
                 return Err(Failure::usage(format!(
-                    "{file}:{}: `{submitted}`: expected a moment such as 2026-10-05T21:59:00Z",
+                    "{file}:{}: `{submitted}`: expected a timestamp such as 2026-10-05T21:59:00Z",
                     row.line
                 )));
             }
@@ -178,7 +179,7 @@ fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
     Ok(times)
 }
 
-/// Whose submission this is and when it came, where Gradescope says so.
+/// Returns the student and the submission time from Gradescope's metadata, if present.
 fn told_by_gradescope(submission: &Path) -> (Option<String>, Option<Timestamp>) {
     #[derive(Deserialize)]
     struct Told {
@@ -196,7 +197,8 @@ fn told_by_gradescope(submission: &Path) -> (Option<String>, Option<Timestamp>) 
     (told.users.into_iter().next().and_then(|user| user.email), told.created_at.as_deref().and_then(due::moment))
 }
 
-/// Whether this is one submission, not a folder of them. Where one is `expected`, a folder that a student has packed is.
+/// Returns whether `path` is a single submission rather than a folder of them. If one is `expected`, a folder with
+/// exactly one visible entry counts too.
 pub fn is_one(path: &Path, expected: bool) -> bool {
     let packed = || {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
@@ -205,7 +207,8 @@ pub fn is_one(path: &Path, expected: bool) -> bool {
     path.is_file() || path.join(sheet::FILE).is_file() || (expected && packed())
 }
 
-/// What a student hands in: the sheet and the files beside it, without what came with the handout and what was packed before.
+/// Reads the files to submit: the sheet and the files next to it, except for the handout's own files and earlier
+/// archives.
 pub fn beside(folder: &Path, assignment: &str) -> Result<Files, Failure> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
@@ -217,7 +220,7 @@ pub fn beside(folder: &Path, assignment: &str) -> Result<Files, Failure> {
         }
         let Entry::File(content) = entry else {
             return Err(Failure::usage(format!(
-                "{path}: a link, or not readable: put the file itself there, or remove it"
+                "{path}: is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
         };
         files.add(&folder.display().to_string(), &path, content).map_err(|found| Failure::usage(found.to_string()))?;

@@ -1,4 +1,4 @@
-//! What our web servers share: a port of this machine, taking connections, and ending when they are told to.
+//! Helpers for swarmlab's web servers: binding a local port, accepting connections, and waiting for shutdown.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -9,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Semaphore;
 
-/// So many ports after the usual one are tried where it is taken.
+/// How many ports to try, starting at the default port.
 const NEXT: u16 = 10;
 
-/// Listens on this machine alone: at the port that is asked for, or at the first free one from the usual one on.
+/// Listens on the loopback address, on `port` if given, or else on the first free port from `usual` up.
 pub fn here(port: Option<u16>, usual: u16) -> io::Result<std::net::TcpListener> {
     let at = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match port {
@@ -21,7 +21,7 @@ pub fn here(port: Option<u16>, usual: u16) -> io::Result<std::net::TcpListener> 
     }
 }
 
-/// Serves whoever connects, for ever, and at most so many at the same time: others wait.
+/// Accepts and serves connections forever, at most `most` at a time. Further clients wait.
 pub async fn connections<F: Future<Output = ()> + Send + 'static>(
     listener: TcpListener,
     most: usize,
@@ -31,7 +31,7 @@ pub async fn connections<F: Future<Output = ()> + Send + 'static>(
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, from)) = listener.accept().await else {
-            // out of descriptors, most likely: others may close some
+            // The process is probably out of file descriptors, so wait for other connections to close.
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
@@ -43,19 +43,19 @@ pub async fn connections<F: Future<Output = ()> + Send + 'static>(
     }
 }
 
-/// Ctrl-C, SIGTERM, or a terminal that was closed. From its making on they no longer end the process by themselves.
+/// Listens for Ctrl-C, SIGTERM and SIGHUP, and replaces their default action of terminating the process.
 pub struct End {
     terminated: Signal,
     hung_up: Signal,
 }
 
 impl End {
-    /// Begins to listen for them.
+    /// Installs the signal handlers.
     pub fn new() -> io::Result<Self> {
         Ok(Self { terminated: signal(SignalKind::terminate())?, hung_up: signal(SignalKind::hangup())? })
     }
 
-    /// Waits for one of them.
+    /// Waits for one of the signals.
     pub async fn comes(&mut self) {
         tokio::select! {
             _ = tokio::signal::ctrl_c() => {}

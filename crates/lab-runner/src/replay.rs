@@ -1,7 +1,8 @@
-//! One answer in a cluster of its own, tried again where the machine stumbles.
+//! Replays an answer in its own cluster, and retries if the result may be the machine's fault.
 //!
-//! Trouble is the machine's only where an exercise cannot even begin. A cluster that began well, again and again, and breaks
-//! each time by the same commands, was broken by these: that is a fail, and no way to be never graded.
+//! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the cluster starts
+//! correctly and breaks after the same commands on every attempt, the answer fails. Otherwise, breaking the cluster
+//! would avoid a grade.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -23,12 +24,13 @@ use crate::executor::{Executor, Memory, NoStart, Proof, Snapshot, boot, cluster_
 use crate::worker_pool::{self, Gate, Jobs};
 use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 
-/// How often an answer is replayed at most before what was seen last counts.
+/// The maximum number of replays of one answer. After that, the last result counts.
 const ATTEMPTS: u32 = 3;
 /// A starting state is saved if at least this many answers need it.
 const SHARED_BY: usize = 3;
 
-/// A grader waits longer than a learner would, because nobody can ask again. DNS and connections converge last.
+/// Returns the wait policy for grading. It's more generous than a learner's, because the student can't check again.
+/// Non-API checks get longer, because DNS and connections converge last.
 fn wait_policy(step: &Step) -> WaitPolicy {
     let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
     WaitPolicy::WhileConverging {
@@ -37,16 +39,16 @@ fn wait_policy(step: &Step) -> WaitPolicy {
     }
 }
 
-/// Where answers are replayed.
+/// Replays answers, each in a new cluster.
 pub struct Site<'a> {
     engine: &'a dyn Engine,
     content: &'a Content,
     scratch: tempfile::TempDir,
-    /// The folders shown as `/lab`, by what is in them.
+    /// The directories mounted at `/lab`, by lab id and content hash.
     fixtures: Mutex<BTreeMap<String, Option<PathBuf>>>,
     boots: Gate,
     clusters: AtomicUsize,
-    /// Whether clusters are held to a budget, as strangers' commands need.
+    /// Whether clusters get resource limits, which untrusted commands need.
     strict: bool,
     /// Saved starting states, by [`start_key`].
     starts: BTreeMap<String, (Snapshot, Memory)>,
@@ -54,14 +56,17 @@ pub struct Site<'a> {
 
 impl Drop for Site<'_> {
     fn drop(&mut self) {
-        // They hold files of a sandbox's users, which the temporary directory can't delete.
+        // Snapshots contain files owned by the sandbox's users, which `TempDir` can't delete.
         self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
     }
 }
 
-/// Whether an earlier step waits for a rolling update, which is most of what such a replay costs. Processes start over in a restored
-/// cluster, and an answer follows at once. So the exercise's `given` must probe the running application, not just the API. This is
-/// limited to the book, whose answers `verify` grades in the same way, and it doesn't depend on measured time.
+/// Returns whether to snapshot an exercise's starting state.
+///
+/// A snapshot pays off if an earlier step waits for a rolling update, which dominates the time of such a replay.
+/// Processes restart in a restored cluster and the answer runs immediately, so the exercise's `given` must probe the
+/// running application, not just the API. Only the book's exercises qualify, because `verify` grades their answers the
+/// same way. The decision doesn't depend on measured time.
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
@@ -69,7 +74,7 @@ fn is_worth_saving(exercise: &Exercise) -> bool {
     exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.way()).any(waits)
 }
 
-/// Equal for exercises that start from the same state.
+/// Returns a key that is equal for exercises with the same starting state.
 fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
     let steps =
         format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), exercise.step().given);
@@ -80,32 +85,33 @@ fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
 /// How long the replay of an answer took.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Took {
-    /// From the boot of a cluster until the exercise began there. Not the wait for other clusters to boot.
+    /// The time from booting the cluster to the exercise's starting state, excluding the wait for other clusters to
+    /// boot.
     pub start: Duration,
-    /// All of it.
+    /// The total time.
     pub all: Duration,
 }
 
 /// An answer to be replayed.
 pub struct Answer<'a> {
-    /// The exercise as its student has it.
+    /// The student's variant of the exercise.
     pub exercise: &'a Exercise,
-    /// The files that nodes see in `/lab`, of an own lab.
+    /// The files mounted at `/lab`, for a teacher's own lab.
     pub fixtures: Option<&'a Files>,
     /// The commands.
     pub commands: &'a [Command],
-    /// The files beside the sheet.
+    /// The files submitted with the sheet.
     pub files: &'a Files,
 }
 
-/// The exercise's step with all its checks, hidden ones too.
+/// Returns the exercise's step with all its checks, including hidden ones.
 pub fn asked(exercise: &Exercise) -> Step {
     let checks = exercise.checks.iter().map(|weighed| weighed.check.clone()).collect();
     Step { checks, ..exercise.step().clone() }
 }
 
 impl<'a> Site<'a> {
-    /// Clusters of this engine; `content` has the files of the book's labs.
+    /// Creates a replayer that boots clusters on `engine`. `content` provides the fixtures of the book's labs.
     pub fn new(engine: &'a dyn Engine, content: &'a Content) -> io::Result<Self> {
         Ok(Self {
             engine,
@@ -119,7 +125,7 @@ impl<'a> Site<'a> {
         })
     }
 
-    /// Saves the starting states that several of these replays share and that are [worth it](is_worth_saving).
+    /// Snapshots the starting states that several of these replays share and that are slow to reach.
     pub fn expect<'e>(&mut self, replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>, jobs: Jobs) {
         let mut groups = BTreeMap::new();
         for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
@@ -136,7 +142,8 @@ impl<'a> Site<'a> {
         self.starts.append(&mut starts);
     }
 
-    /// Whatever goes wrong here is met again, and reported, by the replays that then run the steps themselves.
+    /// Prepares and snapshots a starting state. Errors are ignored here, because the replays then run the steps
+    /// themselves and report them.
     fn save_start(&self, key: &str, exercise: &Exercise, fixtures: Option<&Files>) -> Option<(Snapshot, Memory)> {
         // Only the author's steps run here, and the disks of a strict cluster can't be read from outside.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
@@ -149,7 +156,7 @@ impl<'a> Site<'a> {
         Some((snapshot?, executor.memory()))
     }
 
-    /// Replays an answer until what it shows is sure. Also tells how long that took.
+    /// Replays an answer until the result is reliable, and also returns how long that took.
     pub fn replay(&self, answer: &Answer<'_>) -> (Replay, Took) {
         let (began, mut took) = (Instant::now(), Took::default());
         let replay = self.until_sure(answer, &mut took.start);
@@ -157,7 +164,7 @@ impl<'a> Site<'a> {
         (replay, took)
     }
 
-    /// Adds to `start` how long it took until the exercise began.
+    /// Replays an answer up to [`ATTEMPTS`] times, adding the time spent on reaching the starting state to `start`.
     fn until_sure(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
         let step = asked(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
@@ -193,13 +200,14 @@ impl<'a> Site<'a> {
         last
     }
 
-    /// Proves an exercise as `verify` does a chapter's: its checks fail at its start, and hold after its solution.
+    /// Verifies that an exercise's checks fail in its starting state and pass after its solution.
     pub fn prove(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<Vec<Proof>, NoStart> {
         let step = asked(exercise);
         self.in_cluster(exercise, fixtures, |executor, _, _| Ok(verify_step(executor, &step, &mut |_| {})))
     }
 
-    /// Boots a cluster, brings it to where the exercise begins, and ends it after the work, which is told how long that took.
+    /// Boots a cluster, brings it to the exercise's starting state, runs `work`, and shuts it down. `work` also
+    /// receives the setup time.
     fn in_cluster<T>(
         &self,
         exercise: &Exercise,
@@ -214,7 +222,10 @@ impl<'a> Site<'a> {
             let (cluster, began) = self.boot(&spec).ok()?;
             let executor = Executor::for_grades(&*cluster, &lacks);
             if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
-                eprintln!("{}: running the earlier steps, because its saved start didn't restore: {why}", exercise.id);
+                eprintln!(
+                    "{}: cannot restore the saved starting state, so running the earlier steps instead: {why}",
+                    exercise.id
+                );
                 let _ = cluster.shutdown();
                 return None;
             }
@@ -233,27 +244,27 @@ impl<'a> Site<'a> {
             None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
         };
         let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from));
-        // one that does not end well has nothing to do with the answer; the next boot removes what it left
+        // A failed shutdown says nothing about the answer, and the next boot removes any leftovers.
         let _ = cluster.shutdown();
         result
     }
 
-    /// A new cluster for this exercise, with a name of its own.
+    /// Returns the specification of a uniquely named cluster for this exercise.
     fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, NoStart> {
-        let trouble = |error: io::Error| NoStart::Trouble(format!("the files of the lab: {error}"));
+        let trouble = |error: io::Error| NoStart::Trouble(format!("cannot write the lab's fixtures: {error}"));
         let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })
     }
 
-    /// Boots a cluster when it's its turn. Also returns when that was.
+    /// Waits for a boot slot and boots a cluster. Also returns when the boot started.
     fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
         let _pass = self.boots.pass();
         let began = Instant::now();
         Ok((boot(self.engine, spec, &mut |_| {})?, began))
     }
 
-    /// The folder that nodes see as `/lab`.
+    /// Returns the directory to mount at `/lab`, writing it on first use.
     fn fixtures(&self, lab: &str, own: Option<&Files>) -> io::Result<Option<PathBuf>> {
         let parts: Vec<&[u8]> = own.into_iter().flat_map(Files::iter).flat_map(|(p, c)| [p.as_bytes(), c]).collect();
         let key = format!("{lab}-{}", digest::key(&parts));
@@ -274,7 +285,7 @@ impl<'a> Site<'a> {
     }
 }
 
-/// Writes files below a folder; [`Files`] lead nowhere else.
+/// Writes files under `folder`. The paths in [`Files`] can't escape it.
 pub fn write(files: &Files, folder: &Path) -> io::Result<()> {
     for (path, content) in files.iter() {
         let to = folder.join(path);
@@ -284,7 +295,7 @@ pub fn write(files: &Files, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Puts the files beside the sheet where commands run, on every node that the answer speaks to.
+/// Copies the submitted files to the working directory of every node that the answer uses.
 fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineError> {
     if answer.files.is_empty() {
         return Ok(());
@@ -294,7 +305,7 @@ fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineErro
         let mut header = tar::Header::new_gnu();
         header.set_size(content.len() as u64);
         header.set_mode(0o755);
-        // a path that the format cannot hold is left out, and the command that needs it says so
+        // Skip a path that tar can't represent. Any command that needs the file will report it as missing.
         let _ = archive.append_data(&mut header, path, content);
     }
     let archive = archive.into_inner().unwrap_or_default();
@@ -308,7 +319,7 @@ fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineErro
     Ok(())
 }
 
-/// The replay of equal commands in another sheet, where they stand on other lines and may name the ids of another cluster.
+/// Adapts a replay to another sheet with equivalent commands, whose line numbers and copied ids may differ.
 pub fn as_in(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {

@@ -4,12 +4,14 @@ use lab::{Lab, Step, suggestion};
 
 use crate::error::Failure;
 
-/// The step of this id or number, or the nearest ids.
+/// Returns the step with this id or number. The error suggests similar ids.
 pub fn find_step<'l>(lab: &'l Lab, id: &str) -> Result<&'l Step, Failure> {
     if let Ok(number) = id.parse::<usize>() {
         let last = lab.steps.len();
         let step = number.checked_sub(1).and_then(|at| lab.steps.get(at));
-        return step.ok_or_else(|| Failure::usage(format!("no step {number} in {}: they go from 1 to {last}", lab.id)));
+        return step.ok_or_else(|| {
+            Failure::usage(format!("no step {number} in {}; its steps are numbered 1 to {last}", lab.id))
+        });
     }
     let known: Vec<&str> = lab.steps.iter().map(|s| s.id.as_str()).collect();
     lab.step(id).ok_or_else(|| Failure::usage(format!("no step `{id}` in {}{}", lab.id, suggestion(id, &known))))

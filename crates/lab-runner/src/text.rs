@@ -1,19 +1,19 @@
-//! What commands print: whole lines, and texts in lines that fit the terminal.
+//! Wraps text to the width of the terminal.
 
 use unicode_width::UnicodeWidthStr;
 
-/// A text with its lines broken between words, so that they fit the terminal.
+/// Returns `text` wrapped to the width of the terminal.
 pub fn fold(text: &str) -> String {
     wrap(text, columns()).join("\n")
 }
 
-/// Columns of an exercise's text: those of the terminal, and no more than can be read well.
+/// Returns the width to wrap text to: the terminal's width, limited to a readable range.
 pub fn columns() -> usize {
     let (columns, _) = ratatui::crossterm::terminal::size().unwrap_or((80, 24));
     usize::from(columns).clamp(40, 100) - 2
 }
 
-/// Breaks a Markdown text into lines that fit, between words. Its paragraphs, lists and code stay what they are.
+/// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     let (mut code, mut goes_on) = (false, false);

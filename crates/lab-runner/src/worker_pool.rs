@@ -1,5 +1,7 @@
-//! Does many things side by side, each in a cluster of its own: mostly they wait for a swarm, so there are more of them than
-//! processors, and more than usual while even these leave the processors idle. What does compute, booting, has a gate.
+//! Runs many jobs in parallel, each with its own cluster.
+//!
+//! Jobs mostly wait for a swarm, so the pool runs more of them than there are CPUs, and adds more while the CPUs are
+//! idle. Booting is CPU-bound, so a semaphore limits it separately.
 
 use std::fs;
 use std::num::NonZero;
@@ -7,33 +9,33 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
-/// Clusters at the same time for each processor: so many keep it busy as a rule.
+/// The number of concurrent clusters that usually keeps one CPU busy.
 const EACH: u64 = 5;
-/// The most of them that are begun whatever the processors do, and the most at all.
+/// The cap on jobs that run regardless of CPU load, and the cap on all jobs.
 const AT_ONCE: u64 = 32;
 const MOST: usize = 96;
-/// How often it is seen whether there is room for another, and how much of the processors' time must have been free.
+/// How often to consider starting an extra job, and the fraction of CPU time that must have been idle.
 const LOOK: Duration = Duration::from_millis(500);
 const FREE: f64 = 0.25;
-/// Bytes of memory that a cluster may need while an answer is replayed.
+/// The memory that a cluster may need during a replay, in bytes.
 const MEMORY: u64 = 200 << 20;
 
-/// The processors of this machine.
+/// Returns the number of CPUs.
 pub fn processors() -> usize {
     std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
-/// How many clusters there may be at the same time.
+/// Limits on the number of concurrent clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Jobs {
-    /// So many always.
+    /// The number of jobs that run regardless of CPU load.
     pub always: usize,
-    /// So many while the machine has nothing else to do.
+    /// The maximum number of jobs while the machine has idle CPU time.
     pub most: usize,
 }
 
 impl Jobs {
-    /// What somebody asked for; else as many as are good for this machine.
+    /// Returns exactly the requested number of jobs, or else limits based on this machine's CPUs and memory.
     pub fn of(asked: Option<u16>) -> Self {
         if let Some(asked) = asked {
             return Self { always: asked.into(), most: asked.into() };
@@ -43,7 +45,7 @@ impl Jobs {
     }
 }
 
-/// Clusters for which there is memory.
+/// Returns how many clusters fit into half of the available memory.
 fn room() -> u64 {
     let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let free =
@@ -51,7 +53,7 @@ fn room() -> u64 {
     free.map_or(AT_ONCE, |free: u64| free * 1024 / 2 / MEMORY)
 }
 
-/// What the processors did since the machine's start, in hundredths of a second.
+/// CPU time since boot, in hundredths of a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Spent {
     idle: u64,
@@ -63,37 +65,37 @@ impl Spent {
         Self::read(&fs::read_to_string("/proc/stat").ok()?)
     }
 
-    /// The first line of `/proc/stat`, proc_stat(5): user, nice, system, idle, waiting for a disk, interrupts (two), stolen. What
-    /// comes after these is part of the first two.
+    /// Parses the first line of `/proc/stat` (see proc_stat(5)): user, nice, system, idle, iowait, irq, softirq and
+    /// steal. The guest times that follow are already included in user and nice.
     fn read(stat: &str) -> Option<Self> {
         let numbers = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace().take(8);
         let numbers: Vec<u64> = numbers.map_while(|number| number.parse().ok()).collect();
         Some(Self { idle: *numbers.get(3)?, all: numbers.iter().sum() })
     }
 
-    /// Which part of the time since then was free.
+    /// Returns the fraction of CPU time that was idle since `before`.
     fn free_since(self, before: Self) -> f64 {
         let all = self.all.saturating_sub(before.all).max(1);
         self.idle.saturating_sub(before.idle) as f64 / all as f64
     }
 }
 
-/// Lets so many through at the same time.
+/// A blocking counting semaphore.
 pub struct Gate {
     free: Mutex<usize>,
     left: Condvar,
 }
 
-/// Somebody who went through, until dropped.
+/// A semaphore permit, which is released on drop.
 pub struct Pass<'g>(&'g Gate);
 
 impl Gate {
-    /// For so many.
+    /// Creates a semaphore with `width` permits.
     pub fn new(width: usize) -> Self {
         Self { free: Mutex::new(width.max(1)), left: Condvar::new() }
     }
 
-    /// Waits until there is room.
+    /// Blocks until a permit is available.
     pub fn pass(&self) -> Pass<'_> {
         let free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         let mut free = self.left.wait_while(free, |free| *free == 0).unwrap_or_else(PoisonError::into_inner);
@@ -109,7 +111,8 @@ impl Drop for Pass<'_> {
     }
 }
 
-/// Does `work` with every item, as many at a time as `jobs` says, in their order. `done` hears of each in this thread, as they end.
+/// Runs `work` on every item in parallel, starting them in order and within the limits of `jobs`. `done` is called on
+/// this thread as each item finishes.
 pub fn side_by_side<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T) -> R + Sync, done: impl FnMut(&T, R)) {
     let mut before = Spent::now();
     let idle = || {
@@ -121,8 +124,7 @@ pub fn side_by_side<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T)
     with_more_while(idle, jobs, items, work, done);
 }
 
-/// The same. Beyond the jobs that there always are, one more begins whenever `idle` says, at each look, that the machine has nothing
-/// else to do.
+/// Like [`side_by_side`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
 fn with_more_while<T: Sync, R: Send>(
     mut idle: impl FnMut() -> bool,
     jobs: Jobs,
@@ -141,7 +143,7 @@ fn with_more_while<T: Sync, R: Send>(
             let (ended, one) = (ended.clone(), &one);
             scope.spawn(move || while one(&ended).is_some() {});
         }
-        // given up when nothing is left to begin; then `all` ends with the last thread
+        // This sender is dropped once every item has started, so that the channel closes with the last thread.
         let mut spare = (jobs.most > jobs.always).then_some(ended);
         let mut seen = Instant::now();
         loop {
@@ -174,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn everything_is_done_once_and_the_gate_holds() {
+    fn each_item_runs_once_and_the_semaphore_limits_concurrency() {
         let (gate, inside, most) = (Gate::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
         let items: Vec<usize> = (0..100).collect();
         let mut seen = Vec::new();
@@ -195,8 +197,8 @@ mod tests {
     }
 
     #[test]
-    fn who_only_waits_makes_room_for_others() {
-        // all must be there at the same time for any to end
+    fn extra_jobs_start_while_the_machine_is_idle() {
+        // No job can finish until all four are running at the same time.
         let all = std::sync::Barrier::new(4);
         let mut ended = 0;
         with_more_while(
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn time_that_a_disk_or_another_machine_took_is_not_free() {
+    fn iowait_and_steal_time_are_not_idle() {
         let at = |stat| Spent::read(stat).unwrap();
         let (before, after) =
             (at("cpu  10 0 10 100 5 0 0 5 0 0\ncpu0 1"), at("cpu  20 0 20 160 15 0 0 15 7 0\ncpu0 1"));

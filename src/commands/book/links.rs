@@ -1,18 +1,17 @@
-//! Looks for what does not lead anywhere in a built book: links and pictures to files that are not there, anchors that
-//! no page has. Addresses on the net are left alone: the book must be right without a network.
+//! Finds broken links, images and anchors in a built book. External URLs are skipped, so that the check works offline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
-/// What was found.
+/// The result of a link check.
 #[derive(Debug, Default)]
 pub struct Found {
-    /// Pages read.
+    /// The number of pages read.
     pub pages: usize,
-    /// Links and pictures looked at.
+    /// The number of links and images checked.
     pub links: usize,
-    /// `page: link: why`
+    /// One entry per broken link, formatted as `page: link: reason`.
     pub broken: Vec<String>,
 }
 
@@ -48,7 +47,7 @@ fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -
         if path.is_dir() {
             read_pages(root, &path, pages)?;
         } else if path.extension().is_some_and(|e| e == "html") {
-            // toc.html is a fragment for a frame, whose links are those of every page's sidebar
+            // This includes `toc.html`, a frame that has the same links as every page's sidebar.
             let name = path.strip_prefix(root).unwrap_or(&path).to_owned();
             pages.insert(name, read_page(&fs::read_to_string(&path)?));
         }
@@ -56,7 +55,7 @@ fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -
     Ok(())
 }
 
-/// Ids and links of a page. mdBook writes attributes in double quotes.
+/// Extracts the ids and links of a page. mdBook writes attributes in double quotes.
 fn read_page(html: &str) -> Page {
     let mut page = Page { ids: BTreeSet::new(), links: Vec::new() };
     let mut rest = html;
@@ -81,7 +80,7 @@ fn read_page(html: &str) -> Page {
         }
         rest = rest.get(end..).unwrap_or_default();
         if name == "script" || name == "style" {
-            // text in there only looks like tags
+            // Skip the element's content, which may contain text that looks like tags.
             let close = format!("</{name}");
             rest = rest.find(&close).and_then(|at| rest.get(at..)).unwrap_or_default();
         }
@@ -108,12 +107,12 @@ fn broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str)
     let target = if file.is_empty() {
         from.to_owned()
     } else if let Some(absolute) = file.strip_prefix('/') {
-        // only the page for missing addresses has those
+        // Only the 404 page has absolute links.
         PathBuf::from(absolute)
     } else {
         match normal(&from.parent().unwrap_or(Path::new("")).join(&file)) {
             Some(inside) => inside,
-            None => return Some("leads out of the book".to_owned()),
+            None => return Some("points outside the book".to_owned()),
         }
     };
     let target = if root.join(&target).is_dir() { target.join("index.html") } else { target };
@@ -127,7 +126,7 @@ fn broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str)
     }
 }
 
-/// Resolves `..`; `None` for a path that leaves the book.
+/// Resolves `..` components. Returns `None` if the path leaves the book.
 fn normal(path: &Path) -> Option<PathBuf> {
     let mut out = PathBuf::new();
     for part in path.components() {
@@ -166,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn missing_files_anchors_and_pictures_are_found_and_good_ones_are_not() {
+    fn reports_missing_files_anchors_and_images() {
         let folder = tempfile::tempdir().unwrap();
         let write = |name: &str, text: &str| {
             let path = folder.path().join(name);
@@ -188,7 +187,7 @@ mod tests {
         assert_eq!(
             broken,
             [
-                "deep/b.html: ../../c: leads out of the book",
+                "deep/b.html: ../../c: points outside the book",
                 "deep/b.html: ../a.html#no: no `#no` in a.html",
                 "deep/b.html: p.png: no such file"
             ]

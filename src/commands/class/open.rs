@@ -1,4 +1,4 @@
-//! `swarmlab class open`: shows a teacher who is at which step and who needs help, while a class works.
+//! `swarmlab class open`: runs a live class, which shows the teacher each student's current step and who needs help.
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -24,22 +24,23 @@ use lab_teach::live_class::addresses;
 use lab_teach::live_class::server::{self, serve};
 use lab_teach::live_class::store::{Keeper, Kept};
 
-/// How often a class that has changed is kept.
+/// How often the class is saved to disk if it has changed.
 const KEEP: Duration = Duration::from_secs(5);
 
 /// Arguments of `swarmlab class open`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Chapters (`chapter-3`, `3` or its word), or an assignment's folder [default: the one around here]
+    /// Chapter ids, numbers or names (`chapter-3`, `3`), or an assignment folder [default: the enclosing assignment
+    /// folder]
     #[arg(value_name = "CHAPTER|FOLDER")]
     what: Vec<String>,
-    /// Where to listen: an address of this machine, a port, or both [default: port 7788 of all addresses]
+    /// Local address, port, or both to listen on [default: port 7788 on all addresses]
     #[arg(long, value_name = "ADDR:PORT", value_parser = socket_address)]
     listen: Option<SocketAddr>,
-    /// Begin a new class with a new code, even where one of the last hours could go on
+    /// Start a new class with a new code instead of resuming a recent one
     #[arg(long)]
     fresh: bool,
-    /// How to tell the addresses
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     format: Format,
 }
@@ -49,7 +50,7 @@ fn socket_address(text: &str) -> Result<SocketAddr, String> {
     let port = || text.parse().map(|port: u16| SocketAddr::new(all, port));
     let address = || text.parse().map(|address: IpAddr| SocketAddr::new(address, PORT));
     let whole = text.parse::<SocketAddr>().ok().or_else(|| port().ok()).or_else(|| address().ok());
-    whole.ok_or_else(|| "an address of this machine, a port, or both, such as `192.168.1.5:7788`".to_owned())
+    whole.ok_or_else(|| "expected a local IP address, a port, or both, such as `192.168.1.5:7788`".to_owned())
 }
 
 fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
@@ -64,14 +65,14 @@ fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
     let home = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
         Some(_) => error,
         None => Failure::usage(
-            "what does your class work on? Say a chapter, as in `swarmlab class open 2`, or an assignment's folder",
+            "no chapter or assignment given; pass a chapter, as in `swarmlab class open 2`, or an assignment folder",
         ),
     })?;
     let class = Class::read(&home, content)?;
     Ok(Plan::of_assignment(&class.assignment.title, &class.any.exercises))
 }
 
-/// Holds the class until Ctrl-C.
+/// Serves the class until Ctrl-C.
 pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     let plan = plan(&args.what, content)?;
     let keeper = Keeper::open()?;
@@ -84,27 +85,27 @@ pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     };
     kept.listen = args.listen.unwrap_or(kept.listen);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(Failure::io("begin to listen"))?.block_on(hold(args, keeper, kept, goes_on))
+    runtime.map_err(Failure::io("cannot start the server"))?.block_on(hold(args, keeper, kept, goes_on))
 }
 
 async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) -> Result<(), Failure> {
     let wanted = kept.listen;
     let refused = |error| {
         Failure::usage(format!(
-            "cannot listen at {wanted}: {error}; `--listen` takes another port or address of this machine"
+            "cannot listen on {wanted}: {error}; choose another port or local address with `--listen`"
         ))
     };
     let listener = TcpListener::bind(wanted).await.map_err(refused)?;
     kept.listen = listener.local_addr().map_err(refused)?;
     let (at, port) = (kept.listen.ip(), kept.listen.port());
-    // the page on this machine needs no TLS, but the loopback address
+    // The teacher's page is served without TLS only on the loopback address, so listen there too.
     let own = match at.is_unspecified() || at.is_loopback() {
         true => None,
         false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?),
     };
     let mut reached = if at.is_unspecified() { addresses::own() } else { vec![at] };
     if reached.is_empty() {
-        eprintln!("This machine is in no network: only its own labs can join.");
+        eprintln!("This machine isn't connected to a network, so only labs on this machine can join.");
         reached.push(Ipv4Addr::LOCALHOST.into());
     }
     let code = kept.code()?;
@@ -112,7 +113,7 @@ async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) ->
     let first = reached.first().copied().unwrap_or(kept.listen);
     let class = Invitation { address: first.to_string(), code };
     let join = format!("swarmlab start --class {class}");
-    let tls = TlsAcceptor::from(kept.identity.server().map_err(Failure::io("use the class's certificate"))?);
+    let tls = TlsAcceptor::from(kept.identity.server().map_err(Failure::io("cannot load the class certificate"))?);
     let open = Arc::new(server::Class::new(kept.room.clone(), code, kept.page.clone(), join.clone()));
     for listener in [Some(listener), own].into_iter().flatten() {
         tokio::spawn(serve(listener, tls.clone(), open.clone()));
@@ -126,24 +127,29 @@ async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) ->
         }
         Format::Table => {
             say!("{}: your class is open.\n", kept.room.plan.title);
-            say!("  students type   {join}");
-            say!("  you look at     {page}");
+            say!("  students run    {join}");
+            say!("  your page       {page}");
             say!("  on a tablet     {elsewhere}");
-            say!("                  (its browser warns that nobody vouches for this machine; you do: go on)\n");
+            say!("                  (the browser warns about the self-signed certificate; it's yours, so continue)\n");
             if goes_on {
-                say!("It goes on with the class of before, so nobody has to join again; `--fresh` begins a new one.");
+                say!(
+                    "Resumed the previous class, so students don't need to join again. Use `--fresh` to start a new one."
+                );
             }
             if let [_, others @ ..] = reached.as_slice()
                 && !others.is_empty()
             {
                 let others = others.iter().map(SocketAddr::to_string).collect::<Vec<_>>().join(", ");
-                say!("Should {first} not be reached: this machine is also {others}.");
+                say!("If students can't reach {first}, try this machine's other addresses: {others}.");
             }
-            say!("Whoever has the page's address sees everybody: keep it to yourself. Ctrl-C closes the class.");
+            say!(
+                "Anyone who has the page's address can see every student, so keep it private. Press Ctrl-C to \
+             close the class."
+            );
         }
     }
     let _ = std::io::stdout().flush();
-    let mut end = End::new().map_err(Failure::io("wait for the end"))?;
+    let mut end = End::new().map_err(Failure::io("cannot install signal handlers"))?;
     loop {
         let over = tokio::select! {
             () = end.comes() => true,
@@ -152,18 +158,18 @@ async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) ->
         let room = open.room().clone();
         if over || room.version() != kept.room.version() {
             (kept.room, kept.at) = (room, now());
-            // students are answered while a slow disk writes
+            // Write on another thread, so that a slow disk doesn't delay responses to students.
             let keeping = tokio::task::spawn_blocking(move || {
-                // a full disk is no reason to send the class home
+                // A full disk shouldn't end the class.
                 if let Err(failure) = keeper.keep(&kept) {
                     eprintln!("swarmlab: {failure}");
                 }
                 (keeper, kept)
             });
-            (keeper, kept) = keeping.await.map_err(Failure::io("keep the class"))?;
+            (keeper, kept) = keeping.await.map_err(Failure::io("cannot save the class"))?;
         }
         if over {
-            eprintln!("\nThe class is closed. The same command opens it again, with the same code, within 12 hours.");
+            eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");
             return Ok(());
         }
     }

@@ -28,13 +28,13 @@ const BACKUP: &str = ".sheet.previous.md";
 /// Arguments of `swarmlab submit`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Run it in the folder that you were handed. It writes the commands that you typed in the lab, and the files that you edited there,
+Run it in your handout folder. It writes the commands that you typed in the lab, and the files that you edited there,
 into sheet.md. Answers that you edited by hand are kept. It then replays the sheet as your teacher will, shows the result, and
 packs the .zip that you hand in.")]
 pub struct Args {
-    /// The assignment's folder [default: the current one]
+    /// Handout folder [default: the current folder]
     folder: Option<PathBuf>,
-    /// Your id, where the sheet does not name you
+    /// Your student id, if the sheet doesn't contain it
     #[arg(long, value_name = "ID")]
     student: Option<String>,
     /// Replace answers that you edited by hand with what you typed in the lab
@@ -46,7 +46,7 @@ pub struct Args {
     /// Don't replay the answers before packing them
     #[arg(long)]
     no_replay: bool,
-    /// Pack it without asking
+    /// Pack the answers without asking for confirmation
     #[arg(long, short)]
     yes: bool,
 }
@@ -58,8 +58,12 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let home = args.folder.clone().unwrap_or_else(|| PathBuf::from("."));
-    let none =
-        || Failure::usage(format!("{}: no assignment that was handed to you; run this in its folder", home.display()));
+    let none = || {
+        Failure::usage(format!(
+            "{} is not an assignment handout; run this command in your handout folder",
+            home.display()
+        ))
+    };
     let content = Content::find(Some(&home)).map_err(|_| none())?;
     let homework = Homework::of(&content)?.ok_or_else(none)?;
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
@@ -69,8 +73,8 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
     let student = args.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
     let student = student
-        .or_else(|| ask("Your id, as your course system knows it: "))
-        .ok_or_else(|| Failure::usage("whose is it? Say --student ID, or write it after `Student:` in sheet.md"))?;
+        .or_else(|| ask("Your student id in your course system: "))
+        .ok_or_else(|| Failure::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
     Notes::read(&home)?;
     record_or_warn(|recorder| recorder.collect());
     let (notes, session) = (Notes::read(&home)?, Session::load()?);
@@ -111,7 +115,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     }
     for node in notes.overflowing() {
         say!(
-            "\nToo much was written on {node}, so its recording has stopped. Start the exercise again with `--fresh`."
+            "\nRecording stopped on {node} because it reached its size limit. Start the exercise again with `--fresh`."
         );
     }
     if !assignment.show_checks {
@@ -122,7 +126,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
         say!("\n{} without an answer.", count(empty, "exercise"));
     }
     if !args.yes && std::io::stdin().is_terminal() {
-        let answer = ask(&format!("\nIs {} as you want it? Pack it? [Y/n] ", path.display())).unwrap_or_default();
+        let answer = ask(&format!("\nPack {} as it is now? [Y/n] ", path.display())).unwrap_or_default();
         if answer.to_lowercase().starts_with('n') {
             say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
             return Ok(());
@@ -131,7 +135,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
     let files = folder::beside(&home, &assignment.id)?;
     let packed = home.join(format!("{name}.zip"));
-    replace(&packed, &archive::pack(&name, &files)).map_err(Failure::io("the .zip"))?;
+    replace(&packed, &archive::pack(&name, &files)).map_err(Failure::io("cannot write the .zip file"))?;
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
     if let Some(due) = &assignment.due {
         say!("It is due {}.", due.shown());
@@ -139,7 +143,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The possible answers to each exercise, with the one to hand in first.
+/// Returns the candidate answers for each exercise. The first candidate is the one to submit.
 fn choose<'h>(
     args: &Args,
     homework: &'h Homework,
@@ -160,7 +164,7 @@ fn choose<'h>(
     }
     if homework.class.assignment.show_checks && !args.no_replay {
         interrupt::watch();
-        interrupt::farewell("nothing was packed; `swarmlab submit --no-replay` packs without the replay");
+        interrupt::farewell("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
         let mut files = classroom::Files::new();
         for (path, content) in folder::beside(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {
@@ -173,7 +177,7 @@ fn choose<'h>(
     Ok(choices)
 }
 
-/// The numbers of `--attempt`, by exercise.
+/// Parses the `--attempt` options into attempt numbers by exercise id.
 fn picked_attempts(args: &Args, homework: &Homework) -> Result<BTreeMap<String, usize>, Failure> {
     let pick = |text: &String| {
         let wrong =
@@ -188,11 +192,11 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
     sheet.answers.get(exercise).into_iter().flatten().map(Typed::from).collect()
 }
 
-/// How many hints were taken for each exercise.
+/// Returns the number of hints used for each exercise.
 fn hints(homework: &Homework, session: &Session, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
-        // the first call of `hint` tells only what differs, and none of the teacher's
+        // The first `hint` call shows only the failing check, not one of the teacher's hints.
         let taken = session.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         let before = hints.entry(exercise.id.clone()).or_insert(0);
@@ -201,7 +205,7 @@ fn hints(homework: &Homework, session: &Session, sheet: &Sheet) -> BTreeMap<Stri
     hints
 }
 
-/// The sheet's text in any encoding that the teacher's side reads; empty if there is no sheet.
+/// Reads the sheet in any encoding that the grader accepts. Returns an empty string if there is no sheet.
 fn read_sheet(path: &Path) -> Result<String, Failure> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(limits::TEXT_BYTES as u64 + 1).read_to_end(&mut bytes)) {
@@ -213,7 +217,7 @@ fn read_sheet(path: &Path) -> Result<String, Failure> {
 }
 
 fn write_sheet(home: &Path, old: &str, new: &str) -> Result<(), Failure> {
-    // a sheet that the teacher can't read would cost every exercise, not just one
+    // If the grader couldn't read the sheet, the student would lose every exercise, so check it first.
     classroom::decode(sheet::FILE, new.as_bytes()).map_err(|found| {
         Failure::usage(format!(
             "the recorded commands don't fit into a sheet ({}), so nothing was changed. Write the longest answer into sheet.md \

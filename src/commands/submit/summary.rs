@@ -1,4 +1,4 @@
-//! What `swarmlab submit` prints about one exercise: the answer, where it comes from, and how its replay went.
+//! Prints the `swarmlab submit` summary of one exercise: the answer, its source, and the result of its replay.
 
 use classroom::grade::{End, Replay};
 use classroom::sheet::annotation::Annotation;
@@ -15,7 +15,7 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     let (id, answer) = (&choice.exercise.id, &choice.candidates[0]);
     say!("\n{}", paint.bold(&format!("{number}. {}", choice.exercise.title)));
     if answer.commands.is_empty() {
-        say!("  (no answer: `swarmlab start {id}` begins it)");
+        say!("  (no answer; run `swarmlab start {id}` to start this exercise)");
         if solved {
             say!("  The lab counts this exercise as solved, but no commands were recorded for it in this folder.");
         }
@@ -57,7 +57,7 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     }
 }
 
-/// Prints the result of a replay; `true` if all its checks passed.
+/// Prints the result of a replay, and returns whether all its checks passed.
 fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let paint = Paint::stdout();
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
@@ -70,7 +70,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
     for check in &failed {
         say!("    fails: {}", check.words);
-        // what a riddle's check saw would give its answer away
+        // For a riddle, the observed value would give away the answer.
         if choice.exercise.checks.iter().any(|own| own.check.id == check.id && !own.check.riddle) {
             say!("      found: {}", check.seen);
         }
@@ -78,7 +78,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     failed.is_empty()
 }
 
-/// The most likely reason why a replay failed although the lab's check passed.
+/// Returns the most likely reason why a replay failed although the lab's check passed.
 fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) -> String {
     let (_, recorded) = work.recorded(origin);
     let failed_in_lab = |command: &str| recorded.iter().any(|entry| entry.typed.line == command && !entry.succeeded);
@@ -89,8 +89,8 @@ fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) 
             End::Exit(code) => {
                 ran.output.trim().lines().last().map_or_else(|| format!("exit code {code}"), str::to_owned)
             }
-            End::TimedOut(seconds) => format!("it didn't end within {seconds} s"),
-            End::Flooded(_) => "it printed too much".to_owned(),
+            End::TimedOut(seconds) => format!("it didn't finish within {seconds} s"),
+            End::Flooded(_) => "it printed too much output".to_owned(),
             End::Stopped(why) => why.clone(),
         };
         return format!("`{}` failed in the replay: {why}", ran.command.lines().next().unwrap_or_default());

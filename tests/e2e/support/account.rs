@@ -10,7 +10,7 @@ use super::{Done, User, eventually, processes};
 
 /// A user with a home directory and a runtime directory.
 pub struct Account {
-    /// Who runs the commands.
+    /// The user that commands run as.
     pub user: User,
     /// `$HOME`.
     pub home: PathBuf,
@@ -22,7 +22,7 @@ pub struct Account {
 }
 
 impl Account {
-    /// An account with an empty home directory.
+    /// Creates an account with an empty home directory.
     pub fn new(user: User) -> Self {
         let home = user.folder("home");
         let runtime = tempfile::Builder::new().prefix("e2e-").tempdir_in("/dev/shm").unwrap();
@@ -31,12 +31,12 @@ impl Account {
         Self { user, cwd: home.clone(), home, state_dir: None, runtime }
     }
 
-    /// The directory for sockets, in which release 0.1.0 also kept the disks.
+    /// Returns the directory for sockets, in which release 0.1.0 also kept the disks.
     pub fn runtime(&self) -> PathBuf {
         self.runtime.path().join("swarmlab")
     }
 
-    /// The persistent directory for disks.
+    /// Returns the persistent directory for disks.
     pub fn labs(&self) -> PathBuf {
         self.home.join(".local/state/swarmlab/labs")
     }
@@ -59,7 +59,7 @@ impl Account {
         path
     }
 
-    /// `swarmlab ARGS`, ready to run.
+    /// Builds a `swarmlab ARGS` command.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = self.user.command(args);
         command.current_dir(&self.cwd).env("HOME", &self.home).env("NO_COLOR", "1");
@@ -111,7 +111,7 @@ impl Drop for Account {
     }
 }
 
-/// The names of the directories in `dir`, sorted; none if it doesn't exist.
+/// Returns the sorted names of the directories in `dir`, or none if it doesn't exist.
 pub fn subdirectories(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten().filter(|entry| entry.path().is_dir());
     let mut names: Vec<String> = entries.map(|entry| entry.file_name().into_string().unwrap()).collect();

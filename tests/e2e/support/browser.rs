@@ -1,4 +1,4 @@
-//! WebSockets, and by one of them a real browser without a window (Chrome DevTools Protocol).
+//! A WebSocket client, and a headless browser that is controlled through it with the Chrome DevTools Protocol.
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
@@ -16,17 +16,17 @@ pub use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
-/// Longest wait for one message.
+/// The timeout for one message or condition.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// A connection, for tests that do one thing after the other.
+/// A blocking WebSocket connection.
 pub struct Socket {
     runtime: Runtime,
     stream: WebSocketStream<TcpStream>,
 }
 
 impl Socket {
-    /// Connects to `ws://HOST/PATH`, as a page from this origin or as no page.
+    /// Connects to `ws://HOST/PATH`, with an `Origin` header if one is given.
     pub fn connect(address: &str, origin: Option<&str>) -> Result<Self, Box<Error>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let mut request = address.into_client_request().unwrap();
@@ -45,10 +45,14 @@ impl Socket {
         self.runtime.block_on(self.stream.send(message)).unwrap();
     }
 
-    /// The next message.
+    /// Waits for the next message.
     pub fn next(&mut self) -> Message {
         let next = async { tokio::time::timeout(PATIENCE, self.stream.next()).await };
-        self.runtime.block_on(next).expect("nothing was said for a minute").expect("the other side has gone").unwrap()
+        self.runtime
+            .block_on(next)
+            .expect("no message within a minute")
+            .expect("the peer closed the connection")
+            .unwrap()
     }
 }
 
@@ -70,7 +74,7 @@ impl Browser {
         command.args(["--disable-background-networking", "--disable-component-update", "--disable-sync"]);
         command.arg(format!("--user-data-dir={}", profile.path().display())).arg("--window-size=1400,1000");
         if nix::unistd::geteuid().is_root() {
-            // it does not start as root otherwise
+            // Chromium refuses to run as root with its sandbox enabled.
             command.arg("--no-sandbox");
         }
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
@@ -79,12 +83,12 @@ impl Browser {
         let mut line = String::new();
         let at = loop {
             line.clear();
-            assert!(said.read_line(&mut line).unwrap() > 0, "chromium has ended");
+            assert!(said.read_line(&mut line).unwrap() > 0, "chromium exited");
             if let Some(at) = line.trim().strip_prefix("DevTools listening on ") {
                 break at.to_owned();
             }
         };
-        // whoever writes must find somebody who reads
+        // Drain the pipe, so that Chromium doesn't block on writing to it.
         std::thread::spawn(move || said.lines().for_each(drop));
         let socket = Socket::connect(&at, None).unwrap();
         let mut browser = Self { process, socket, session: String::new(), asked: 0, _profile: profile };
@@ -95,7 +99,7 @@ impl Browser {
         browser
     }
 
-    /// Goes to another page.
+    /// Navigates to another page.
     pub fn go(&mut self, address: &str) {
         self.call("Page.navigate", json!({ "url": address }));
     }
@@ -117,7 +121,7 @@ impl Browser {
         }
     }
 
-    /// The value of an expression in the page.
+    /// Evaluates a JavaScript expression in the page.
     pub fn value(&mut self, expression: &str) -> Value {
         let asked = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
         let mut answer = self.call("Runtime.evaluate", asked);
@@ -134,7 +138,7 @@ impl Browser {
         }
     }
 
-    /// Runs a command of a step by its button, and waits until it has ended.
+    /// Clicks the button that runs a step's command, and waits for the command to finish.
     pub fn run(&mut self, step: &str, command: u64) {
         let run = format!("document.querySelectorAll('#{step} .live-ran')[{command}]");
         let button = format!("document.querySelectorAll('#{step} .live-run')[{command}]");
@@ -144,7 +148,7 @@ impl Browser {
         self.until(&format!("!{run}.hidden && {button}.textContent === 'run'"));
     }
 
-    /// Does the steps of a chapter, so many at most, by their buttons, as a reader in a hurry does; exercises are solved for them.
+    /// Runs up to `most` steps of a chapter by clicking their buttons. Exercises are solved with the solution button.
     pub fn work_through(&mut self, most: usize) {
         let steps = self.value(
             "[...document.querySelectorAll('.lab-step')].map(step => [step.id, step.querySelectorAll('.live-run').length])",
@@ -161,8 +165,8 @@ impl Browser {
         }
     }
 
-    /// Clicks in the middle of the element that a selector finds, as a hand does: whatever lies over it gets the click. What
-    /// moves away just then, since the page tells something new above it, is clicked again.
+    /// Clicks the centre of the element that matches `selector` with real mouse events, so that anything covering it
+    /// gets the click. Retries if the element moves because of a layout change.
     pub fn click(&mut self, selector: &str) {
         let began = Instant::now();
         let place = format!(
@@ -185,7 +189,7 @@ impl Browser {
         }
     }
 
-    /// Types text into what has the focus.
+    /// Types text into the focused element.
     pub fn types(&mut self, text: &str) {
         for key in text.chars() {
             let (key, text) =
@@ -200,7 +204,7 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        // it has children of its own
+        // Kill the whole process group, because Chromium has child processes.
         let group = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         let _ = nix::sys::signal::killpg(group, nix::sys::signal::Signal::SIGKILL);
         let _ = self.process.wait();

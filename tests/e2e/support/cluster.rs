@@ -1,4 +1,4 @@
-//! A cluster of the embedded engine that ends with its value, and `docker` commands against its nodes.
+//! A test cluster on the embedded engine that shuts down on drop, with helpers that run `docker` against its nodes.
 
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
@@ -10,16 +10,16 @@ use nix::unistd::Pid;
 
 use super::{User, eventually, parent, processes, users};
 
-/// How long a fact of a cluster may take; generous, since test machines are busy.
+/// How long to wait for a condition. It's generous because test machines are busy.
 const PATIENCE: Duration = Duration::from_secs(40);
 
-/// Cluster `c` of a user. The name of a node is the first word of every command.
+/// A user's cluster, named `c`. The first word of each command line is the node to run it against.
 pub struct Cluster {
-    /// Whose it is.
+    /// The user who owns the cluster.
     pub user: User,
 }
 
-/// What a command did.
+/// The result of a finished command.
 #[derive(Debug)]
 pub struct Done {
     /// Exit code.
@@ -31,18 +31,19 @@ pub struct Done {
 }
 
 impl Cluster {
-    /// One cluster for every user of [`users`].
+    /// Starts one cluster for each user of [`users`].
     pub fn each(managers: usize, workers: usize) -> impl Iterator<Item = Self> {
         users().into_iter().map(move |user| Self::up(user, &[("--managers", managers), ("--workers", workers)]))
     }
 
-    /// One cluster, as an ordinary user if root runs the tests: what is not about rights is not worth two.
+    /// Starts one cluster, as an ordinary user if the tests run as root. Use this if privileges don't matter to the
+    /// test.
     pub fn one(managers: usize, workers: usize) -> Self {
         let user = users().pop().unwrap();
         Self::up(user, &[("--managers", managers), ("--workers", workers)])
     }
 
-    /// Engines outside any swarm.
+    /// Starts standalone engines that aren't in a swarm.
     pub fn plain(engines: usize) -> Self {
         Self::up(users().pop().unwrap(), &[("--plain", engines)])
     }
@@ -57,19 +58,19 @@ impl Cluster {
         Self { user }
     }
 
-    /// A node's socket, outside.
+    /// Returns the host path of a node's Docker socket.
     pub fn socket(&self, node: &str) -> PathBuf {
         self.user.state().join("c/nodes").join(node).join("docker.sock")
     }
 
-    /// A raw connection to a node's socket.
+    /// Opens a raw connection to a node's socket.
     pub fn connect(&self, node: &str) -> UnixStream {
         let stream = UnixStream::connect(self.socket(node)).unwrap();
         stream.set_read_timeout(Some(PATIENCE)).unwrap();
         stream
     }
 
-    /// `swarmlab docker ARGS` against a node, ready to run.
+    /// Builds a `swarmlab docker ARGS` command for a node.
     pub fn command(&self, node: &str, args: &[&str]) -> Command {
         let mut all = vec!["docker"];
         all.extend(args);
@@ -79,28 +80,28 @@ impl Cluster {
         command
     }
 
-    /// Runs a line such as `manager1 node ls`: its words are split at blanks, except within `'...'`.
+    /// Runs a line such as `manager1 node ls`. It's split at whitespace, except within single quotes.
     pub fn docker(&self, line: &str) -> Done {
         let words = words(line);
         let args: Vec<&str> = words[1..].iter().map(String::as_str).collect();
         Done::of(self.command(&words[0], &args).output().unwrap())
     }
 
-    /// The same, which must succeed; its trimmed standard output.
+    /// Runs a line that must succeed, and returns its trimmed standard output.
     pub fn ok(&self, line: &str) -> String {
         let done = self.docker(line);
         assert_eq!(done.code, Some(0), "as {}: {line}: {done:?}", self.user.name());
         done.out.trim().to_owned()
     }
 
-    /// The same, which must fail with this exit code and say this on standard error.
+    /// Runs a line that must exit with `code` and print `words` to standard error.
     pub fn refused(&self, line: &str, code: i32, words: &str) {
         let done = self.docker(line);
         let told = done.code == Some(code) && done.err.contains(words);
         assert!(told, "as {}: {line}: wanted exit {code} and {words:?}: {done:?}", self.user.name());
     }
 
-    /// Repeats a line until its output satisfies the fact.
+    /// Repeats a line until it succeeds and its output satisfies `fact`.
     pub fn until(&self, line: &str, fact: impl Fn(&str) -> bool) -> String {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -108,7 +109,7 @@ impl Cluster {
             if done.code == Some(0) && fact(done.out.trim()) {
                 return done.out.trim().to_owned();
             }
-            assert!(Instant::now() < deadline, "as {}: {line}: never as wanted: {done:?}", self.user.name());
+            assert!(Instant::now() < deadline, "as {}: {line}: timed out: {done:?}", self.user.name());
             std::thread::sleep(Duration::from_millis(50));
         }
     }
@@ -118,18 +119,18 @@ impl Cluster {
         self.user.ok(&["cluster", "node", "c", node, action]);
     }
 
-    /// Kills the node's daemon, which nobody on the node could, and starts another.
+    /// Kills the node's daemon from the host and starts a new one.
     pub fn restart_daemon(&self, node: &str) {
         let daemon = self.daemon(node);
         kill(Pid::from_raw(daemon), Signal::SIGKILL).unwrap();
-        eventually("the daemon ends", || match parent(daemon) {
-            Some(_) => Err(format!("process {daemon} lives")),
+        eventually("the daemon exits", || match parent(daemon) {
+            Some(_) => Err(format!("process {daemon} is still running")),
             None => Ok(()),
         });
         self.power(node, "start");
     }
 
-    /// The node's daemon, as the machine numbers it.
+    /// Returns the host PID of the node's daemon.
     pub fn daemon(&self, node: &str) -> i32 {
         let name = format!("HOSTNAME={node}");
         let inits: Vec<i32> = self.user.processes().into_iter().map(|(pid, _)| pid).collect();
@@ -143,7 +144,7 @@ impl Cluster {
         found[0]
     }
 
-    /// Feeds standard input to a line.
+    /// Runs a line with `input` on standard input.
     pub fn feed(&self, line: &str, input: &[u8]) -> Done {
         use std::io::Write as _;
         let words = words(line);
@@ -151,7 +152,7 @@ impl Cluster {
         let mut command = self.command(&words[0], &args);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
-        // one that refuses early does not read to the end
+        // The write may fail, because the command can exit without reading all its input.
         let _ = child.stdin.take().unwrap().write_all(input);
         Done::of(child.wait_with_output().unwrap())
     }
@@ -164,7 +165,7 @@ impl Drop for Cluster {
 }
 
 impl Done {
-    /// From a finished process.
+    /// Converts the output of a finished process.
     pub fn of(output: Output) -> Self {
         Self {
             code: output.status.code(),
@@ -174,7 +175,7 @@ impl Done {
     }
 }
 
-/// Splits at blanks, except within single quotes.
+/// Splits a line at whitespace, except within single quotes.
 pub fn words(line: &str) -> Vec<String> {
     let mut words = Vec::new();
     for (at, part) in line.split('\'').enumerate() {

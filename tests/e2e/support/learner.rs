@@ -1,4 +1,4 @@
-//! A learner's way through a lab of the tests' own, by the commands that learners use.
+//! Runs the learner's commands on a lab that the test defines.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,18 +8,18 @@ use serde_json::Value;
 
 use super::{Done, User, eventually, users};
 
-/// A learner with a home, and a lab to work through.
+/// A learner with a home directory that contains one lab.
 pub struct Learner {
-    /// Whose it is.
+    /// The user that commands run as.
     pub user: User,
-    /// Where book and labs are.
+    /// The home directory, which contains the book and the labs.
     pub home: PathBuf,
-    /// In place of PORT in the lab: one that is free.
+    /// A free port, which replaces `PORT` in the lab's files.
     pub port: u16,
 }
 
 impl Learner {
-    /// One for each user, with this lab as chapter 7.
+    /// Creates a learner for each user, with this lab as chapter 7.
     pub fn all(chapter: &str, lab: &str) -> impl Iterator<Item = Self> {
         users().into_iter().map(move |user| {
             let home = user.folder("home");
@@ -36,7 +36,7 @@ impl Learner {
         })
     }
 
-    /// `swarmlab ARGS`, ready to run.
+    /// Builds a `swarmlab ARGS` command.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = self.user.command(args);
         command.current_dir(&self.home).env("HOME", &self.home).env("NO_COLOR", "1");
@@ -44,7 +44,7 @@ impl Learner {
         command
     }
 
-    /// Runs a line such as `check scale`, which must end with this exit code; all that it says.
+    /// Runs a line such as `check scale`, which must exit with `code`, and returns all its output.
     pub fn says(&self, line: &str, code: i32) -> String {
         let args: Vec<&str> = line.split(' ').collect();
         let done = Done::of(self.command(&args).output().unwrap());
@@ -52,7 +52,7 @@ impl Learner {
         done.out + &done.err
     }
 
-    /// Runs a line such as `node ls` against the first manager; its trimmed standard output.
+    /// Runs a line such as `node ls` against the first manager, and returns its trimmed standard output.
     pub fn docker(&self, line: &str) -> String {
         let mut args = vec!["docker"];
         args.extend(line.split(' '));
@@ -63,14 +63,14 @@ impl Learner {
         done.out.trim().to_owned()
     }
 
-    /// Runs a shell line in a node; its standard output.
+    /// Runs a shell line on a node, and returns its standard output.
     pub fn sh(&self, node: &str, line: &str) -> String {
         let done = Done::of(self.command(&["shell", node, "--", "sh", "-c", line]).output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {line}: {done:?}", self.user.name());
         done.out
     }
 
-    /// How a step stands.
+    /// Returns a step's state, as reported by `swarmlab status`.
     pub fn state(&self, step: &str) -> String {
         let status: Value = serde_json::from_str(&self.says("status --format json", 0)).unwrap();
         let steps = status["steps"].as_array().unwrap();

@@ -1,4 +1,5 @@
-//! What the end-to-end tests share: running the binary as some user with state of its own, and waiting for facts.
+//! Shared helpers for the end-to-end tests: running the binary as a user with isolated state, and waiting for
+//! conditions.
 #![allow(clippy::unwrap_used)]
 
 mod account;
@@ -22,10 +23,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-/// An ordinary user for tests that root runs: need not exist in /etc/passwd.
+/// The UID of the ordinary user when root runs the tests. It doesn't have to exist in `/etc/passwd`.
 const SOMEBODY: u32 = 54_321;
 
-/// The binary under test: the one cargo built, or that of `SWARMLAB_BIN`, for users who cannot read cargo's folder.
+/// Returns the binary under test: `SWARMLAB_BIN` if set, or else the one that Cargo built. The variable is for users
+/// who can't read Cargo's target directory.
 pub fn binary() -> PathBuf {
     std::env::var_os("SWARMLAB_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_swarmlab").into()).into()
 }
@@ -36,7 +38,7 @@ pub struct User {
     home: tempfile::TempDir,
 }
 
-/// The user who runs the tests; when that is root, an ordinary one as well.
+/// Returns the current user and, if that is root, also an ordinary user.
 pub fn users() -> Vec<User> {
     let mut users = vec![User::new(None)];
     if nix::unistd::geteuid().is_root() {
@@ -47,7 +49,7 @@ pub fn users() -> Vec<User> {
 
 impl User {
     fn new(uid: Option<u32>) -> Self {
-        // below /tmp whatever TMPDIR says: the paths of sockets must stay short
+        // Ignore `TMPDIR`, because socket paths must stay short.
         let home = tempfile::Builder::new().prefix("e2e-").tempdir_in("/tmp").unwrap();
         fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755)).unwrap();
         let user = Self { uid, home };
@@ -57,41 +59,41 @@ impl User {
         user
     }
 
-    /// Gives the user the binary: under another name where that will do, as a copy has 200 MB.
+    /// Installs the binary for this user, as a hard link if possible, because a copy takes 200 MB.
     fn install(&self, binary: &Path) {
         let for_all = fs::metadata(binary).unwrap().permissions().mode() & 0o055 == 0o055;
         if for_all && fs::hard_link(binary, self.binary()).is_ok() {
             return;
         }
-        // by a process of its own: a descriptor of ours, open for writing, could be inherited by what another test
-        // starts just then, and the kernel runs no file that anybody still writes ("Text file busy")
+        // Copy in a separate process. A child that another test spawns could inherit our write descriptor, and
+        // executing a file that is open for writing fails with "Text file busy".
         let installed = Command::new("install").args(["-m", "755"]).arg(binary).arg(self.binary()).status().unwrap();
         assert!(installed.success(), "copying the binary: {installed}");
     }
 
-    /// Puts a new file in the binary's place, as a compiler does.
+    /// Replaces the binary with a new file, as a rebuild does.
     pub fn build_anew(&self) {
         let next = self.home.path().join("next");
         fs::copy(self.binary(), &next).unwrap();
         fs::rename(next, self.binary()).unwrap();
     }
 
-    /// Who it is, for messages.
+    /// Returns a description of the user for failure messages.
     pub fn name(&self) -> String {
         self.uid.map_or("the caller".into(), |uid| format!("uid {uid}"))
     }
 
-    /// Its number, where it is not the caller's.
+    /// Returns the UID, unless this is the current user.
     pub fn uid(&self) -> Option<u32> {
         self.uid
     }
 
-    /// The folder of this user's sandboxes.
+    /// Returns the state directory of this user's sandboxes.
     pub fn state(&self) -> PathBuf {
         self.home.path().join("s")
     }
 
-    /// A folder of this user's, outside of the state.
+    /// Creates a directory that this user owns, outside the state directory.
     pub fn folder(&self, name: &str) -> PathBuf {
         let folder = self.home.path().join(name);
         fs::create_dir(&folder).unwrap();
@@ -103,12 +105,12 @@ impl User {
         self.home.path().join("swarmlab")
     }
 
-    /// `swarmlab ARGS`, ready to run.
+    /// Builds a `swarmlab ARGS` command.
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(self.binary());
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
         if let Some(uid) = self.uid {
-            // what is copied once for each build is kept there
+            // Share one cache between tests, so that per-build files are copied only once.
             let cache = Path::new("/tmp").join(format!("e2e-cache-{uid}"));
             if fs::create_dir(&cache).is_ok() {
                 chown(&cache, Some(uid), Some(uid)).unwrap();
@@ -118,12 +120,12 @@ impl User {
         command
     }
 
-    /// Runs `swarmlab ARGS` to its end.
+    /// Runs `swarmlab ARGS` to completion.
     pub fn run(&self, args: &[&str]) -> Output {
         self.command(args).output().unwrap()
     }
 
-    /// Runs `swarmlab ARGS`, which must succeed; its standard output.
+    /// Runs `swarmlab ARGS`, which must succeed, and returns its standard output.
     pub fn ok(&self, args: &[&str]) -> String {
         let output = self.run(args);
         assert!(
@@ -137,12 +139,12 @@ impl User {
         String::from_utf8(output.stdout).unwrap()
     }
 
-    /// Runs a shell line in a node of cluster `c`; its standard output.
+    /// Runs a shell line on a node of the cluster `c`, and returns its standard output.
     pub fn sh(&self, node: &str, line: &str) -> String {
         self.ok(&["cluster", "exec", "c", node, "sh", "-c", line])
     }
 
-    /// Mounts of the machine, and control groups, that belong to this user's sandboxes.
+    /// Returns the mounts, directories, cgroups and processes that belong to this user's sandboxes.
     pub fn traces(&self) -> Vec<String> {
         let state = self.state();
         let marker = state.to_str().unwrap();
@@ -162,14 +164,14 @@ impl User {
         found
     }
 
-    /// Processes whose command line names this user's folder: (pid, command line).
+    /// Returns the PID and command line of each process whose command line contains this user's directory.
     pub fn processes(&self) -> Vec<(i32, String)> {
         processes(self.home.path().to_str().unwrap())
     }
 }
 
-/// Control groups of sandboxes in this state folder: their names end with a hash of the path, so any group made for
-/// cluster `c` of this folder is told from those of other tests.
+/// Returns the cgroups of the cluster `c` in this state directory. Their names end with a hash of the path, which
+/// distinguishes them from those of other tests.
 fn cgroups(state: &Path) -> Vec<String> {
     let mut hash: u32 = 0x811c_9dc5;
     for byte in state.join("c").to_str().unwrap().bytes() {
@@ -190,7 +192,7 @@ fn cgroups(state: &Path) -> Vec<String> {
     found
 }
 
-/// Processes whose command line contains the text.
+/// Returns the processes whose command line contains `text`.
 pub fn processes(text: &str) -> Vec<(i32, String)> {
     fs::read_dir("/proc")
         .unwrap()
@@ -204,13 +206,13 @@ pub fn processes(text: &str) -> Vec<(i32, String)> {
         .collect()
 }
 
-/// Parent of a process.
+/// Returns the PID of a process's parent.
 pub fn parent(pid: i32) -> Option<i32> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
 }
 
-/// Waits for a fact about processes that are not ours, whose end nothing tells us.
+/// Polls until `fact` succeeds. Use it for processes that aren't children of the test and so can't be waited for.
 pub fn eventually(what: &str, fact: impl Fn() -> Result<(), String>) {
     let deadline = Instant::now() + Duration::from_secs(15);
     loop {

@@ -1,4 +1,4 @@
-//! A program on a terminal of its own: what a person would see and type.
+//! Runs a program on a pseudoterminal, so that a test can type into it and read its screen.
 
 use std::fs::File;
 use std::io::{Read as _, Write as _};
@@ -14,10 +14,10 @@ use alacritty_terminal::vte::ansi::Processor;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-/// Test machines are busy.
+/// How long to wait for output. It's generous because test machines are busy.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The person's end of the terminal. The program is killed with it.
+/// The master side of a pseudoterminal. The program is killed on drop.
 pub struct Terminal {
     child: Child,
     end: File,
@@ -29,7 +29,7 @@ impl Terminal {
     /// Starts a program on a new terminal of this many rows and columns.
     pub fn open(mut command: Command, (rows, columns): (u16, u16)) -> Self {
         let pty = nix::pty::openpty(&size(rows, columns), None).unwrap();
-        // else what the program leaves running would keep the terminal open
+        // Without close-on-exec, the program's background processes would keep the terminal open.
         for end in [&pty.master, &pty.slave] {
             nix::fcntl::fcntl(end, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC)).unwrap();
         }
@@ -39,7 +39,7 @@ impl Terminal {
         unsafe {
             command.pre_exec(|| {
                 nix::unistd::setsid()?;
-                // the standard input becomes the terminal whose keys make signals
+                // Make standard input the controlling terminal, so that keys such as Ctrl-C send signals.
                 if libc::ioctl(0, libc::TIOCSCTTY, 0) < 0 {
                     return Err(std::io::Error::last_os_error());
                 }
@@ -50,7 +50,7 @@ impl Terminal {
         Self { child, end: pty.master.into(), seen: String::new(), screen: Screen::new(rows, columns) }
     }
 
-    /// Types.
+    /// Sends keystrokes.
     pub fn types(&mut self, keys: &str) {
         self.end.write_all(keys.as_bytes()).unwrap();
     }
@@ -58,23 +58,23 @@ impl Terminal {
     /// Changes the size of the window.
     pub fn resize(&self, rows: u16, columns: u16) {
         let size = size(rows, columns);
-        // SAFETY: the structure lives through the call.
+        // SAFETY: `size` outlives the call.
         let done = unsafe { libc::ioctl(self.end.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
         assert_eq!(done, 0);
     }
 
-    /// Whether it shows what is typed, as it does unless a program has changed that.
+    /// Returns whether the terminal echoes input, as it does unless a program has disabled that.
     pub fn echoes(&self) -> bool {
         nix::sys::termios::tcgetattr(&self.end).unwrap().local_flags.contains(nix::sys::termios::LocalFlags::ECHO)
     }
 
     /// Sends the program a signal.
     pub fn signal(&self, signal: i32) {
-        // SAFETY: plain numbers; the child is ours and was not yet waited for.
+        // SAFETY: `kill` takes no pointers, and the PID is valid because the child hasn't been reaped.
         assert_eq!(unsafe { libc::kill(self.child.id() as i32, signal) }, 0);
     }
 
-    /// Waits until the screen has shown a text since what was last waited for.
+    /// Waits until `text` appears in the raw output after the previous match.
     #[track_caller]
     pub fn until(&mut self, text: &str) {
         let deadline = Instant::now() + PATIENCE;
@@ -87,7 +87,7 @@ impl Terminal {
         }
     }
 
-    /// Waits until the screen shows a text, as a program that draws has put it together.
+    /// Waits until `text` appears on the emulated screen. Use this for full-screen programs.
     #[track_caller]
     pub fn until_shown(&mut self, text: &str) {
         let deadline = Instant::now() + PATIENCE;
@@ -96,16 +96,16 @@ impl Terminal {
         }
     }
 
-    /// Waits for the end of the program: its exit code.
+    /// Waits for the program to exit, and returns its exit code.
     #[track_caller]
     pub fn finish(mut self) -> Option<i32> {
         let deadline = Instant::now() + PATIENCE;
         while self.reads(deadline) {}
-        assert!(Instant::now() < deadline, "it does not end: {:?}", self.seen);
+        assert!(Instant::now() < deadline, "the program didn't exit: {:?}", self.seen);
         self.child.wait().unwrap().code()
     }
 
-    /// Takes in what is shown next; `false` once the program has closed the terminal, or the time is over.
+    /// Reads more output. Returns `false` if the program has closed the terminal or the deadline has passed.
     fn reads(&mut self, deadline: Instant) -> bool {
         let left = deadline.saturating_duration_since(Instant::now());
         let mut fds = [PollFd::new(self.end.as_fd(), PollFlags::POLLIN)];
@@ -118,7 +118,7 @@ impl Terminal {
                 self.seen.push_str(&String::from_utf8_lossy(&bytes[..count]));
                 self.screen.parser.advance(&mut self.screen.term, &bytes[..count]);
             }
-            // the kernel's way to say that nobody has the other end open
+            // Reading fails with EIO once the other side is closed.
             _ => return false,
         }
         true
@@ -132,7 +132,7 @@ impl Drop for Terminal {
     }
 }
 
-/// What a person would see.
+/// An emulated terminal screen.
 struct Screen {
     term: Term<VoidListener>,
     parser: Processor,

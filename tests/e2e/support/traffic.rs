@@ -1,14 +1,14 @@
-//! What containers of a cluster find out by names, virtual addresses and published ports.
+//! Helpers that probe DNS names, virtual IPs and published ports from a cluster's containers.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Cluster;
 
-/// How long a swarm may take to agree on something; generous, since test machines are busy.
+/// How long a swarm may take to converge. It's generous because test machines are busy.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// Repeats a question until it has the wanted answer; a failure tells the last one. What is asked gives no event.
+/// Calls `ask` until its result satisfies `wanted`. On timeout, panics with the last result.
 #[track_caller]
 pub fn poll<T: std::fmt::Debug>(what: &str, ask: impl Fn() -> T, wanted: impl Fn(&T) -> bool) -> T {
     let deadline = Instant::now() + PATIENCE;
@@ -17,22 +17,22 @@ pub fn poll<T: std::fmt::Debug>(what: &str, ask: impl Fn() -> T, wanted: impl Fn
         if wanted(&answer) {
             return answer;
         }
-        assert!(Instant::now() < deadline, "{what}: never as wanted: {answer:?}");
+        assert!(Instant::now() < deadline, "{what}: timed out: {answer:?}");
         std::thread::sleep(Duration::from_millis(50));
     }
 }
 
-/// How often each host name answered.
+/// The number of responses from each hostname.
 pub type Shares = BTreeMap<String, usize>;
 
 impl Cluster {
-    /// The program of the built-in images that fetches a page, inside a container on the node.
+    /// Fetches a URL with `curl` from a container on the node.
     pub fn fetch(&self, node: &str, container: &str, url: &str) -> Option<String> {
         let done = self.docker(&format!("{node} exec {container} curl -s -m 3 {url}"));
         (done.code == Some(0)).then_some(done.out)
     }
 
-    /// How often each task's host name answers `count` requests that a container makes; `-` where none did.
+    /// Sends `count` requests from a container, and counts the responses by hostname. Failures are counted under `-`.
     pub fn tried(&self, node: &str, container: &str, url: &str, count: usize) -> Shares {
         let mut shares = Shares::new();
         for _ in 0..count {
@@ -43,7 +43,7 @@ impl Cluster {
         shares
     }
 
-    /// The addresses of `10.5.0.0/24` that a name has in a container, in order, each as often as it was answered.
+    /// Resolves `name` in a container, and returns the addresses in `10.5.0.0/24`, sorted and including duplicates.
     pub fn addresses(&self, node: &str, container: &str, name: &str) -> Vec<String> {
         let done = self.docker(&format!("{node} exec {container} nslookup -type=a {name}"));
         let found = done.out.split_whitespace().filter(|word| word.starts_with("10.5.0."));
@@ -52,18 +52,18 @@ impl Cluster {
         found
     }
 
-    /// The container of a service on a node, once there is one.
+    /// Waits for a container of a service on a node, and returns its id.
     pub fn container_of(&self, node: &str, service: &str) -> String {
         let line = format!("{node} ps -q -f label=com.docker.swarm.service.name={service}");
         self.until(&line, |out| !out.is_empty())
     }
 
-    /// Waits for a service to have its replicas.
+    /// Waits until a service's replica count is `count`, such as `2/2`.
     pub fn running(&self, service: &str, count: &str) {
         self.until(&format!("manager1 service ls -f name={service} --format {{{{.Replicas}}}}"), |out| out == count);
     }
 
-    /// The addresses of `10.5.0.0/24` that the managers gave to the tasks of a service that shall run, in order.
+    /// Returns the sorted addresses in `10.5.0.0/24` that the managers allocated to a service's desired tasks.
     pub fn given(&self, service: &str) -> Vec<String> {
         let tasks = self.ok(&format!("manager1 service ps -q --no-trunc -f desired-state=running {service}"));
         let tasks: Vec<&str> = tasks.split_whitespace().collect();
@@ -75,7 +75,7 @@ impl Cluster {
         addresses
     }
 
-    /// `swarmlab fault LINE`, which must succeed; what it says.
+    /// Runs `swarmlab fault LINE`, which must succeed, and returns its output.
     pub fn fault(&self, line: &str) -> String {
         let mut args = vec!["fault", "--cluster", "c"];
         args.extend(line.split(' '));

@@ -1,4 +1,4 @@
-//! Runs the commands of a student's answer as they were typed, however they end.
+//! Replays the commands of a student's answer as they were typed, whether or not they succeed.
 
 use std::time::{Duration, Instant};
 
@@ -13,9 +13,9 @@ use super::{Executor, convergence};
 use lab_cluster::engine::{self, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
 
-/// The longest time for a command that only looks, and would look on for ever.
+/// The timeout for a command that would run forever, such as `docker events`.
 const LOOKS_ON: Duration = Duration::from_secs(10);
-/// All commands of an answer together may take so many times what one may.
+/// The time limit for a whole answer, as a multiple of the step's timeout for one command.
 const TIMES: u32 = 4;
 /// Interrupted commands don't count against that limit until they have taken at least this long together.
 const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
@@ -25,27 +25,29 @@ const INTERRUPT_EARLIEST: Duration = Duration::from_secs(3);
 const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
 /// How much longer than the student a replay waits for a command to succeed, because a grading machine is busier.
 const WAIT_MARGIN: Duration = Duration::from_secs(15);
-/// How often a command is typed again that came at a bad moment.
+/// How many times a command is retried after a transient refusal.
 const AGAIN: u32 = 5;
-/// The longest pause between two commands.
+/// The maximum wait between two commands for a node's role change to finish.
 const BREATH: Duration = Duration::from_secs(5);
-/// Between two tries.
+/// The delay between retries.
 const A_MOMENT: Duration = Duration::from_millis(300);
-/// Other objects that a copied id may have meant.
+/// How many other objects to try for an id that the student copied.
 const OTHERS: usize = 4;
-/// Between two signs of life of a node, where one is to be lost; three that are missed are its end.
+/// The heartbeat period for exercises that lose a node. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
-/// Longest time for one answer of the Docker API.
+/// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
-/// The exit code of a command that Ctrl-C ended. Higher ones mean other signals.
+/// The exit code of a command that was interrupted by Ctrl-C. Higher codes mean other signals.
 const INTERRUPTED: i32 = 130;
-/// Bytes of what a command printed that are kept.
+/// How many bytes of a command's output are stored.
 const KEPT: usize = 16 << 10;
 
 impl Executor<'_> {
-    /// Has the managers notice a lost node after some seconds instead of fifteen. Answers that wait for that, and exercises that
-    /// begin with it, are graded so much sooner. Only for these: on a busy machine nodes are that late now and then, and what
-    /// they run is then not what the managers say. `false` while there is no swarm.
+    /// Shortens the heartbeat period, so that managers notice a lost node in a few seconds instead of fifteen. Returns
+    /// `false` if there is no swarm yet.
+    ///
+    /// This speeds up the grading of exercises that lose a node. Use it only for those: on a busy machine, healthy
+    /// nodes sometimes miss such a short deadline, and the managers then report the wrong state for their tasks.
     pub(super) fn quicken(&self) -> bool {
         let Some(manager) = self.cluster.nodes().first() else { return false };
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
@@ -57,8 +59,9 @@ impl Executor<'_> {
         call("POST", &format!("/swarm/update?version={version}"), Some(&spec)).is_some()
     }
 
-    /// Runs the commands of an answer. They may fail, and the next one is run all the same, as in a terminal. Also tells whether
-    /// all could be run at all: nodes can be switched off.
+    /// Runs the commands of an answer. As in a terminal, a failed command doesn't stop the following ones.
+    ///
+    /// The flag is `false` if a command couldn't be started at all, for example because its node was powered off.
     pub fn answer(&mut self, step: &Step, commands: &[Command]) -> (Vec<Ran>, bool) {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.quicken();
@@ -70,24 +73,31 @@ impl Executor<'_> {
             spare / u32::try_from(commands.iter().filter(|one| interrupted(one)).count().max(1)).unwrap_or(u32::MAX);
         let (mut all, mut sure) = (Vec::new(), true);
         for (at, command) in commands.iter().enumerate() {
-            // who typed this had read what the last one did, and by then the nodes had their roles
+            // In the student's lab, role changes finished while the student read the previous output.
             let breath = (Instant::now() + BREATH).min(end);
             while at > 0 && Instant::now() < breath && convergence::changes_role(self.cluster).is_some() {
                 std::thread::sleep(A_MOMENT);
             }
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                let why = format!("the {} s for the whole exercise were over", (step.timeout * TIMES).as_secs());
+                let why = format!(
+                    "the time limit of {} s for the whole exercise was exceeded",
+                    (step.timeout * TIMES).as_secs()
+                );
                 all.push(ran(command, End::Stopped(why), String::new()));
                 break;
             }
             let own = if looks_on(&command.line) { LOOKS_ON.min(step.timeout) } else { step.timeout };
-            // commands that hang must leave time for the ones after them
+            // A command that hangs must leave time for the ones after it.
             let left = if at + 1 < commands.len() { left / 2 } else { left };
             let (began, timeout) = (Instant::now(), own.min(if interrupted(command) { share } else { left }));
             all.push(self.annotated(command, timeout).unwrap_or_else(|error| {
                 sure = false;
-                ran(command, End::Stopped(format!("{} did not run it: {error}", command.node)), String::new())
+                ran(
+                    command,
+                    End::Stopped(format!("cannot run the command on {}: {error}", command.node)),
+                    String::new(),
+                )
             }));
             if interrupted(command) {
                 let free = began.elapsed().min(spare);
@@ -98,7 +108,7 @@ impl Executor<'_> {
         (all, sure)
     }
 
-    /// Runs one command. If it succeeded in the lab only after a pause, it is tried again until that pause is over.
+    /// Runs one command. If it succeeded in the lab only after a pause, it is retried until that pause is over.
     fn annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         let wait = match Annotation::of(&command.line) {
             Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
@@ -113,8 +123,8 @@ impl Executor<'_> {
         Ok(done)
     }
 
-    /// Runs one command. Ids and tokens in it were copied from another cluster's output: each stands for the newest of its kind
-    /// here, or, where that is refused, for another.
+    /// Runs one command, translating the ids and tokens that the student copied from another cluster. Each is mapped to
+    /// the newest value of its kind in this cluster; if the command then fails, older values are tried.
     fn typed(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         self.bind_loose(&command.line);
         let once = || self.once(command, &self.as_now(&command.line), timeout);
@@ -146,7 +156,7 @@ impl Executor<'_> {
 
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
-            // a student's mistake, where a chapter's would be its author's
+            // An invalid `lab$` command is the student's mistake, so it's a failed command and not an error.
             let result = host_command::parse(line).and_then(|known| known.run(self.cluster).map_err(|e| e.to_string()));
             let (code, output) = match result {
                 Ok(result) => (result.exit_code, String::from_utf8_lossy(&result.output).into_owned()),
@@ -156,7 +166,7 @@ impl Executor<'_> {
         }
         if !self.cluster.nodes().iter().any(|node| node.name == command.node) {
             let known: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
-            let output = format!("no node `{}` here: there are {}\n", command.node, known.join(", "));
+            let output = format!("no node `{}` in this cluster; the nodes are {}\n", command.node, known.join(", "));
             return Ok(ran(command, End::Exit(127), output));
         }
         let env = self.saved.clone().into_iter().chain(patience()).collect();
@@ -177,11 +187,11 @@ impl Executor<'_> {
     }
 }
 
-/// Refusals that may be over in a moment: something has changed between the client's two requests, or a manager has not been heard of
-/// just now on a busy machine.
+/// Docker errors that may be transient: an object changed between the client's two requests, or a manager on a busy
+/// machine was briefly unreachable.
 const PASSING: [&str; 2] = ["update out of sequence", "this would result in a loss of quorum"];
 
-/// Types a command again while Docker refuses it for what may be over in a moment, as a person does.
+/// Retries a command while Docker refuses it with a transient error, as a person would.
 pub(super) fn until_unchanged<T>(
     mut once: impl FnMut() -> Result<T, EngineError>,
     output: impl Fn(&T) -> &str,
@@ -197,7 +207,8 @@ pub(super) fn until_unchanged<T>(
     Ok(done)
 }
 
-/// `docker service create` watches tasks that run for some seconds before it calls them stable. Checks do that better.
+/// Returns the environment variable that shortens how long `docker service create` monitors running tasks. The checks
+/// verify stability more reliably.
 pub(super) fn patience() -> Option<(String, String)> {
     Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
 }
@@ -216,23 +227,23 @@ fn how(result: &ExecResult, timeout: Duration) -> End {
     } else if result.timed_out {
         End::TimedOut(timeout.as_secs().max(1))
     } else if result.exit_code == of_signal(nix::sys::signal::SIGXCPU) {
-        End::Stopped(format!("more than {} s of computing", answer_shell::MOST_SECONDS))
+        End::Stopped(format!("exceeded the CPU time limit of {} s", answer_shell::MOST_SECONDS))
     } else if result.exit_code == of_signal(nix::sys::signal::SIGXFSZ) {
-        End::Stopped(format!("a file of more than {} MiB", answer_shell::MOST_FILE >> 20))
+        End::Stopped(format!("exceeded the file size limit of {} MiB", answer_shell::MOST_FILE >> 20))
     } else {
         End::Exit(result.exit_code)
     }
 }
 
-/// When to interrupt a command that the student interrupted. Anything but a single `docker` call gets exactly the student's time,
-/// because the part of it that never ran must not run now.
+/// Returns when to interrupt a command that the student interrupted. Anything but a single `docker` call gets exactly
+/// the student's time, because the part of it that never ran must not run now.
 fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
     let Annotation::Interrupted(after) = Annotation::of(line)? else { return None };
     let is_docker = matches!(shell::calls(line).as_slice(), [call] if call.program() == "docker");
     Some(after.min(limit).max(if is_docker { INTERRUPT_EARLIEST } else { Duration::ZERO }))
 }
 
-/// A line with `docker run -i` in place of `docker run -it`, which Docker refuses without a terminal. The same goes for `exec`.
+/// Replaces `-it` with `-i` in `docker run` and `docker exec`, because Docker refuses `-t` without a terminal.
 fn without_terminal(line: &str) -> String {
     let mut out = line.to_owned();
     for call in shell::calls(line).iter().rev() {
@@ -248,7 +259,7 @@ fn without_terminal(line: &str) -> String {
     out
 }
 
-/// Whether a command looks on until somebody presses Ctrl-C, as people do in a lab.
+/// Returns whether a command runs until the user presses Ctrl-C.
 fn looks_on(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     let begins = |with: &[&str]| words.starts_with(with);
@@ -278,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn who_looks_on_for_ever_is_not_waited_for() {
+    fn detects_commands_that_run_until_interrupted() {
         for line in ["docker service logs -f web", "watch docker node ls", "docker events", "docker logs --follow a"] {
             assert!(looks_on(line), "{line}");
         }

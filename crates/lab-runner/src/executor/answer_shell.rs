@@ -1,7 +1,7 @@
-//! What runs in a node for an answer: `swarmlab answer LINE` is a shell of the kind that students type in, with bounds.
+//! The hidden mode `swarmlab answer LINE`, which runs one line of an answer on a node, in a shell with resource limits.
 //!
-//! The bounds keep an answer that runs wild from slowing down its neighbours; they are not what keeps it inside, which is the
-//! sandbox's. Whoever breaks this program breaks their own answer only: nothing that it says is believed.
+//! The limits keep a runaway answer from slowing down other replays. They aren't a security boundary; the sandbox is.
+//! Nothing that this program reports is trusted, so a student who tampers with it only breaks their own answer.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -19,24 +19,26 @@ use nix::unistd::Pid;
 
 /// The hidden mode's name.
 pub const MODE: &str = "answer";
-/// Asks it to unpack a tar archive from its input into the folder where commands run.
+/// The flag that unpacks a tar archive from standard input into the working directory.
 pub const FILES: &str = "--files";
-/// Asks it to press Ctrl-C after so many milliseconds: `--interrupt MS LINE`.
+/// The flag that simulates Ctrl-C after a number of milliseconds: `--interrupt MS LINE`.
 pub const INTERRUPT: &str = "--interrupt";
-/// Holds the number of the current shell, see [`annotation::shell_of`].
+/// The file that holds the number of the current shell; see [`annotation::shell_of`].
 const CURRENT_SHELL: &str = "/tmp/.shell-number";
-/// Bytes that one command may print.
+/// The maximum output of one command, in bytes.
 pub const MOST_OUTPUT: usize = lab::limits::OUTPUT_BYTES;
-/// Seconds that one process may compute.
+/// The maximum CPU time of one process, in seconds.
 pub const MOST_SECONDS: u64 = 30;
-/// Bytes of one file that a command may write.
+/// The maximum size of a file that a command writes, in bytes.
 pub const MOST_FILE: u64 = 256 << 20;
-/// Bytes of memory of one process.
+/// The maximum memory of one process, in bytes.
 const MOST_MEMORY: u64 = 768 << 20;
-/// Processes and threads of the whole cluster, its daemons and containers included: an honest one has some hundred.
+/// The maximum number of processes and threads in the cluster, including daemons and containers. A few hundred is
+/// normal.
 const MOST_PROCESSES: u64 = 800;
 
-/// Variables, functions, aliases and the folder are those of the shell before, as in the terminal where it was typed.
+/// A wrapper script that carries variables, functions, aliases and the working directory over from the previous
+/// command, as an interactive shell would.
 const SHELL: &str = r#"
 _state=/tmp/.shell$2
 shopt -s expand_aliases
@@ -45,7 +47,7 @@ trap '_code=$?; { declare -p | grep -v "^declare -[A-Za-z]*r"; declare -f; alias
 eval "$1"
 "#;
 
-/// The mode `swarmlab answer LINE`.
+/// Runs the `swarmlab answer` mode.
 pub fn main(args: &[OsString]) -> ExitCode {
     let result = match args {
         [flag] if flag == FILES => tar::Archive::new(std::io::stdin()).unpack(".").map(|()| 0),
@@ -56,7 +58,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
             Some(number) => std::fs::write(CURRENT_SHELL, number.to_string()).map(|()| 0),
             None => run(line, None),
         },
-        _ => Err(std::io::Error::other("it is started by swarmlab itself")),
+        _ => Err(std::io::Error::other("this mode is for internal use by swarmlab")),
     };
     match result {
         Ok(code) => ExitCode::from(code),
@@ -75,11 +77,11 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         (Resource::RLIMIT_FSIZE, MOST_FILE),
         (Resource::RLIMIT_CORE, 0),
     ] {
-        // one that is lower already stays
+        // This fails if the limit is already lower, which is fine.
         let _ = setrlimit(what, most, most);
     }
-    // the cluster's daemons come first, whatever an answer does
-    // SAFETY: a plain number; it only makes this process and its children wait longer.
+    // The cluster's daemons take priority over the answer.
+    // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
     unsafe { nix::libc::nice(10) };
     let (mut output, ours) = std::io::pipe()?;
     let bash = ["/bin/bash", "/usr/bin/bash"].into_iter().find(|path| Path::new(path).exists());
@@ -94,13 +96,13 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         interrupt_at(Instant::now() + after)?;
     }
     let mut child = command.spawn()?;
-    // the command holds the writing ends: with them open here, reading would never end
+    // `command` owns the pipe's write ends, and reading wouldn't reach EOF while they are open.
     drop(command);
     let mut bytes = [0u8; 16 << 10];
     let mut told = 0;
     loop {
         let mut fds = [PollFd::new(output.as_fd(), PollFlags::POLLIN)];
-        // what was left in the background may hold the output open for ever
+        // Poll with a timeout, because a background process may keep the pipe open forever.
         let ready = match poll(&mut fds, PollTimeout::from(50u8)) {
             Err(nix::errno::Errno::EINTR) => continue,
             ready => ready?,
@@ -117,7 +119,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             break;
         }
         if told > MOST_OUTPUT {
-            // whoever reads sees by the length why it ended
+            // The caller can tell from the output's length why the command was killed.
             let _ = child.kill();
             break;
         }

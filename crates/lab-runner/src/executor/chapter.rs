@@ -1,4 +1,4 @@
-//! Runs a chapter: boots its cluster, runs its steps, reports.
+//! Runs a chapter: boots its cluster, runs its steps, and builds the report.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -12,20 +12,20 @@ use lab::{Lab, Status, Step};
 use super::{Event, Executor, Listener, millis};
 use lab_cluster::engine::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, Lifetime};
 
-/// How a chapter is run.
+/// Options for running a chapter.
 #[derive(Debug, Default)]
 pub struct Options {
-    /// Only this step and those that it needs.
+    /// Run only this step and its prerequisites.
     pub step: Option<String>,
-    /// Whether the cluster stays, and under which name.
+    /// Leave the cluster running under this name.
     pub keep: Option<String>,
-    /// An address besides the loopback ones at which published ports are reachable.
+    /// An address on which to expose published ports, in addition to loopback.
     pub listen: Option<IpAddr>,
-    /// The folder shown as `/lab` on every node.
+    /// The directory mounted at `/lab` on every node.
     pub fixtures: Option<PathBuf>,
 }
 
-/// The cluster that a lab asks for.
+/// Returns the specification of the cluster that a lab needs.
 pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Option<PathBuf>) -> ClusterSpec {
     ClusterSpec {
         name,
@@ -56,7 +56,7 @@ fn settings(cluster: &lab::ClusterNeeds, node: &str) -> DaemonSettings {
     }
 }
 
-/// A name for a cluster that only this process uses.
+/// Returns a cluster name that is unique to this process.
 pub fn own_name(lab: &Lab) -> String {
     let stem: String = lab.id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(12).collect();
     format!("{stem}-{}", std::process::id())
@@ -72,7 +72,7 @@ pub fn boot(
     Ok(cluster)
 }
 
-/// Runs a chapter. What goes wrong with the machinery is in the report, as its trouble.
+/// Runs a chapter. Infrastructure errors are returned in the report's `trouble` field.
 pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &mut Listener<'_>) -> Report {
     let started = now();
     let began = Instant::now();
@@ -97,20 +97,20 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     if options.keep.is_none()
         && let Err(error) = cluster.shutdown()
     {
-        report.trouble = Some(format!("the cluster did not end cleanly: {error}"));
+        report.trouble = Some(format!("the cluster did not shut down cleanly: {error}"));
         report.status = Status::Error;
     }
     report
 }
 
-/// The words of the steps' commands that could be names of what they make.
+/// Returns every word in the steps' commands that could be the name of an object they create.
 fn names<'s>(steps: &[&'s Step]) -> BTreeSet<&'s str> {
     let lines = steps.iter().flat_map(|step| step.way()).map(|command| command.line.as_str());
     let in_names = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     lines.flat_map(|line| line.split(move |c: char| !in_names(c))).filter(|word| !word.is_empty()).collect()
 }
 
-/// Runs steps in order, leaving out those whose needs did not hold.
+/// Runs steps in order, skipping those whose prerequisites didn't pass.
 pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut Listener<'_>) -> Vec<StepReport> {
     let mut reports: Vec<StepReport> = Vec::new();
     for step in steps {
@@ -143,7 +143,7 @@ fn trouble(lab: &Lab, engine: &str, started: String, began: Instant, wanted: &[&
     report
 }
 
-/// The time, RFC 3339.
+/// Returns the current time in RFC 3339 format, in whole seconds.
 pub fn now() -> String {
     let now = jiff::Timestamp::now();
     jiff::Timestamp::from_second(now.as_second()).unwrap_or(now).to_string()

@@ -1,7 +1,7 @@
-//! Saves a cluster on which some steps have been done, so that others can boot from it instead of running those steps.
+//! Saves a cluster after some steps, so that other clusters can boot from the snapshot instead of running those steps.
 //!
-//! A saved state is a [copy of the disks](Cluster::snapshot) and a summary of what was running. A cluster that boots from it is
-//! used only once it matches the summary and passes the last step again.
+//! A snapshot is a [copy of the disks](Cluster::snapshot) and a summary of what was running. A restored cluster is used
+//! only once it matches the summary and passes the last step again.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,19 +25,19 @@ const GOSSIP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// In a snapshot's directory. The summary is written last.
+/// File names in a snapshot's directory. The summary is written last.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
-/// Starts a fact that only a swarm with a leader can tell.
+/// The prefix of facts that can only be queried from a swarm with a leader.
 const NODE: &str = "node ";
-/// Ends the one fact that waiting can't make true once another manager has been elected.
+/// The suffix of the fact that names the leader. If another manager is elected, waiting can't make it true.
 const LEADS: &str = " is the leader";
 
-/// A saved state in a directory.
+/// A snapshot stored in a directory.
 pub struct Snapshot(PathBuf);
 
 impl Snapshot {
-    /// The one in this directory, if it's complete.
+    /// Opens the snapshot in `dir`, if it's complete.
     pub fn open(dir: &Path) -> Option<Self> {
         dir.join(SUMMARY).exists().then(|| Self(dir.to_owned()))
     }
@@ -53,7 +53,8 @@ impl Snapshot {
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
-        // What changed during the copy may be in it either way.
+        // The copy may or may not include concurrent changes, so keep only facts that are true both before and after
+        // it.
         let Summary(after) = Summary::of(cluster, true);
         // The book relies on the first manager leading until a fault says otherwise.
         let any_may_lead = steps.iter().flat_map(|step| step.way()).any(|command| command.node == LAB_NODE);
@@ -63,14 +64,14 @@ impl Snapshot {
         Ok(Self::open(dir))
     }
 
-    /// The value for [`ClusterSpec::snapshot`](lab_cluster::engine::ClusterSpec::snapshot).
+    /// Returns the value for [`ClusterSpec::snapshot`](lab_cluster::engine::ClusterSpec::snapshot).
     pub fn disks(&self) -> PathBuf {
         self.0.join(DISKS)
     }
 
     /// Deletes the snapshot and leaves its directory empty.
     pub fn discard(&self) {
-        // It's only a cache, and what remains of it is never used.
+        // Errors are harmless, because this is a cache and leftover files are never used.
         let _ = fs::remove_file(self.0.join(SUMMARY));
         let _ = state::remove(&self.disks());
     }
@@ -118,7 +119,7 @@ impl Summary {
                 facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
             }
         }
-        // A task in a crash loop is gone before anyone looks.
+        // A task in a crash loop will have exited before the summary is compared.
         let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.fails_again(task)).collect();
         let lasts = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
@@ -138,7 +139,8 @@ impl Summary {
     }
 }
 
-/// The services' published TCP ports that accept a connection on this node, one per line. Nothing is sent, so nothing is logged.
+/// Returns the published TCP ports that accept a connection on this node, one per line. No data is sent, so the
+/// services log nothing.
 fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
     let ports = list(services).flat_map(|service| list(&service["Endpoint"]["Ports"]));
     let ports = ports.filter(|port| port["Protocol"] == "tcp").filter_map(|port| port["PublishedPort"].as_u64());

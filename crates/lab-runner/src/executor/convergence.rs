@@ -1,4 +1,5 @@
-//! What a swarm is still busy with: while it is, a state that is not yet right is not called wrong.
+//! Detects whether a swarm is still converging. While it is, a failing check may still pass and isn't reported as
+//! final.
 
 use std::time::{Duration, Instant};
 
@@ -7,24 +8,25 @@ use serde_json::Value;
 
 use lab_cluster::engine::{Cluster, Role, api};
 
-/// Longest time for one answer: a manager that is busy electing answers late, and that is motion as well.
+/// The timeout for one API request. A manager responds slowly during an election, so a timeout counts as activity too.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Longest wait for a leader.
+/// How long to wait for a leader.
 const ELECTION: Duration = Duration::from_secs(30);
 
-/// One thing that is under way and concerns this step; `None` where all is at rest, or nobody can tell.
+/// Describes one change in progress that affects `step`. Returns `None` if the swarm has converged or can't be queried.
 pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
     let Some((manager, nodes)) = nodes(cluster) else {
-        return can_elect(cluster).then(|| "no manager answers yet, as happens during a leader election".to_owned());
+        return can_elect(cluster)
+            .then(|| "no manager is responding yet, as happens during a leader election".to_owned());
     };
     match View::of(cluster, &manager, nodes) {
         Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
-        None => Some("the managers are slow to answer".to_owned()),
+        None => Some("the managers are slow to respond".to_owned()),
     }
 }
 
-/// Whether the managers have left the swarm, as far as they can be asked.
+/// Returns whether all reachable managers have left the swarm.
 pub fn have_left(cluster: &dyn Cluster) -> bool {
     let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
     let managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
@@ -32,7 +34,8 @@ pub fn have_left(cluster: &dyn Cluster) -> bool {
     !all.is_empty() && all.iter().all(|info| text(info, "/Swarm/LocalNodeState") == "inactive")
 }
 
-/// `GET /nodes` of the first manager that answers it, and that manager's name; `None` where there is no leader.
+/// Returns the name of the first manager that responds to `GET /nodes`, and its response. Returns `None` if there is no
+/// leader.
 pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
     // Roles change during a lab: a machine that started as a worker may be the only manager by now.
     cluster.nodes().iter().find_map(|node| {
@@ -41,20 +44,19 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
     })
 }
 
-/// Waits until the managers of a cluster that was switched on have a leader; not where there can be none.
+/// Waits until a restarted cluster has elected a leader. Returns immediately if it can't elect one.
 pub fn await_leader(cluster: &dyn Cluster) {
     let end = Instant::now() + ELECTION;
     let mut told = false;
     while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < end {
         if !std::mem::replace(&mut told, true) {
-            eprintln!("The managers are choosing a leader ...");
+            eprintln!("Waiting for the managers to elect a leader ...");
         }
         std::thread::sleep(Duration::from_millis(100));
     }
 }
 
-/// Whether more than half of the managers are there, and nothing keeps them from talking to each other: then they will have
-/// a leader in a moment.
+/// Returns whether a leader can be elected: a majority of the managers is up, and there are no network faults.
 pub fn can_elect(cluster: &dyn Cluster) -> bool {
     if cluster.broken().is_ok_and(|broken| !broken.faults.is_empty()) {
         return false;
@@ -68,12 +70,13 @@ pub fn can_elect(cluster: &dyn Cluster) -> bool {
     known.is_some_and(|known| managers.len() * 2 > known)
 }
 
-/// What is under way with the nodes alone.
+/// Describes a change in progress on the nodes, ignoring services.
 pub fn of_nodes(cluster: &dyn Cluster) -> Option<String> {
     View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
 }
 
-/// A node whose own daemon has not yet taken up the role that it was given: until then it refuses what the new role allows.
+/// Describes a node whose daemon hasn't adopted its new role yet. Until it has, it refuses requests that need the new
+/// role.
 pub fn changes_role(cluster: &dyn Cluster) -> Option<String> {
     let (_, nodes) = nodes(cluster)?;
     let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
@@ -87,7 +90,7 @@ pub fn changes_role(cluster: &dyn Cluster) -> Option<String> {
     )
 }
 
-/// What a manager says, as the Docker API gives it.
+/// A manager's view of the swarm, as returned by the Docker API.
 #[derive(Debug, Default)]
 pub struct View {
     /// `GET /nodes`
@@ -99,7 +102,7 @@ pub struct View {
 }
 
 impl View {
-    /// The view of the first manager that answers.
+    /// Fetches the view of the first manager that responds.
     pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
         let (manager, nodes) = nodes(cluster)?;
         Self::of(cluster, &manager, nodes)
@@ -111,7 +114,7 @@ impl View {
         Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
     }
 
-    /// Nodes whose going or coming the managers have not yet taken in, or whose role is changing.
+    /// Describes a node whose loss or return the managers haven't registered yet, or whose role is changing.
     fn nodes(&self, cluster: &dyn Cluster) -> Option<String> {
         let broken = cluster.broken().ok()?;
         let off = broken.nodes;
@@ -122,23 +125,23 @@ impl View {
             if is_off && state == "ready" {
                 return Some("the managers haven't noticed yet that a node is gone".to_owned());
             }
-            // one that a fault of the network cuts off stays away
+            // A node that is cut off by a network fault won't come back on its own.
             if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {
-                return Some(format!("{name} is on its way back"));
+                return Some(format!("{name} is reconnecting"));
             }
             let leads = node.pointer("/ManagerStatus").is_some();
             match (text(node, "/Spec/Role"), leads) {
                 _ if state != "ready" => None,
                 ("manager", false) => Some(format!("{name} is becoming a manager")),
-                ("worker", true) => Some(format!("{name} is giving up its post as a manager")),
+                ("worker", true) => Some(format!("{name} is being demoted")),
                 _ => None,
             }
         })
     }
 
-    /// Whether tasks of this one's slot have ended again and again: the next one changes nothing.
+    /// Returns whether this task's slot is in a crash loop, in which case the next task won't change anything.
     pub fn fails_again(&self, task: &Value) -> bool {
-        // a global service has one for each node, and no slots
+        // A global service has one task per node and no slots.
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
         // Failures of an earlier spec say nothing about a task that is meant to fix them.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
@@ -147,7 +150,7 @@ impl View {
         list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= FAILURES
     }
 
-    /// Services that have not come to rest; those that the step speaks of, if it names any.
+    /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
         let named = |name: &str| step.checks.iter().any(|check| names(check, name));
         let services: Vec<&Value> = list(&self.services).collect();
@@ -155,7 +158,7 @@ impl View {
             .filter(|node| text(node, "/Status/State") == "ready")
             .map(|node| text(node, "/ID"))
             .collect();
-        // what was on a node that is gone is never heard of again
+        // The state of a task on a lost node is never updated again.
         let heard_of = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
         let any_named = services.iter().any(|service| named(text(service, "/Spec/Name")));
         services.into_iter().find_map(|service| {
@@ -165,7 +168,7 @@ impl View {
             }
             let id = text(service, "/ID");
             let own = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
-            // an update whose next task finds no place waits for it as long as it takes
+            // An update whose next task can't be scheduled waits indefinitely.
             let waits = own.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
             match text(service, "/UpdateStatus/State") {
                 "updating" if !waits => return Some(format!("`{name}` is being updated")),
@@ -177,18 +180,19 @@ impl View {
     }
 }
 
-/// Ended tasks in one slot after which a further one is no motion towards anything.
+/// The number of exited tasks in one slot that counts as a crash loop.
 const FAILURES: usize = 2;
 
-/// The errors of a task whose container was lost with its node's power or disk, here and with Docker. Its successor may well run.
+/// Errors of a task whose container was lost with its node's power or disk, in swarmlab and in Docker. Its replacement
+/// may well succeed.
 const LOST: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
-/// Whether no node fits the task, and its service waits until one does.
+/// Returns whether the task is pending because no node is suitable.
 fn is_stuck(task: &Value) -> bool {
     text(task, "/Status/State") == "pending" && !text(task, "/Status/Err").is_empty()
 }
 
-/// A task that is not where it is wanted, unless nothing will move it: no node fits, or it has ended.
+/// Describes a task that is moving towards its desired state. Unschedulable and finished tasks don't count.
 fn moving(service: &str, task: &Value) -> Option<String> {
     let (wanted, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
     match (wanted, state) {
@@ -202,7 +206,7 @@ fn moving(service: &str, task: &Value) -> Option<String> {
     }
 }
 
-/// Whether a check speaks of this service.
+/// Returns whether a check mentions this service.
 fn names(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
     let asked = match &check.kind {
@@ -220,18 +224,18 @@ fn names(check: &Check, service: &str) -> bool {
     check.words.contains(&quoted) || whole_word(asked)
 }
 
-/// Whether the node itself still takes part in the swarm as this member: one that has left never comes back as it was.
+/// Returns whether the node is still a swarm member with this id. A node that has left never returns with the same id.
 fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
     let info = cluster.socket(node).ok().and_then(|socket| api::call(&socket, "GET", "/info", None, TIMEOUT).ok());
     info.is_some_and(|info| text(&info, "/Swarm/NodeID") == id)
 }
 
-/// The entries of a list; none of anything else.
+/// Returns the elements of a JSON array, or none if the value isn't an array.
 pub fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
     value.as_array().into_iter().flatten()
 }
 
-/// The text at a JSON pointer; an empty one where there is none.
+/// Returns the string at a JSON pointer, or an empty string if there is none.
 pub fn text<'v>(value: &'v Value, at: &str) -> &'v str {
     value.pointer(at).and_then(Value::as_str).unwrap_or_default()
 }
@@ -241,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_update_that_waits_for_a_place_is_no_motion() {
+    fn update_blocked_by_an_unschedulable_task_is_not_in_progress() {
         let step = lab::parse(
             "c.md",
             include_str!("../../../lab/tests/fixtures/sample/chapter.md"),
@@ -265,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn tasks_that_were_lost_with_their_node_are_no_crash_loop() {
+    fn tasks_lost_with_their_node_are_not_a_crash_loop() {
         let is_crash_loop = |errors: [&str; 2]| {
             let failed = |error| serde_json::json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
             View { tasks: errors.map(failed).into(), ..View::default() }.fails_again(&serde_json::json!({ "Slot": 1 }))
@@ -276,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_nothing_will_move_is_no_motion() {
+    fn only_tasks_that_can_change_state_are_in_progress() {
         let task = |wanted: &str, state: &str, error: &str| {
             let task = serde_json::json!({ "DesiredState": wanted, "Status": { "State": state, "Err": error } });
             moving("web", &task).is_some()

@@ -1,4 +1,4 @@
-//! Feeds a [`StepJudge`] with observations of the cluster. The rules for what passes are the judge's; callers choose only how long
+//! Feeds a [`StepJudge`] with observations of the cluster. The judge decides what passes; callers only choose how long
 //! to wait.
 
 use std::time::{Duration, Instant};
@@ -9,32 +9,33 @@ use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind
 use super::observe::Observer;
 use super::{Event, Executor, Listener, convergence, names};
 
-/// A learner wants a wrong answer reported promptly, but not while the swarm is still working on a right one. The limit ends the
-/// wait for a swarm that never converges.
+/// The wait policy for a learner: report a wrong answer promptly, but not while the swarm is still converging on a
+/// right one. The limit covers a swarm that never converges.
 pub const LEARNER_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit: Duration::from_secs(60) };
 
-/// An idle machine reports the swarm's state within some hundredths of a second. At this latency, nodes may miss heartbeats.
+/// The API latency above which the machine counts as overloaded, so that nodes may miss heartbeats. An idle machine
+/// responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
 
 /// The verdict on a step.
 #[derive(Debug, Clone)]
 pub struct Judged {
-    /// Its checks, in order.
+    /// The results of its checks, in order.
     pub checks: Vec<CheckReport>,
     /// What the swarm was still working on when a failing step was last observed.
     pub under_way: Option<String>,
-    /// The cluster answered so slowly that a failure may be the machine's fault.
+    /// Whether the cluster responded so slowly that a failure may be the machine's fault.
     pub slow: bool,
 }
 
 impl Judged {
-    /// The step's status; a step without checks passes.
+    /// Returns the step's status. A step without checks passes.
     pub fn status(&self) -> Status {
         if self.checks.is_empty() { Status::Pass } else { Status::of_all(self.checks.iter().map(|c| c.status)) }
     }
 
-    /// The first check that neither passes nor is skipped.
+    /// Returns the first check that neither passed nor was skipped.
     pub fn failure(&self) -> Option<&CheckReport> {
         self.checks.iter().find(|check| !matches!(check.status, Status::Pass | Status::Skip))
     }
@@ -59,7 +60,8 @@ impl Executor<'_> {
             listen(Event::Check(
                 activity.as_deref().or(open.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
             ));
-            // Checks are requests over sockets, so there is no event to wait for. Graders share the CPUs with each other.
+            // Checks have to poll, because there is no event to wait for. Concurrent replays share the CPUs, so they
+            // poll less often.
             std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
         };
         let checks = self.reports(&step.checks, judge.results());
@@ -67,13 +69,13 @@ impl Executor<'_> {
         Judged { checks, under_way, slow }
     }
 
-    /// Waits for an exercise's starting state, and returns the first condition that isn't met in the end.
+    /// Waits for an exercise's starting state, and returns the first condition that is still unmet.
     pub fn await_given(&self, step: &Step, policy: WaitPolicy) -> Option<CheckReport> {
         let start = Step { kind: StepKind::Demo, checks: step.given.clone(), ..step.clone() };
         self.judge(&start, policy, &mut |_| {}).failure().cloned()
     }
 
-    /// Whether a step passes as things are, without waiting for a failing check to recover.
+    /// Returns whether a step passes right now, without waiting for a failing check to recover.
     pub fn passes_now(&self, step: &Step) -> bool {
         let mut judge = StepJudge::new(step, WaitPolicy::Timeouts);
         loop {
@@ -91,7 +93,7 @@ impl Executor<'_> {
             let asked = Instant::now();
             (convergence::under_way(self.cluster, step), asked.elapsed())
         };
-        // Asked first, so that the checks of an exercise see a swarm that had converged before they looked.
+        // Query activity first, so that an exercise's checks only count if the swarm had converged before they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> = judge.checks().iter().map(|check| self.look_with(&observer, check)).collect();
@@ -99,7 +101,7 @@ impl Executor<'_> {
         Round { at: self.began.elapsed(), results, activity, latency }
     }
 
-    /// Reports of these results, with names in place of ids where a check fails.
+    /// Builds reports from these results. In failed checks, ids are replaced with names.
     pub fn reports(&self, checks: &[Check], results: Vec<CheckResult>) -> Vec<CheckReport> {
         let known = std::cell::OnceCell::new();
         let report = |(check, mut result): (&Check, CheckResult)| {

@@ -1,5 +1,7 @@
-//! Machines that a lab switches off: managers notice by heartbeats that stay out, and after a change of leaders only when twice as
-//! many did. Whoever grades has 120 answers to replay, knows which machines are off, and tells them.
+//! Tells the managers directly which nodes are powered off, to speed up grading.
+//!
+//! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. The grader
+//! may have 120 answers to replay and already knows which nodes are off.
 
 use std::time::{Duration, Instant};
 
@@ -9,16 +11,17 @@ use super::Executor;
 use super::convergence::{self, text};
 use lab_cluster::engine::api::{self, ApiError};
 
-/// The longest wait for a leader who can be told.
+/// How long to wait for a leader to notify.
 const LEADER: Duration = Duration::from_secs(15);
 const A_MOMENT: Duration = Duration::from_millis(100);
-/// Longest time for one answer of the Docker API.
+/// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Executor<'_> {
-    /// Where answers are graded, has the managers take every machine that is off for down, once the last of several commands that
-    /// switch machines is through. Not where they have no leader and can choose none, nor on engines that cannot be told: there it
-    /// takes its time.
+    /// When grading, marks every powered-off node as down after the last of a run of `lab$` commands.
+    ///
+    /// This does nothing if no leader can be elected or the engine doesn't support it. The heartbeat timeout applies
+    /// then.
     pub(super) fn tell_losses_after(&self, commands: &[Command], at: usize) {
         let of_lab = |at: usize| commands.get(at).is_some_and(|command| command.node == LAB_NODE);
         if self.grades && of_lab(at) && !of_lab(at + 1) {
@@ -49,7 +52,8 @@ impl Executor<'_> {
             let told = unnoticed.iter().try_for_each(|id| {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
-            // a manager that is demoted meanwhile is not the last word; one that does not know the request is
+            // Retry after other errors, such as a demoted manager. A 404 means that the engine doesn't support the
+            // request.
             if unnoticed.is_empty() || matches!(told, Err(ApiError::Refused { status: 404, .. })) {
                 return;
             }

@@ -1,7 +1,7 @@
-//! Runs the steps of a lab on a cluster and observes what its checks ask for.
+//! Runs the steps of a lab on a cluster and collects observations for its checks.
 //!
-//! Whether what was observed is good is decided by the `lab` crate; how it is shown is [`crate::report`]'s. The
-//! executor meets the cluster only through [`Cluster`], so the same labs run on every engine.
+//! The `lab` crate decides whether an observation passes, and [`crate::report`] displays the result. The executor only
+//! uses the [`Cluster`] trait, so the same labs run on every engine.
 
 mod answer;
 pub mod answer_shell;
@@ -33,34 +33,35 @@ pub use verify::{Proof, verify_chapter, verify_step};
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
 use lab_cluster::host_command;
 
-/// What reports say about a command that was repeated.
-const RETRIED: &str = "Docker refused the command, so it was repeated.";
+/// The text that reports show for a retried command.
+const RETRIED: &str = "Docker refused the command, so it was retried.";
 
-/// What happens during a run, for whoever shows it.
+/// A progress event of a run.
 #[derive(Debug)]
 pub enum Event<'a> {
-    /// A chapter begins.
+    /// A chapter is starting.
     Chapter(&'a lab::Lab),
-    /// The cluster boots.
+    /// The cluster is booting.
     Boot(Progress),
-    /// A step begins.
+    /// A step is starting.
     Step(&'a Step),
-    /// A command begins.
+    /// A command is starting. The fields are the node and the command line.
     Command(&'a str, &'a str),
-    /// A command ended.
+    /// A command has finished.
     CommandDone(&'a CommandReport),
-    /// A check is awaited.
+    /// The executor is waiting for a check to pass.
     Check(&'a str),
-    /// A check has its result.
+    /// A check has finished.
     CheckDone(&'a CheckReport),
-    /// A step ended.
+    /// A step has finished.
     StepDone(&'a StepReport),
 }
 
-/// Takes events.
+/// A callback that receives progress events.
 pub type Listener<'l> = dyn FnMut(Event<'_>) + 'l;
 
-/// What an executor has learned from the commands that it ran. It also holds for a cluster that boots from a snapshot.
+/// The variables and id mappings that an executor has collected. They remain valid for a cluster restored from a
+/// snapshot.
 #[derive(Clone)]
 pub struct Memory {
     saved: BTreeMap<String, String>,
@@ -68,29 +69,31 @@ pub struct Memory {
     loose: Vec<(&'static str, String)>,
 }
 
-/// Runs steps on one cluster. Keeps what later commands need of earlier ones: saved variables, and which recorded id
-/// or token stands for which one of this run.
+/// Runs steps on one cluster.
+///
+/// It tracks the state that later commands need: saved variables, and a mapping from recorded ids and tokens to those
+/// of this run.
 pub struct Executor<'a> {
     cluster: &'a dyn Cluster,
-    /// Why this engine cannot do a feature.
+    /// Returns the reason if the engine doesn't support a feature.
     lacks: &'a dyn Fn(&str) -> Option<String>,
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
-    /// Ids and tokens that commands without a recording printed, the newest last.
+    /// Ids and tokens that commands have printed, with the newest last.
     loose: Vec<(&'static str, String)>,
-    /// Whether a learner looks on, who is not told the answers of riddles.
+    /// Whether results are shown to a learner, so that the answers to riddles must be hidden.
     conceals: bool,
-    /// Whether answers are replayed, with others at the same time.
+    /// Whether this executor grades answers, concurrently with others.
     grades: bool,
-    /// Whether a learner is waiting: a command that fails is then repeated only while the swarm is converging.
+    /// Whether a learner is waiting, in which case a failed command is retried only while the swarm is converging.
     hurries: bool,
-    /// Commands that Docker refused for a transient reason and that were repeated, until they are reported.
+    /// Retries after transient Docker errors that haven't been reported yet.
     retries: Vec<CheckResult>,
     began: Instant,
 }
 
 impl<'a> Executor<'a> {
-    /// An executor on this cluster; `lacks` is the engine's [`engine::Engine::lacks`].
+    /// Creates an executor for `cluster`. `lacks` is the engine's [`engine::Engine::lacks`].
     pub fn new(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self {
             cluster,
@@ -106,32 +109,33 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// An executor whose results are for a learner: riddles keep their answers.
+    /// Creates an executor whose results are shown to a learner, and therefore hide the answers to riddles.
     pub fn for_learner(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { conceals: true, ..Self::new(cluster, lacks) }
     }
 
-    /// An executor that grades.
+    /// Creates an executor for grading.
     pub fn for_grades(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { grades: true, ..Self::new(cluster, lacks) }
     }
 
-    /// The same for whoever waits for the step: a command that fails is tried again only while something is under way.
+    /// Makes the executor retry a failed command only while the swarm is converging. Use this when a learner is
+    /// waiting.
     pub fn in_a_hurry(self) -> Self {
         Self { hurries: true, ..self }
     }
 
-    /// What it has learned so far.
+    /// Returns the variables and id mappings collected so far.
     pub fn memory(&self) -> Memory {
         Memory { saved: self.saved.clone(), bindings: self.bindings.clone(), loose: self.loose.clone() }
     }
 
-    /// Continues from what another executor has learned.
+    /// Restores the variables and id mappings of another executor.
     pub fn recall(&mut self, memory: Memory) {
         Memory { saved: self.saved, bindings: self.bindings, loose: self.loose } = memory;
     }
 
-    /// Runs a step's way (a demo's commands, an exercise's solution) and makes its checks.
+    /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Instant::now();
         let elsewhere = || self.cluster.elsewhere().and_then(|swarm| reach::out_of_reach(step, swarm));
@@ -152,7 +156,7 @@ impl<'a> Executor<'a> {
         report
     }
 
-    /// Runs the commands of a step; `false` where one failed and the rest was left.
+    /// Runs the commands of a step. Returns `false` if one failed and the rest were skipped.
     fn way(&mut self, step: &Step, report: &mut StepReport, listen: &mut Listener<'_>) -> Result<bool, EngineError> {
         let last = step.way().len();
         for (at, command) in step.way().iter().enumerate() {
@@ -177,11 +181,11 @@ impl<'a> Executor<'a> {
             report.commands.push(done);
             if !step.continue_on_error || timed_out {
                 let id = format!("{}/exit-{number}", step.id);
-                self.tell(CheckReport::implied(&id, "exit", "The command ends as it should.", exit), report, listen);
+                self.tell(CheckReport::implied(&id, "exit", "The command exits as expected.", exit), report, listen);
             }
             if let Some(result) = compared.filter(|_| exit_good) {
                 let id = format!("{}/recording-{number}", step.id);
-                let words = "The output is the one that the chapter shows.";
+                let words = "The output matches the chapter.";
                 self.tell(CheckReport::implied(&id, "recording", words, result), report, listen);
             }
             if !exit_good {
@@ -191,8 +195,8 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Runs a command; with a rule again and again, until its output is the recorded one. While there is no recording
-    /// yet, it has settled when the step's checks hold.
+    /// Runs a command. If there is a `rule`, repeats it until its output matches the recording, or, if nothing is
+    /// recorded yet, until the step's checks pass.
     fn until_settled(
         &mut self,
         step: &Step,
@@ -228,7 +232,7 @@ impl<'a> Executor<'a> {
         report.checks.push(check);
     }
 
-    /// Runs commands without judging output: a reset, or the replay of a step. The first that fails ends it.
+    /// Runs commands without comparing their output, for a reset or a replayed step. Stops at the first failure.
     pub fn commands(
         &mut self,
         commands: &[lab::Command],
@@ -247,15 +251,15 @@ impl<'a> Executor<'a> {
         Ok(Ok(()))
     }
 
-    /// Learns which recorded ids and tokens stand for which ones of this run.
+    /// Maps the ids and tokens in a recording to the ones that this run printed.
     fn learn(&mut self, recorded: &str, output: &str) {
         let observed = recording::tidy(output);
         self.bindings.extend(recording::bindings(recorded, &observed));
         self.loose.extend(recording::values(&observed));
     }
 
-    /// A chapter that is not recorded yet quotes values that no recording holds: each then means the newest of its
-    /// kind, as a reader copies what was printed last.
+    /// Maps each unknown id or token in `line` to the newest value of its kind, as a reader would copy the latest
+    /// output. This is needed for chapters that haven't been recorded yet.
     fn bind_loose(&mut self, line: &str) {
         for (class, quoted) in recording::values(line) {
             let real = self.loose.iter().any(|(_, value)| *value == quoted);
@@ -268,7 +272,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Runs one command; tells also whether it was stopped for taking too long.
+    /// Runs one command, and also returns whether it timed out.
     fn command(&mut self, command: &lab::Command, timeout: Duration) -> Result<(CommandReport, bool), EngineError> {
         if command.recording.is_some() {
             self.bind_loose(&command.line);
@@ -306,7 +310,7 @@ impl<'a> Executor<'a> {
         }
         let mut output = String::from_utf8_lossy(&result.output).into_owned();
         if result.truncated {
-            output.push_str("\n(more output was dropped)");
+            output.push_str("\n(output truncated)");
         }
         let report = CommandReport {
             node: command.node.clone(),
@@ -332,12 +336,12 @@ impl<'a> Executor<'a> {
         lab::judge(check, &observed)
     }
 
-    /// The first of these checks that fails in one look. This is no verdict: see [`judge`](Self::judge) for that.
+    /// Returns the first check that fails in a single observation. For a verdict, use [`judge`](Self::judge).
     pub fn first_failing<'c>(&self, checks: impl IntoIterator<Item = &'c Check>) -> Option<&'c Check> {
         self.first_failing_in(&Observer::new(self.cluster), checks)
     }
 
-    /// The same, as part of a larger look.
+    /// Like [`first_failing`](Self::first_failing), but shares an existing observer.
     pub fn first_failing_in<'c>(
         &self,
         observer: &Observer<'_>,
@@ -348,11 +352,11 @@ impl<'a> Executor<'a> {
 
     fn skips(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
         let engine = self.cluster.engine();
-        let told = skip.get(engine).map(|reason| format!("not on the engine {engine}: {reason}"));
+        let told = skip.get(engine).map(|reason| format!("not available on the {engine} engine: {reason}"));
         told.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))
     }
 
-    /// The pause between two observations. What is observed gives no event to wait for: it is asked over a socket.
+    /// Sleeps until the next observation is due. State is polled over a socket, so there is no event to wait for.
     fn wait_until(&self, at: Duration) {
         std::thread::sleep(at.saturating_sub(self.began.elapsed()));
     }

@@ -1,4 +1,5 @@
-//! Names for the ids in what a check saw: `worker2` says more to a learner than `7h8sbovyjcujj83exq3k4q9ze`.
+//! Replaces ids in check results with names, because `worker2` means more to a learner than
+//! `7h8sbovyjcujj83exq3k4q9ze`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,15 +10,15 @@ use serde_json::Value;
 use lab_cluster::engine::{Cluster, Role, api};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Characters of a swarm object's id.
+/// The length of a swarm object's id.
 const ID: usize = 25;
 
-/// What a swarm's ids are called.
+/// The names of a swarm's objects, by id.
 #[derive(Debug, Default)]
 pub struct Names(BTreeMap<String, String>);
 
 impl Names {
-    /// Asks the first manager that answers.
+    /// Fetches the names from the first manager that responds.
     pub fn of(cluster: &dyn Cluster) -> Self {
         let mut names = BTreeMap::new();
         for manager in cluster.nodes().iter().filter(|node| node.role != Role::Worker) {
@@ -44,7 +45,7 @@ impl Names {
         Self(names)
     }
 
-    /// The text with every id that has a name replaced by it.
+    /// Replaces every known id in `text` with its name.
     fn put(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut word = String::new();
@@ -63,7 +64,7 @@ impl Names {
     }
 }
 
-/// Puts names into what a check says; they are only asked for where there is an id.
+/// Replaces the ids in a check result with names. `names` is only called if the result contains an id.
 pub fn substitute<'n>(result: &mut CheckResult, names: &dyn Fn() -> &'n Names) {
     for text in [&mut result.seen, &mut result.expected] {
         let has_id = |text: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.len() == ID);
@@ -78,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_ids_are_told_by_name_and_others_stay() {
+    fn replaces_known_ids_and_keeps_unknown_ones() {
         let names = Names([("7h8sbovyjcujj83exq3k4q9ze".to_owned(), "worker2".to_owned())].into());
         let text = "[\"7h8sbovyjcujj83exq3k4q9ze\", \"2lotgxjww1m1mm6xbkehuh8ur\"]";
         assert_eq!(names.put(text), "[\"worker2\", \"2lotgxjww1m1mm6xbkehuh8ur\"]");

@@ -1,4 +1,4 @@
-//! Looks at a cluster as a check asks for it. Nothing here judges, and nothing changes anything.
+//! Collects the observations that checks need. This module neither evaluates them nor changes the cluster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -13,26 +13,26 @@ use lab_cluster::host_command::down_words;
 use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
 
-/// Longest time for one answer of the Docker API.
+/// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The HTTP status of a swarm request to a worker or to a node outside a swarm.
 const NOT_A_MANAGER: u16 = 503;
 
-/// Longest time for reading a file.
+/// The timeout for reading a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Exit code of `docker exec` when the daemon refused, and no program ran.
+/// The exit code of `docker exec` if the daemon refused the request and no program ran.
 const DOCKER_FAILED: i32 = 125;
 
-/// One look at a cluster. Each API path is fetched once, so all checks of a round see the same state.
+/// One round of observations. Each API path is fetched once, so all checks of a round see the same state.
 pub struct Observer<'c> {
     cluster: &'c dyn Cluster,
-    /// By node and path: the body, or the observation that stands for its absence.
+    /// Cached response bodies or failures, by node and path.
     responses: RefCell<BTreeMap<(String, String), Result<Value, Observation>>>,
 }
 
 impl<'c> Observer<'c> {
-    /// Nothing is fetched until a check asks for it.
+    /// Creates an observer. Nothing is fetched until a check needs it.
     pub fn new(cluster: &'c dyn Cluster) -> Self {
         Self { cluster, responses: RefCell::default() }
     }
@@ -56,7 +56,7 @@ impl<'c> Observer<'c> {
         seen.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }
 
-    /// Any manager can describe an object, so an answer that demotes the check's node is judged by the others.
+    /// Observes a swarm object. Falls back to the other nodes, because an answer may have demoted the check's node.
     fn object(&self, node: &str, object: Object<'_>) -> Observation {
         let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
         let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
@@ -94,7 +94,7 @@ fn shell(cluster: &dyn Cluster, node: &str, line: &str, timeout: Duration) -> Re
     cluster.exec(node, &Command::Shell(line.to_owned()), &options)
 }
 
-/// Runs a command so often; not further once it ends otherwise than it should.
+/// Runs a command `times` times, stopping at the first timeout or unexpected exit code.
 fn runs(
     cluster: &dyn Cluster,
     node: &str,
@@ -160,7 +160,7 @@ fn records(
     Ok(match ask(cluster, node, &["dns", &id, record.name(), name])? {
         Answer::Lines(mut answers) => match answers.pop() {
             Some(answer) => Observation::Records(answer),
-            None => Observation::Trouble(format!("{node}: the probe of {name} said nothing")),
+            None => Observation::Trouble(format!("{node}: the DNS probe for {name} returned no result")),
         },
         Answer::NoContainer => ended(node),
         Answer::Trouble(why) => Observation::Trouble(why),
@@ -168,10 +168,10 @@ fn records(
 }
 
 fn ended(node: &str) -> Observation {
-    Observation::Missing(format!("the container on {node} has just ended"))
+    Observation::Missing(format!("the container on {node} has just exited"))
 }
 
-/// The first running container on the node whose name begins so: its id.
+/// Returns the id of the first running container on the node whose name starts with `name`.
 fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
     let path = "/containers/json";
     let asked = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
@@ -188,7 +188,7 @@ fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<
 }
 
 fn missing(node: &str, container: &str) -> Observation {
-    Observation::Missing(format!("no container whose name begins with `{container}` runs on {node}"))
+    Observation::Missing(format!("no container whose name starts with `{container}` is running on {node}"))
 }
 
 fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Result<Observation, EngineError> {
@@ -199,16 +199,17 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
             None => return Ok(Observation::File(None)),
         },
     };
-    // The parser let no quote into `path`. A pipe or a device would be read for ever, and a huge file for long.
+    // The parser rejects quotes in `path`. `test -f` rules out pipes and devices, which could block, and `head` limits
+    // the size.
     let line = format!("{at}test -f '{path}' && {at}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
     let done = shell(cluster, node, &line, FILE_TIMEOUT)?;
     let said = String::from_utf8_lossy(&done.stderr).to_lowercase();
     Ok(match done.exit_code {
         _ if done.timed_out => {
-            Observation::Trouble(format!("{node}: {path}: not read within {} s", FILE_TIMEOUT.as_secs()))
+            Observation::Trouble(format!("{node}: {path}: reading timed out after {} s", FILE_TIMEOUT.as_secs()))
         }
         0 => Observation::File(Some(String::from_utf8_lossy(&done.stdout).into_owned())),
-        // a container may end between the look-up and the reading
+        // The container may exit between the lookup and the read.
         _ if said.is_empty() || ["not running", "no such container"].iter().any(|gone| said.contains(gone)) => {
             Observation::File(None)
         }

@@ -1,4 +1,5 @@
-//! Brings a fresh cluster to the start of a step, for a learner (`start --at`, `reset`, `solve`) and for the grader alike.
+//! Brings a fresh cluster to the starting state of a step, for learners (`start --at`, `reset`, `solve`) and for the
+//! grader.
 
 use std::time::{Duration, Instant};
 
@@ -11,15 +12,16 @@ use lab_cluster::engine::EngineError;
 const STARTING_STATE: Duration = Duration::from_secs(20);
 const START_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: STARTING_STATE, limit: STARTING_STATE.saturating_mul(3) };
-/// An earlier step's `stable_for` is cut to this: it's there for the reader to watch, and the starting state is checked anyway.
+/// The cap on an earlier step's `stable_for`. The full period is only for the reader to watch, and the starting state
+/// is checked anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
-/// Between two looks at the nodes.
+/// The interval for polling the nodes.
 const POLL: Duration = Duration::from_millis(200);
 
-/// Why a step can't start.
+/// The reason why a step can't start.
 #[derive(Debug)]
 pub enum NoStart {
-    /// This engine or machine lacks a feature that it needs.
+    /// The engine or machine lacks a feature that the step needs.
     Lacks(String),
     /// An infrastructure error, or an earlier step that failed.
     Trouble(String),
@@ -32,8 +34,10 @@ impl From<EngineError> for NoStart {
 }
 
 impl Executor<'_> {
-    /// Runs the steps in `before`, then waits for the starting state of `step`, if there is one. `started` hears of each step as
-    /// it starts. A learner's lab leaves out steps that the engine can't run; an answer can't be graded without them.
+    /// Runs the steps in `before`, then waits for the starting state of `step`, if given. `started` is called as each
+    /// step starts.
+    ///
+    /// In a learner's lab, steps that the engine can't run are skipped. When grading, they are an error.
     pub fn prepare(
         &mut self,
         before: &[&Step],
@@ -106,11 +110,11 @@ impl Executor<'_> {
             missing = (Instant::now() > end).then_some(activity);
             std::thread::sleep(POLL);
         }
-        missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("its starting state didn't appear: {missing}"))))
+        missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("the starting state wasn't reached: {missing}"))))
     }
 }
 
-/// An earlier step as a demo that takes no longer than it has to.
+/// Converts an earlier step to a demo that waits no longer than necessary.
 fn brief(step: &Step) -> Step {
     let mut brief = Step { kind: StepKind::Demo, commands: step.way().to_vec(), ..step.clone() };
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {

@@ -1,4 +1,4 @@
-//! The executor against a cluster that answers from a script: what runs in which order, and what follows from it.
+//! Tests the executor against a scripted cluster: which commands run in which order, and what is reported.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use lab::Lab;
 use super::*;
 use lab_cluster::engine::{Command, ExecResult, NodePlan};
 
-/// Answers commands by their line: exit code and output. Unknown lines succeed silently.
+/// A fake cluster with an exit code and output for each command line. Unknown lines succeed with no output.
 struct Script {
     answers: Mutex<BTreeMap<String, Vec<(i32, String)>>>,
     ran: Mutex<Vec<String>>,
@@ -146,7 +146,7 @@ fn a_command_that_fails_ends_its_step_and_skips_those_that_need_it() {
 }
 
 #[test]
-fn a_refusal_that_is_shown_must_be_a_refusal() {
+fn command_that_is_expected_to_fail_must_fail() {
     let steps = "[[step]]\nid = \"a\"\nexit = 1\n";
     let lab = lab("```console {step=a}\nworker1$ no\nno\n```\n", steps);
     assert_eq!(run(&lab, &Script::new(&[("no", 1, "no\n")]))[0].status, Status::Pass);
@@ -163,7 +163,7 @@ fn a_step_settles_when_its_last_command_shows_the_recorded_output() {
 }
 
 #[test]
-fn a_command_that_fails_is_not_waited_for_in_vain_by_whoever_is_in_a_hurry() {
+fn fail_fast_does_not_wait_for_a_failing_command() {
     let steps = "[[step]]\nid = \"a\"\nsettle = { timeout = \"10m\", interval = \"100ms\" }\n";
     let lab = lab("```console {step=a}\nmanager1$ ls\nDown\n```\n", steps);
     let script = Script::new(&[("ls", 1, "no such service")]);
@@ -184,7 +184,7 @@ fn saved_output_is_a_variable_for_later_commands_of_other_nodes() {
 }
 
 #[test]
-fn what_an_engine_lacks_is_skipped_and_what_cannot_be_asked_is_trouble() {
+fn unsupported_features_skip_and_unreachable_apis_are_errors() {
     let steps = "[[step]]\nid = \"a\"\nrequires = [\"vip\"]\n[[step]]\nid = \"b\"\nneeds = []\n\
                  [[step.check]]\nkind = \"api\"\npath = \"/info\"\nwords = \"It answers.\"\n";
     let lab = lab(
@@ -208,7 +208,7 @@ fn every_retry_of_a_refused_command_is_reported() {
 }
 
 #[test]
-fn what_must_last_has_not_held_before_its_step_by_holding_for_a_moment() {
+fn stable_for_check_does_not_pass_before_its_step_by_passing_briefly() {
     let lab = lab(
         "```console {step=a}\nmanager1$ mend\n```\n",
         "[[step]]\nid = \"a\"\n[[step.check]]\nkind = \"command\"\nrun = \"state\"\nexpect = \"up\"\nwords = \"It stays up.\"\n\

@@ -1,5 +1,7 @@
-//! Join tokens for a step that is done by itself: its commands quote those of the recorded run, and what printed this
-//! cluster's was run by the learner, or days ago.
+//! Maps recorded join tokens to the cluster's current ones, for a step that runs on its own.
+//!
+//! The step's commands contain the tokens of the recorded run, and the executor didn't see the command that printed
+//! this cluster's.
 
 use std::time::Duration;
 
@@ -8,7 +10,7 @@ use lab::{Lab, Step, recording};
 use super::Executor;
 use lab_cluster::engine::api;
 
-/// The tokens of the recorded run that are good when this step begins, and whether each is for managers.
+/// Returns the recorded tokens that are valid when `step` starts, and whether each is a manager token.
 pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
     let mut tokens: Vec<(String, bool)> = Vec::new();
     let before = lab.steps.iter().take_while(|one| one.id != step.id);
@@ -27,8 +29,8 @@ pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Executor<'_> {
-    /// Learns which of the swarm's tokens stand for those in the chapter's recordings when this step begins. One that the
-    /// chapter has replaced by then stands for nothing: it is worthless, and the step may be about that.
+    /// Maps the recorded tokens that are valid at `step` to the swarm's current tokens. A token that the chapter has
+    /// already rotated stays unmapped, because the step may demonstrate that it's invalid.
     pub fn know_tokens(&mut self, lab: &Lab, step: &Step) {
         let answers = self.cluster.nodes().iter().filter_map(|node| {
             let socket = self.cluster.socket(&node.name).ok()?;
@@ -42,7 +44,7 @@ impl Executor<'_> {
         }
     }
 
-    /// A line as it is to be typed now, with what is known to stand for what was recorded.
+    /// Returns `line` with recorded ids and tokens replaced by those of this run.
     pub fn as_now(&self, line: &str) -> String {
         let bindings: Vec<(String, String)> = self.bindings.iter().map(|(a, b)| (a.clone(), b.clone())).collect();
         recording::substitute(line, &bindings)
@@ -55,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_token_that_the_chapter_has_replaced_stands_for_nothing() {
+    fn rotated_tokens_are_not_mapped() {
         let digits = |digit: &str| format!("SWMTKN-1-{}-{}", digit.repeat(50), digit.repeat(25));
         let (old, new, of_managers) = (digits("a"), digits("b"), digits("c"));
         let step =

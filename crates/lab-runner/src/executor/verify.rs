@@ -1,5 +1,4 @@
-//! Proves the checks of a chapter both ways: a check that cannot fail proves nothing, one that does not hold twice
-//! proves luck.
+//! Verifies a chapter's checks: each must fail before its step, pass after it, and pass again when repeated.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -10,34 +9,34 @@ use super::chapter::{boot, cluster_spec, own_name};
 use super::{Event, Executor, Listener, Options};
 use lab_cluster::engine::{Engine, EngineError, Lifetime};
 
-/// What was seen of one check.
+/// The verification results for one check.
 #[derive(Debug, Clone)]
 pub struct Proof {
-    /// The step.
+    /// The step's id.
     pub step: String,
-    /// The check.
+    /// The check's description.
     pub check: String,
-    /// Before the step: it should fail.
+    /// The status before the step, which should be a failure.
     pub before: Status,
-    /// After it: it should pass.
+    /// The status after the step, which should be a pass.
     pub after: Status,
-    /// Asked again: it should pass.
+    /// The status when the check is repeated, which should be a pass.
     pub again: Status,
-    /// After the step's reset, where it has one: it should fail.
+    /// The status after the step's reset, if it has one, which should be a failure.
     pub reset: Option<Status>,
-    /// Why it may pass before the step.
+    /// The author's reason why the check may pass before the step.
     pub always: Option<String>,
-    /// What went otherwise than it should.
+    /// The problem that was found, if any.
     pub wrong: Option<String>,
 }
 
-/// How long to wait after a reset for a check to stop holding.
+/// How long to wait for a check to fail after a reset.
 const RESET_WAIT: Duration = Duration::from_secs(30);
 
-/// Between two looks at what must stay as it is.
+/// The interval for polling a check until it fails.
 const BETWEEN: Duration = Duration::from_millis(100);
 
-/// Goes through a chapter; the error is trouble with the machinery or a step that did not work at all.
+/// Verifies every step of a chapter. Fails only on infrastructure errors.
 pub fn verify_chapter(
     lab: &Lab,
     engine: &dyn Engine,
@@ -62,8 +61,9 @@ pub fn verify_chapter(
     Ok(proofs)
 }
 
-/// Whether an exercise could be had for nothing: before its turn, on a lab where nobody has worked on it yet, it must not
-/// count. What counts is what a learner's `check` goes by: its starting situation was there, and its checks hold.
+/// Detects exercises that would count as solved before anyone has worked on them.
+///
+/// It uses the same rule as `swarmlab check`: the starting state was seen, and the checks pass.
 #[derive(Default)]
 struct Credit {
     begun: BTreeSet<String>,
@@ -71,12 +71,12 @@ struct Credit {
 }
 
 impl Credit {
-    /// Looks at every exercise that is still to come, when `now` is about to begin.
+    /// Examines every remaining exercise just before the step `now` starts.
     fn before(&mut self, executor: &Executor<'_>, lab: &Lab, now: &Step) -> Vec<Proof> {
         let mut proofs = Vec::new();
         for step in lab.steps.iter().filter(|s| s.number >= now.number && s.kind == StepKind::Exercise) {
             let is_there = || match step.id == now.id {
-                // It may take time, such as the time that managers need to mark a node as down.
+                // The starting state may take time to appear, for example until the managers mark a node as down.
                 true => executor.await_given(step, WaitPolicy::Timeouts).is_none(),
                 false => executor.first_failing(&step.given).is_none(),
             };
@@ -84,33 +84,33 @@ impl Credit {
                 self.begun.insert(step.id.clone());
             }
             let why = if !self.begun.contains(&step.id) {
-                (step.id == now.id).then(|| "its starting situation (`given`) is not there when it begins".to_owned())
+                (step.id == now.id).then(|| "its starting state (`given`) isn't met when it starts".to_owned())
             } else if !self.told.contains(&step.id) && holds(executor, step) {
                 let done = if now.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", now.id) };
                 Some(format!(
-                    "it counts as solved {done}, though nobody did anything for it: say what it begins with in [[step.given]]"
+                    "it counts as solved {done}, without any work; describe its starting state in [[step.given]]"
                 ))
             } else {
                 None
             };
             if let Some(why) = why {
                 self.told.insert(step.id.clone());
-                proofs.push(only_wrong(step, "no credit for nothing", Status::Fail, why));
+                proofs.push(only_wrong(step, "not solved in advance", Status::Fail, why));
             }
         }
         proofs
     }
 }
 
-/// Whether the step passes. Its API checks are asked first, because they cost little and usually settle the question.
+/// Returns whether the step passes. API checks run first, because they are cheap and usually decisive.
 fn holds(executor: &Executor<'_>, step: &Step) -> bool {
     let cheap = step.checks.iter().filter(|check| matches!(check.kind, lab::CheckKind::Api { .. }));
     executor.first_failing(cheap).is_none() && executor.passes_now(step)
 }
 
-/// Goes through one step, whose starting situation is there.
+/// Verifies one step. The cluster must be in the step's starting state.
 pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listener<'_>) -> Vec<Proof> {
-    // one look could meet a task that crashes again and again while it runs
+    // Observe for `stable_for`, because a single observation could catch a crash-looping task while it's running.
     let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
     let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
     let report = executor.step(step, listen);
@@ -155,13 +155,13 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     proofs
 }
 
-/// A step without checks of its own, or one that did not work: its exit codes and recordings in one line.
+/// Summarizes the exit codes and recordings in one row, for a step that has no checks or that failed.
 fn whole_step(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {
         (Status::Pass | Status::Skip, _) => None,
         (_, Some(check)) => Some(format!("{}: expected {}, seen {}", check.command, check.expected, check.seen)),
-        (_, None) => Some(report.reason.clone().unwrap_or_else(|| "it did not work".to_owned())),
+        (_, None) => Some(report.reason.clone().unwrap_or_else(|| "the step failed".to_owned())),
     };
     let mut proof = only_wrong(step, "its commands and their output", report.status, String::new());
     proof.wrong = wrong;
@@ -181,7 +181,7 @@ fn only_wrong(step: &Step, what: &str, status: Status, why: String) -> Proof {
     }
 }
 
-/// Resets the step, waits until every check fails, and does the step once more for those that follow.
+/// Resets the step, waits until every check fails, and runs the step again for the steps that follow.
 fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof]) -> Result<(), String> {
     let run = |executor: &mut Executor<'_>, commands: &[lab::Command], what: &str| match executor
         .commands(commands, step.timeout)
@@ -210,13 +210,14 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     run(executor, step.way(), what)?;
     match executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure() {
         None => Ok(()),
-        Some(result) => {
-            Err(format!("solved again after the reset: expected {}, seen {}", result.expected, result.seen))
-        }
+        Some(result) => Err(format!(
+            "a check fails after resetting and solving again: expected {}, seen {}",
+            result.expected, result.seen
+        )),
     }
 }
 
-/// Looks again and again, for so long at most; what it saw last.
+/// Polls a check until it stops passing or `longest` has elapsed, and returns its last status.
 fn until_it_fails(executor: &Executor<'_>, check: &Check, longest: Duration) -> Status {
     let began = Instant::now();
     loop {
@@ -230,22 +231,24 @@ fn until_it_fails(executor: &Executor<'_>, check: &Check, longest: Duration) -> 
 
 fn objection(proof: &Proof) -> Option<String> {
     if [proof.before, proof.after, proof.again].contains(&Status::Error) || proof.reset == Some(Status::Error) {
-        return Some("the check could not be made".to_owned());
+        return Some("the check could not be run".to_owned());
     }
     if proof.after == Status::Skip {
         return None;
     }
     if proof.after != Status::Pass {
-        return Some("it does not hold after the step".to_owned());
+        return Some("it doesn't pass after the step".to_owned());
     }
     if proof.again != Status::Pass {
-        return Some("asked twice, it held only once".to_owned());
+        return Some("it passed once but not when repeated".to_owned());
     }
     if proof.before == Status::Pass && proof.always.is_none() {
-        return Some("it holds before the step too (if it must, say why: always = \"...\")".to_owned());
+        return Some(
+            "it already passes before the step (if that's intended, give the reason with always = \"...\")".to_owned(),
+        );
     }
     if proof.reset == Some(Status::Pass) {
-        return Some("it still holds after the reset".to_owned());
+        return Some("it still passes after the reset".to_owned());
     }
     None
 }

@@ -1,6 +1,6 @@
-//! The mdBook preprocessor: shows the steps of a chapter as the same [`lab::parse`] reads them that the runner uses.
+//! The mdBook preprocessor, which renders a chapter's steps using the same [`lab::parse`] as the runner.
 //!
-//! Called by mdBook as `swarmlab preprocessor` (or `mdbook-swarmlab`), and in this process by `swarmlab book build`.
+//! mdBook runs it as `swarmlab preprocessor` or `mdbook-swarmlab`, and `swarmlab book build` calls it in-process.
 
 mod render;
 
@@ -14,7 +14,7 @@ use mdbook_preprocessor::book::{Book, Chapter};
 use mdbook_preprocessor::errors::{Error, Result};
 use mdbook_preprocessor::{Preprocessor, PreprocessorContext};
 
-/// Renders steps.
+/// The preprocessor that renders steps as HTML.
 pub struct Swarmlab;
 
 impl Preprocessor for Swarmlab {
@@ -36,12 +36,12 @@ impl Preprocessor for Swarmlab {
     }
 
     fn supports_renderer(&self, renderer: &str) -> Result<bool> {
-        // Other renderers read the blocks as they are: commands and their output.
+        // Other renderers get the original code blocks, with commands and their output.
         Ok(renderer == "html")
     }
 }
 
-/// The lab of a chapter: `labs/<name of the chapter's file>/lab.toml` beside the book.
+/// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root.
 fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab, String> {
     let file = chapter.path.as_deref().unwrap_or(Path::new("chapter.md"));
     let stem = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -53,7 +53,7 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
         .map_err(|all| all.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
 }
 
-/// Speaks mdBook's protocol: `supports RENDERER`, or the book on standard input.
+/// Implements mdBook's preprocessor protocol: either `supports RENDERER`, or the book on standard input.
 pub fn main(args: &[OsString]) -> ExitCode {
     if args.first().is_some_and(|a| a == "supports") {
         let html = args.get(1).is_some_and(|renderer| renderer == "html");

@@ -1,12 +1,12 @@
-//! A step as HTML.
+//! Renders steps as HTML.
 //!
-//! Two rules of Markdown shape it: a block of HTML ends at the first empty line, so nothing here writes one except
-//! around a task, which is Markdown again; and what stands in `<pre>` has its line ends written as `&#10;`.
+//! In Markdown, an HTML block ends at the first blank line. So the output has blank lines only around an exercise's
+//! task, which is Markdown itself, and newlines inside `<pre>` are written as `&#10;`.
 
 use lab::{Check, Command, Lab, Step, StepKind};
 use pulldown_cmark::{Event, Parser, Tag, TagEnd, html};
 
-/// The chapter's text with each step's block replaced by its HTML.
+/// Returns the chapter's text with each step's block replaced by HTML.
 pub fn chapter(text: &str, lab: &Lab) -> String {
     let mut out = String::with_capacity(text.len() * 2);
     let mut at = 0;
@@ -42,11 +42,11 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
         terminal(&step.solution)
     );
     let try_it = format!(
-        "<p class=\"lab-try\">Try it: <code>swarmlab start {} --at {}</code>, do it, then <code>swarmlab check</code></p>",
+        "<p class=\"lab-try\">Try it: run <code>swarmlab start {} --at {}</code>, solve the exercise, then run <code>swarmlab check</code></p>",
         lab.id, step.id
     );
-    // The blank lines let the task be Markdown, with its links and code. What `swarmlab serve` tells of the checks comes and
-    // goes: the buttons that it has in place of `try_it` stand above that, so that they do not move under a reader's hand.
+    // The blank lines make the task render as Markdown. `swarmlab serve` replaces `try_it` with buttons, which go above
+    // the checks so that they don't move when check results appear.
     format!(
         "<section class=\"lab-step lab-exercise\" id=\"step-{}\">{}\n\n{}\n\n<div class=\"lab-foot\">{try_it}{}{hints}{solution}</div></section>\n",
         step.id,
@@ -87,7 +87,7 @@ fn terminal(commands: &[Command]) -> String {
         ));
         if let Some(save) = &command.save {
             out.push_str(&format!(
-                "<div class=\"lab-note\">kept as <code>${}</code> for what follows</div>",
+                "<div class=\"lab-note\">saved as <code>${}</code> for later commands</div>",
                 escape(save)
             ));
         }
@@ -103,7 +103,7 @@ fn terminal(commands: &[Command]) -> String {
     out
 }
 
-/// Recorded output with what is elided shown as an ellipsis.
+/// Renders recorded output, showing wildcards as ellipses.
 fn elided(output: &str) -> String {
     let lines: Vec<String> = output
         .lines()
@@ -111,7 +111,7 @@ fn elided(output: &str) -> String {
             if line.trim() == lab::recording::ANY_LINES {
                 "<span class=\"lab-any\">⋮</span>".to_owned()
             } else {
-                escape(line).replace("[..]", "<span class=\"lab-any\" title=\"this differs\">…</span>")
+                escape(line).replace("[..]", "<span class=\"lab-any\" title=\"varies between runs\">…</span>")
             }
         })
         .collect();
@@ -132,7 +132,7 @@ fn checks(step: &Step) -> String {
     format!("<div class=\"lab-checks\"><span class=\"lab-checks-head\">What is checked</span><ul>{items}</ul></div>")
 }
 
-/// Inline Markdown (code, emphasis, links) without a paragraph around it.
+/// Renders inline Markdown (code, emphasis, links) without a surrounding paragraph.
 fn inline(text: &str) -> String {
     let one_line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let events =
@@ -151,7 +151,7 @@ fn escape(text: &str) -> String {
             '>' => out.push_str("&gt;"),
             '"' => out.push_str("&quot;"),
             '\n' => out.push_str("&#10;"),
-            // mdBook looks for these in text: `{{#include}}`, and Markdown for the others
+            // mdBook interprets `{` (as in `{{#include}}`), and Markdown interprets the other characters.
             '{' => out.push_str("&#123;"),
             '*' => out.push_str("&#42;"),
             '_' => out.push_str("&#95;"),

@@ -1,4 +1,4 @@
-//! JUnit XML: a chapter is a suite, a step a case. For CI systems.
+//! Writes JUnit XML for CI systems, with a test suite per chapter and a test case per step.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use lab::Status;
 use lab::report::{Reports, StepReport};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 
-/// The XML document.
+/// Returns the reports as an XML document.
 pub fn document(reports: &Reports) -> Result<String, quick_junit::SerializeError> {
     let mut document = Report::new("swarmlab");
     for chapter in &reports.chapters {

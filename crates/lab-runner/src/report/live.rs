@@ -1,4 +1,4 @@
-//! Lines while a run goes on: what runs, what was expected, what was seen.
+//! Prints a run's progress as it happens: the commands, and what each check expected and saw.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -11,22 +11,22 @@ use super::{Format, Paint, count, elapsed};
 use crate::executor::Event;
 use lab_cluster::engine::Progress;
 
-/// Lines of a passing command's output that are shown on a terminal; the whole output is in the JSON report.
+/// How many lines of a command's output are shown. The JSON report has the full output.
 const SHOWN_LINES: usize = 12;
 
-/// Shows events as they come.
+/// Prints events as they arrive.
 pub struct Live {
     to_stdout: bool,
     paint: Paint,
-    /// A check that holds is one short line.
+    /// Whether a passing check is printed as one short line.
     brief: bool,
     spinner: Option<ProgressBar>,
-    /// Test seam: lines are kept here instead of printed.
+    /// In tests, lines are collected here instead of printed.
     kept: Option<Vec<String>>,
 }
 
 impl Live {
-    /// For this format, on this process's terminal.
+    /// Creates a printer for `format` on this process's terminal.
     pub fn new(format: Format) -> Self {
         let to_stdout = matches!(format, Format::Pretty | Format::Plain);
         let terminal = if to_stdout { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
@@ -43,7 +43,7 @@ impl Live {
         Self { to_stdout, paint, brief: false, spinner, kept: None }
     }
 
-    /// For a learner, who wants to know of what does not hold, and hears of the rest in one short line each.
+    /// Switches to the output for learners, which details failing checks and gives passing ones a single line.
     pub fn brief(mut self) -> Self {
         self.brief = true;
         self
@@ -65,7 +65,7 @@ impl Live {
             return;
         }
         let print = || {
-            // a reader that closed its end has seen enough
+            // Ignore errors, because the reader may have closed the pipe.
             let _ = if self.to_stdout { writeln!(io::stdout(), "{line}") } else { writeln!(io::stderr(), "{line}") };
         };
         match &self.spinner {
@@ -84,9 +84,9 @@ impl Live {
         self.paint.with(text, code)
     }
 
-    /// The word for a status, always of one width.
+    /// Returns the fixed-width label for a status.
     fn mark(&self, status: Status) -> String {
-        // only the sixteen colours of the terminal's own palette: they are legible on light and dark alike
+        // Use only the terminal's 16-colour palette, which is legible on both light and dark backgrounds.
         match status {
             Status::Pass => self.paint("pass ", "32"),
             Status::Fail => self.paint("FAIL ", "1;31"),
@@ -130,10 +130,8 @@ impl Live {
 
     fn boot(&mut self, progress: &Progress) {
         match progress {
-            Progress::Sandbox { nodes } => {
-                self.doing(&format!("the sandbox is there; booting {}", count(*nodes, "node")))
-            }
-            Progress::NodeReady { node } => self.doing(&format!("{node} answers")),
+            Progress::Sandbox { nodes } => self.doing(&format!("sandbox created; booting {}", count(*nodes, "node"))),
+            Progress::NodeReady { node } => self.doing(&format!("{node} is ready")),
             Progress::Joined { node } => self.doing(&format!("{node} joined the swarm")),
             Progress::Done { elapsed: time } => {
                 let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -175,7 +173,8 @@ impl Live {
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => {
-                // a learner would read "FAIL" before a fact as "because it is so"
+                // A check is worded as a fact, and a learner could read "FAIL" before it as "this fails because the
+                // fact is true".
                 let not_yet =
                     if self.brief && check.status == Status::Fail { self.paint("not yet:", "1;33") } else { mark };
                 self.line(&format!("    {not_yet} {}", check.words));
@@ -210,7 +209,7 @@ impl Live {
         }
     }
 
-    /// The last line of a chapter.
+    /// Prints the summary line of a chapter.
     pub fn summary(&mut self, report: &Report) {
         if let Some(bar) = &self.spinner {
             bar.finish_and_clear();
@@ -220,12 +219,12 @@ impl Live {
         let checks: usize =
             report.steps.iter().map(|s| s.checks.iter().filter(|c| c.status == Status::Pass).count()).sum();
         let mut told = vec![format!("{} of {} passed", of(Status::Pass), count(report.steps.len(), "step"))];
-        for (status, word) in [(Status::Fail, "failed"), (Status::Error, "in trouble"), (Status::Skip, "skipped")] {
+        for (status, word) in [(Status::Fail, "failed"), (Status::Error, "with errors"), (Status::Skip, "skipped")] {
             if of(status) > 0 {
                 told.push(format!("{} {word}", of(status)));
             }
         }
-        told.push(format!("{} held", count(checks, "check")));
+        told.push(format!("{} passed", count(checks, "check")));
         if report.points.possible > 0 {
             told.push(format!("{} of {} points", report.points.earned, report.points.possible));
         }

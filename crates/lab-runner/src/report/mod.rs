@@ -1,6 +1,6 @@
-//! How a run is told: live while it goes, and as a whole at its end.
+//! Reports a run, both live and as a final document.
 //!
-//! Live lines go to standard output, or to standard error where standard output carries JSON or XML alone.
+//! Live output goes to standard output, or to standard error if standard output is reserved for JSON or XML.
 
 mod junit;
 mod live;
@@ -17,12 +17,12 @@ pub use live::Live;
 pub use paint::Paint;
 pub use table::proofs;
 
-/// What `--format` knows.
+/// The values of `--format`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// For eyes: colours and live progress where there is a terminal
+    /// Human-readable text, with colours and live progress on a terminal
     Pretty,
-    /// Plain lines, for screen readers and logs
+    /// Plain text, for screen readers and logs
     Plain,
     /// One JSON document
     Json,
@@ -30,7 +30,7 @@ pub enum Format {
     Junit,
 }
 
-/// 0 all passed, 1 a step failed, 2 the machinery failed.
+/// Returns the exit code for a status: 0 for a pass or skip, 1 for a failure, and 2 for an infrastructure error.
 pub fn exit_code(status: Status) -> ExitCode {
     match status {
         Status::Pass | Status::Skip => ExitCode::SUCCESS,
@@ -39,8 +39,8 @@ pub fn exit_code(status: Status) -> ExitCode {
     }
 }
 
-/// Writes the document of `json` and `junit` to standard output; the other formats have said all they have to say.
-/// One chapter is one [`Report`]; with `many` they are [`Reports`].
+/// Writes the final document to standard output for the `json` and `junit` formats, and does nothing for the others. A
+/// single chapter is written as a [`Report`], unless `many` asks for [`Reports`].
 pub fn document(format: Format, reports: Reports, many: bool) -> io::Result<()> {
     let text = match format {
         Format::Pretty | Format::Plain => return Ok(()),
@@ -61,12 +61,12 @@ fn json(mut reports: Reports, many: bool) -> io::Result<String> {
     Ok(text.transpose()?.unwrap_or_default())
 }
 
-/// `3 steps`, `1 step`
+/// Formats a number with a singular or plural noun, such as `1 step` or `3 steps`.
 pub fn count(number: usize, one: &str) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
 }
 
-/// `850 ms`, `12.3 s`
+/// Formats milliseconds as `850 ms` or `12.3 s`.
 pub fn elapsed(ms: u64) -> String {
     if ms < 1000 { format!("{ms} ms") } else { format!("{}.{} s", ms / 1000, ms % 1000 / 100) }
 }

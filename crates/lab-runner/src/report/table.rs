@@ -1,10 +1,11 @@
-//! The table of `verify`.
+//! Formats the table that `verify` prints.
 
 use lab::Status;
 
 use crate::executor::Proof;
 
-/// One line for each check: before, after, again, after reset, and what is wrong.
+/// Returns a table with one row per check: its status before the step, after it, when repeated and after a reset, and
+/// any problem.
 pub fn proofs(proofs: &[Proof]) -> String {
     let step_width = proofs.iter().map(|p| p.step.len()).max().unwrap_or(0).max(4);
     let mut out = format!("{:step_width$}  before  after  again  reset  check\n", "step");

@@ -1,4 +1,4 @@
-//! Report formats on one made-up run.
+//! Tests the report formats on a sample run.
 #![allow(clippy::unwrap_used)]
 
 use lab::report::{CheckReport, CommandReport, Report, Reports, StepReport};
@@ -50,14 +50,14 @@ fn junit_has_a_case_for_each_step_and_escapes_what_xml_cannot_hold() {
 }
 
 #[test]
-fn exit_codes_tell_failure_from_trouble() {
+fn exit_codes_distinguish_failures_from_errors() {
     assert_eq!(exit_code(Status::Pass), ExitCode::SUCCESS);
     assert_eq!(exit_code(Status::Fail), ExitCode::from(1));
     assert_eq!(exit_code(Status::Error), ExitCode::from(2));
 }
 
 #[test]
-fn a_failed_check_is_told_with_what_was_asked_expected_and_seen() {
+fn failed_check_shows_the_query_and_the_expected_and_seen_values() {
     let reports = reports();
     let report = &reports.chapters[0];
     let mut live = Live::kept();
@@ -72,7 +72,7 @@ fn a_failed_check_is_told_with_what_was_asked_expected_and_seen() {
         "seen      2",
         "look      manager1$ docker node ls",
         "skip  it needs `look`",
-        "FAIL  sample: 1 of 3 steps passed, 1 failed, 1 skipped, 0 checks held, 2 of 2 points in 1.2 s",
+        "FAIL  sample: 1 of 3 steps passed, 1 failed, 1 skipped, 0 checks passed, 2 of 2 points in 1.2 s",
     ] {
         assert!(text.contains(want), "{want:?} is not in\n{text}");
     }

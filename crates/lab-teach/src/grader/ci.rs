@@ -1,5 +1,5 @@
-//! Grading where submissions already are: a repository for GitHub's or GitLab's runners, an archive for Gradescope. Each holds
-//! this very program, so that nothing has to be installed and the same swarmlab grades all term.
+//! Generates autograders: a repository for GitHub Actions or GitLab CI, or an archive for Gradescope. Each includes
+//! this binary, so that nothing has to be installed and the same version grades all term.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -12,7 +12,7 @@ use lab_runner::error::Failure;
 use lab_runner::folder;
 use versioned_file::replace;
 
-/// Who runs it.
+/// The system that runs the autograder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum System {
     /// GitHub Actions
@@ -23,10 +23,10 @@ pub enum System {
     Gradescope,
 }
 
-/// Makes what the system needs in a folder `out`; says what is to be done with it.
+/// Writes the autograder for `system` to `out`, and returns instructions for the teacher.
 pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> {
     let assignment = folder::read(home)?;
-    let program = fs::read("/proc/self/exe").map_err(Failure::io("this program"))?;
+    let program = fs::read("cannot read the swarmlab binary").map_err(Failure::io("this program"))?;
     let mut own = Files::new();
     let mut add = |path: &str, text: &str| {
         own.add("", path, text.as_bytes().to_vec()).map_err(|found| Failure::usage(found.to_string()))
@@ -40,26 +40,27 @@ pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> 
         }
         let zip = out.join("autograder.zip");
         let packed = archive::pack_with("", &own, &[("swarmlab", &program)]);
-        replace(&zip, &packed).map_err(Failure::io("autograder.zip"))?;
+        replace(&zip, &packed).map_err(Failure::io("cannot write autograder.zip"))?;
         return Ok(format!("{}: upload it as the assignment's autograder", zip.display()));
     }
     let done = match system {
         System::Github => {
             add(".github/workflows/grade.yml", include_str!("ci/github.yml"))?;
-            "push it to a private repository; .github/workflows/grade.yml says which two settings it needs"
+            "push it to a private repository, then configure the two settings described in .github/workflows/grade.yml"
         }
         _ => {
             add(".gitlab-ci.yml", include_str!("ci/gitlab.yml"))?;
-            "push it to a private project; .gitlab-ci.yml says which two variables it needs"
+            "push it to a private project, then set the two variables described in .gitlab-ci.yml"
         }
     };
     add("grade.sh", include_str!("ci/grade.sh"))?;
     put(&own, out)?;
     put(&assignment, out)?;
-    // `.gitignore` is none of a student's files, and the one that we need
-    fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(Failure::io(".gitignore"))?;
+    // `Files` is meant for students' files, which don't include `.gitignore`, so write it directly.
+    fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(Failure::io("cannot write .gitignore"))?;
     let to = out.join("swarmlab");
-    replace(&to, &program).map_err(Failure::io("the copy of this program"))?;
-    fs::set_permissions(&to, fs::Permissions::from_mode(0o755)).map_err(Failure::io("the copy of this program"))?;
+    replace(&to, &program).map_err(Failure::io("cannot copy the swarmlab binary"))?;
+    fs::set_permissions(&to, fs::Permissions::from_mode(0o755))
+        .map_err(Failure::io("cannot make the copy of swarmlab executable"))?;
     Ok(format!("{}: {done}", out.display()))
 }

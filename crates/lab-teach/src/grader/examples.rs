@@ -1,5 +1,5 @@
-//! Grades an exercise's example answers and mutants, for `verify` and `class verify`. They take the same path as a student's
-//! answer, so what is proved here is what a teacher gets.
+//! Grades an exercise's example answers and mutants, for `verify` and `class verify`. They take the same code path as a
+//! student's answer, so the results also apply to real grading.
 
 use classroom::Files;
 use classroom::assignment::Exercise;
@@ -9,8 +9,8 @@ use lab::{Example, Status};
 use lab_runner::replay::{Answer, Site};
 use lab_runner::worker_pool::{self, Jobs};
 
-/// A mutant that leaves a service unable to converge blocks its command until this timeout. The judge still waits afterwards for
-/// anything that is converging.
+/// The command timeout for mutants, which may block on a service that can't converge. The judge still waits afterwards
+/// for anything that is converging.
 const MUTANT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// An example answer to an exercise.
@@ -23,7 +23,7 @@ pub struct Trial<'a> {
     pub example: Example,
 }
 
-/// How a trial ended.
+/// The result of a trial.
 #[derive(Debug, Clone)]
 pub struct Outcome {
     /// The exercise's id.
@@ -32,20 +32,21 @@ pub struct Outcome {
     pub example: Example,
     /// The exercise's checks after the answer.
     pub checks: Vec<CheckReport>,
-    /// Why this isn't the verdict that the answer must get.
+    /// The reason why the verdict isn't the expected one, if it isn't.
     pub objection: Option<String>,
-    /// What each command printed, for those that failed.
+    /// Each failed command, with the last line of its output.
     pub refusals: Vec<String>,
 }
 
 impl Outcome {
-    /// The answer's verdict.
+    /// Returns the answer's verdict.
     pub fn status(&self) -> Status {
         Status::of_all(self.checks.iter().map(|check| check.status))
     }
 }
 
-/// Grades every trial `repeat` times. The outcomes are in the trials' order; `done` hears of each replay as it ends.
+/// Grades every trial `repeat` times, and returns the outcomes in the order of `trials`. `done` is called after each
+/// replay.
 pub fn run(
     site: &Site<'_>,
     trials: &[Trial<'_>],
@@ -73,7 +74,8 @@ pub fn run(
     outcomes.into_iter().flatten().collect()
 }
 
-/// Marks are shares of the checks that pass, so every check must have the same status in every replay.
+/// Describes the first check whose status differs between two replays. Points depend on each check, so all must be
+/// reproducible.
 fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
     let (first, again) = first.iter().zip(again).find(|(first, again)| first.status != again.status)?;
     Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, again.seen))
@@ -102,7 +104,7 @@ pub fn grade(site: &Site<'_>, trial: &Trial<'_>) -> Outcome {
     Outcome { exercise: exercise.id, example: example.clone(), checks: replay.checks, objection, refusals }
 }
 
-/// What `verify` prints for an outcome: its verdict and what a learner would read about each failing check.
+/// Formats an outcome for `verify`: its verdict, and the hint that a learner would see for each failing check.
 pub fn lines(outcome: &Outcome) -> String {
     let Outcome { exercise, example, checks, objection, refusals } = outcome;
     let mut out = format!("{exercise}: {} \"{}\": {}", example.kind.name(), example.name, outcome.status().name());
@@ -125,7 +127,7 @@ pub fn lines(outcome: &Outcome) -> String {
     out
 }
 
-/// `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`
+/// Returns a summary such as `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`.
 pub fn summary(outcomes: &[Outcome]) -> String {
     use lab_runner::report::count;
     let of = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);

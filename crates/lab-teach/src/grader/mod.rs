@@ -1,12 +1,12 @@
-//! Grades what a class has handed in: every answer is replayed in a fresh cluster, where its exercise begins.
+//! Grades a class's submissions by replaying each answer in a fresh cluster, from its exercise's starting state.
 //!
 //! ```text
-//! folder --> parcels --classroom::collect--> submissions --> answers --site, side by side--> replays (kept)
+//! folder --> raw submissions --classroom::collect--> submissions --> answers --parallel replay--> replays (cached)
 //!     --Assignment::grade--> grades --> reports
 //! ```
 //!
-//! Equal answers to the same exercise are replayed once: whoever types the same gets the same. What is asked, what it is worth
-//! and how it is told is the `classroom` crate's; how a cluster gets to where an exercise begins is the executor's.
+//! Identical answers to an exercise are replayed once, so they always get the same result. The `classroom` crate
+//! defines the exercises, points and reports, and the executor prepares the starting state.
 
 pub mod ci;
 pub mod examples;
@@ -37,34 +37,34 @@ use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
 use replay_cache::Kept;
 
-/// What is to be graded, and how.
+/// Options for grading.
 #[derive(Debug)]
 pub struct Order {
     /// The folder of submissions, or one submission.
     pub folder: PathBuf,
-    /// Where replays are kept.
+    /// The directory of the replay cache.
     pub kept: PathBuf,
-    /// Whether it is one submission, not a folder of them.
+    /// Whether `folder` is a single submission.
     pub one: bool,
-    /// Only this student's.
+    /// Grade only this student.
     pub student: Option<String>,
-    /// Only this exercise.
+    /// Grade only this exercise.
     pub exercise: Option<String>,
-    /// Whether what is kept is replayed anew.
+    /// Whether to ignore cached replays.
     pub again: bool,
-    /// So many clusters at the same time.
+    /// The limits on concurrent clusters.
     pub jobs: Jobs,
 }
 
-/// What came of it.
+/// The result of grading.
 pub struct Graded {
     /// The grades.
     pub grades: ClassGrades,
-    /// The answers that were not replayed, since only some were asked for.
+    /// The number of answers that weren't replayed because of a student or exercise filter.
     pub left_out: usize,
 }
 
-/// One answer that counts.
+/// An answer to grade, with its cache key.
 struct Task<'a> {
     answer: Answer<'a>,
     key: String,
@@ -80,9 +80,10 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     let editions: Result<Vec<Edition>, _> =
         counting.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
     let editions = editions.map_err(wrong)?;
-    let io = Failure::io("the folder of replays");
+    let io = Failure::io("cannot create the replay cache");
     let kept = Kept::open(order.kept.clone()).map_err(&io)?;
-    // tasks by key, so that equal answers are replayed once; those that begin late in a chapter first, since they take longest
+    // Tasks are keyed so that identical answers are replayed once. Exercises late in a chapter take longest, so they go
+    // first.
     let mut labs = Labs::default();
     let mut own: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
@@ -112,7 +113,7 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
-        let mut site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+        let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
         let mut progress = Progress::new(todo.len(), order.jobs);
         site.expect(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), order.jobs);
         let mut unkept = None;
@@ -128,7 +129,7 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
         });
         progress.end();
         if let Some(error) = unkept {
-            eprintln!("swarmlab: {}: replays could not be kept: {error}", order.kept.display());
+            eprintln!("swarmlab: {}: cannot write to the replay cache: {error}", order.kept.display());
         }
     }
     let variants = assignment.variants(roster);
@@ -146,18 +147,18 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     Ok(Graded { grades, left_out })
 }
 
-/// How long an exercise takes, against others: so much is done before it begins, and machines that break take longest.
+/// Estimates the relative cost of a replay from the steps before the exercise. Steps with faults take longest.
 fn weight(exercise: &Exercise) -> usize {
     let before = exercise.before();
     before.iter().map(|step| 1 + 10 * step.faults().count()).sum()
 }
 
-/// What labs are, in a word; each is written out once.
+/// Caches the hash of each lab, so that it's computed only once.
 #[derive(Default)]
 struct Labs(Vec<(Arc<Lab>, String)>);
 
 impl Labs {
-    /// Changes with anything that the replay of an answer depends on.
+    /// Returns a cache key that covers everything an answer's replay depends on.
     fn key(&mut self, answer: &Answer<'_>) -> String {
         let Answer { exercise, fixtures, commands, files } = answer;
         let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, word)| word.clone());
@@ -166,7 +167,7 @@ impl Labs {
             self.0.push((Arc::clone(&exercise.lab), word.clone()));
             word
         });
-        // a check is the same wherever it stands in its file
+        // A check's line number doesn't affect its result.
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
         let checks = format!("{:?}", checks.collect::<Vec<_>>());
         let lines = with_numbered_ids(commands);
@@ -183,8 +184,8 @@ impl Labs {
     }
 }
 
-/// The commands, with a number instead of each id and token that was copied from a student's own cluster. A replay puts its
-/// own values there, so two answers that differ in nothing else are equal.
+/// Returns the commands with each copied id and token replaced by a number. A replay substitutes its own values, so
+/// answers that differ only in these are equivalent.
 fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     let mut known: Vec<String> = Vec::new();
     let line = |command: &Command| {
@@ -201,7 +202,7 @@ fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     commands.iter().map(line).collect()
 }
 
-/// The files of a handout or a report, written below a folder that is made.
+/// Writes the files of a handout or report under `folder`, creating it if necessary.
 pub fn put(files: &Files, folder: &Path) -> Result<(), Failure> {
     write(files, folder).map_err(|error| Failure::usage(format!("{}: {error}", folder.display())))
 }
@@ -211,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_that_differ_only_in_what_was_copied_from_a_cluster_are_equal() {
+    fn answers_that_differ_only_in_copied_ids_are_equal() {
         let command = |line: &str| Command {
             node: "manager1".into(),
             line: line.into(),

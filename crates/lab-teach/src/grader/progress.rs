@@ -1,4 +1,5 @@
-//! How far the replays are, and how long it will take: a line that moves on a terminal, else one now and then.
+//! Shows the progress of replays and the remaining time, as a progress bar on a terminal or as periodic lines
+//! otherwise.
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
@@ -10,10 +11,10 @@ use lab_runner::replay::Took;
 use lab_runner::report::count;
 use lab_runner::worker_pool::Jobs;
 
-/// The pause between two lines where nothing can move.
+/// The minimum interval between progress lines if there is no terminal.
 const PAUSE: Duration = Duration::from_secs(20);
 
-/// Follows the replays.
+/// Tracks and displays the progress of replays.
 pub struct Progress {
     bar: Option<ProgressBar>,
     all: usize,
@@ -21,12 +22,12 @@ pub struct Progress {
     jobs: Jobs,
     began: Instant,
     told: Instant,
-    /// How many of an exercise there were, and how long they took together.
+    /// The number of replays and their total duration, by exercise.
     took: BTreeMap<String, (u32, Took)>,
 }
 
 impl Progress {
-    /// For so many answers.
+    /// Starts tracking `all` answers.
     pub fn new(all: usize, jobs: Jobs) -> Self {
         let or_more = if jobs.most > jobs.always && all > jobs.always { " or more" } else { "" };
         eprintln!("Replaying {}, {}{or_more} at a time.", count(all, "answer"), jobs.always.min(all));
@@ -41,7 +42,7 @@ impl Progress {
         Self { bar, all, done: 0, jobs, began: Instant::now(), told: Instant::now(), took: BTreeMap::new() }
     }
 
-    /// An answer to this exercise was replayed.
+    /// Records a finished replay of an answer to `exercise`.
     pub fn done(&mut self, exercise: &str, took: Took) {
         self.done += 1;
         let (count, sum) = self.took.entry(exercise.to_owned()).or_default();
@@ -60,31 +61,31 @@ impl Progress {
         }
     }
 
-    /// The longest come first, so the pace so far is no promise: the average of what ran is, divided among as many as ran at a
-    /// time.
+    /// Estimates the remaining time from the average replay duration and the concurrency. The completion rate would be
+    /// misleading, because the longest replays start first.
     fn left(&self) -> String {
         let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
         let each = sum / count.max(1);
         let rest = u32::try_from(self.all - self.done).unwrap_or(u32::MAX);
         let at_a_time = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
         match (each * rest).div_f64(at_a_time.max(self.jobs.always as f64).max(1.0)).as_secs() {
-            0..=9 => "a moment left".to_owned(),
+            0..=9 => "a few seconds left".to_owned(),
             seconds @ 10..=89 => format!("{} s left", seconds.div_ceil(10) * 10),
             seconds => format!("{} min left", seconds.div_ceil(60)),
         }
     }
 
-    /// All are through.
+    /// Removes the progress bar and prints the average time per exercise.
     pub fn end(&self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-        eprintln!("  {} in {:.0} s; on average", self.done, self.began.elapsed().as_secs_f32());
+        eprintln!("  Replayed {} in {:.0} s. Average time per answer:", self.done, self.began.elapsed().as_secs_f32());
         let width = self.took.keys().map(String::len).max().unwrap_or(0);
         for (exercise, (count, took)) in &self.took {
             let each = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
             let (start, all) = (each(took.start), each(took.all));
-            eprintln!("    {exercise:width$}  {all:5.1} s, of which {start:.1} s until it began");
+            eprintln!("    {exercise:width$}  {all:5.1} s, including {start:.1} s of setup");
         }
     }
 }

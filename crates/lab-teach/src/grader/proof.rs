@@ -1,5 +1,5 @@
-//! Proves an assignment before anybody works on it: every exercise can be solved, its checks notice when it is not, and nothing
-//! that students are handed gives away what they shall find out. For several variants, as far as these differ.
+//! Verifies an assignment before it's handed out: every exercise can be solved, its checks fail until it is, and the
+//! handout leaks no answers. Each distinct variant is verified once.
 
 use std::collections::BTreeSet;
 
@@ -18,19 +18,20 @@ use lab_runner::replay::Answer;
 use lab_runner::replay::Site;
 use lab_runner::worker_pool;
 
-/// What was seen of one exercise in one variant.
+/// The verification results for one variant of an exercise.
 pub struct Proved {
-    /// Whose variant; empty where all are the same.
+    /// The id of the student whose variant this is, or empty if there are no variants.
     pub variant: String,
     /// The exercise's id.
     pub exercise: String,
-    /// Its checks, or why it could not begin.
+    /// The results for its checks, or the reason why it couldn't start.
     pub proofs: Result<Vec<Proof>, String>,
-    /// Its wrong answers and alternatives.
+    /// The outcomes of its wrong answers and alternatives.
     pub answers: Vec<Outcome>,
 }
 
-/// Proves every exercise, `jobs` at a time, in as many variants as are named. `done` hears of each.
+/// Verifies every exercise for each student in `variants`, and also returns any leaks in the handouts. `done` is called
+/// after each exercise.
 pub fn prove(
     class: &Class,
     variants: &[String],
@@ -49,27 +50,27 @@ pub fn prove(
         leaks.extend(class.assignment.handout(edition, Some(&edition.student)).1);
         for exercise in &edition.exercises {
             let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
-            // an exercise that does not differ needs one proof
+            // An exercise that is the same in several variants is verified only once.
             if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &nothing })) {
                 todo.push((edition, exercise, fixtures));
             }
         }
     }
-    let site = Site::new(engine, content).map_err(Failure::io("a temporary folder"))?;
+    let site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
     let mut all = Vec::new();
     worker_pool::side_by_side(
         jobs,
         &todo,
         |&(edition, exercise, fixtures)| {
             let proofs = site.prove(exercise, fixtures);
-            // The book's own answers are proved by `verify`, and a hidden check may rightly refuse its alternatives.
+            // `verify` covers the book's own answers, and a hidden check may legitimately reject their alternatives.
             let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
             let trial = |example| examples::grade(&site, &Trial { exercise, fixtures, example });
             (proofs, listed.answers.into_iter().map(trial).collect())
         },
         |(edition, exercise, _), (proofs, answers)| {
             let proofs = proofs.map_err(|why| match why {
-                NoStart::Lacks(reason) => format!("this machine cannot prove it: {reason}"),
+                NoStart::Lacks(reason) => format!("it can't be verified on this machine: {reason}"),
                 NoStart::Trouble(why) => why,
             });
             let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };

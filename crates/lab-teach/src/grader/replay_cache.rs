@@ -1,5 +1,5 @@
-//! What replays showed, kept beside the reports: a run that was interrupted goes on where it was, and a change of points or
-//! dates costs no replay. One file for each, replaced as a whole, by a name that changes with anything that a replay depends on.
+//! Caches replay results next to the reports, so that an interrupted run can resume and changing points or dates needs
+//! no new replays. Each result is one atomically written file, named by a hash of everything that it depends on.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -11,7 +11,7 @@ use versioned_file::{FileFormat, replace};
 
 const FORMAT: FileFormat = FileFormat { name: "the cached replay", version: 1, max_bytes: 64 << 20 };
 
-/// The folder of the replays.
+/// A directory of cached replays.
 pub struct Kept {
     folder: PathBuf,
 }
@@ -23,7 +23,7 @@ struct File<T> {
 }
 
 impl Kept {
-    /// Those in this folder, which is made.
+    /// Opens the cache in `folder`, creating it if necessary.
     pub fn open(folder: PathBuf) -> io::Result<Self> {
         fs::create_dir_all(&folder)?;
         Ok(Self { folder })
@@ -33,15 +33,15 @@ impl Kept {
         self.folder.join(format!("{key}.json"))
     }
 
-    /// What a replay showed. A damaged or newer file counts as missing, so that it can't hold up grading.
+    /// Returns a cached replay. A damaged or newer file counts as missing, so that it can't block grading.
     pub fn get(&self, key: &str) -> Option<Replay> {
         FORMAT.read::<File<Replay>>(&self.path(key)).ok()?.map(|file| file.replay)
     }
 
-    /// Keeps what a replay showed.
+    /// Stores a replay.
     ///
     /// # Errors
-    /// A damaged or newer file in its place is named and left untouched.
+    /// Fails if a damaged or newer file exists for `key`, and leaves that file unchanged.
     pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
         if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
             return Err(io::Error::other(error.with_remedy("delete it; until then its answer is replayed every time")));
@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_replay_is_found_again_and_a_damaged_one_is_named_and_left_untouched() {
+    fn stores_replays_and_reports_damaged_files_without_overwriting_them() {
         let folder = tempfile::tempdir().unwrap();
         let kept = Kept::open(folder.path().join("replays")).unwrap();
         let replay = Replay { exercise: "a".into(), commands: vec![], checks: vec![], trouble: None };

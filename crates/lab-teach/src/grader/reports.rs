@@ -1,5 +1,5 @@
-//! Writes what came of grading into a folder: for the teacher, for each student, for other systems. What stands in each file is
-//! the `classroom` crate's.
+//! Writes the grading reports for the teacher, the students and other systems. The `classroom` crate generates their
+//! content.
 
 use std::io;
 use std::path::Path;
@@ -9,10 +9,10 @@ use classroom::report::{ClassGrades, student, systems, table, teacher};
 
 use versioned_file::replace;
 
-/// The teacher's page, by which reports are opened.
+/// The file name of the teacher's overview page.
 pub const PAGE: &str = "class.html";
 
-/// Writes everything that tells of the whole class.
+/// Writes the reports that cover the whole class.
 pub fn class(assignment: &Assignment, grades: &ClassGrades, folder: &Path) -> io::Result<()> {
     for (name, text) in [
         (PAGE, teacher::html(grades)),
@@ -26,11 +26,11 @@ pub fn class(assignment: &Assignment, grades: &ClassGrades, folder: &Path) -> io
     Ok(())
 }
 
-/// Writes each student's own report; with `only`, that of one.
+/// Writes the report of each student, or just the one for `only`.
 pub fn students(assignment: &Assignment, grades: &ClassGrades, only: Option<&str>, folder: &Path) -> io::Result<()> {
     let wanted = |id: &str| only.is_none_or(|only| only.eq_ignore_ascii_case(id));
     for grade in grades.grades.iter().filter(|grade| wanted(&grade.student.id)) {
-        // it was made before: a variant that is none would have ended everything
+        // This can't fail in practice, because grading has already built the same edition.
         let Ok(edition) = assignment.edition_of(&grade.student.id) else { continue };
         let path = folder.join("students").join(grade.student.file_name());
         replace(&path.with_extension("html"), student::page(assignment, &edition, grade).as_bytes())?;

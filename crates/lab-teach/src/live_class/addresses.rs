@@ -1,14 +1,15 @@
-//! The addresses by which students may reach this machine.
+//! Finds the addresses at which students can reach this machine.
 
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 
-/// How the interfaces begin that lead to containers and virtual machines, not to a class.
+/// Name prefixes of the interfaces for containers and virtual machines, which students can't reach.
 const INSIDE: [&str; 8] = ["docker", "br-", "veth", "virbr", "vnet", "lxc", "podman", "cni"];
 
-/// This machine's IPv4 addresses, first the one by which it reaches other networks. Empty where it is in no network.
+/// Returns this machine's IPv4 addresses, starting with that of the default route. The list is empty if the machine is
+/// offline.
 pub fn own() -> Vec<IpAddr> {
     let mut all: Vec<IpAddr> = first().into_iter().collect();
     for interface in getifaddrs().into_iter().flatten() {
@@ -26,10 +27,10 @@ pub fn own() -> Vec<IpAddr> {
     all
 }
 
-/// The kernel says which address it would take to a far one; no packet is sent for that.
+/// Returns the source address of the default route. Connecting a UDP socket sends no packets.
 fn first() -> Option<IpAddr> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
-    // RFC 5737: an address that is nobody's
+    // This address is reserved for documentation (RFC 5737).
     socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;
     let address = socket.local_addr().ok()?.ip();
     (!address.is_loopback() && !address.is_unspecified()).then_some(address)

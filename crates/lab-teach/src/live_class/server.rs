@@ -1,8 +1,10 @@
-//! The teacher's side: one port for students, who come by TLS with the class's secret, and for the teacher's page, which is known
-//! by a key in its address. On the teacher's own machine the page needs no TLS, and so no browser warns of its certificate.
+//! The server of a live class.
 //!
-//! Anybody in the network can connect, so connections, requests and times are bounded. Whoever opens as many connections as
-//! there may be makes others wait, at most for [`LIFE`]; students' machines try again by themselves.
+//! Students and the teacher share one port. Students connect over TLS and present the class's secret. The teacher's
+//! page is protected by a key in its URL, and is also served without TLS on loopback to avoid a certificate warning.
+//!
+//! Anyone on the network can connect, so connections, request sizes and durations are limited. A client that uses up
+//! all connections delays others for at most `LIFE`, and students' machines retry automatically.
 
 use std::io;
 use std::net::SocketAddr;
@@ -28,51 +30,52 @@ use tokio_rustls::TlsAcceptor;
 use lab_learner::session::student::now;
 use lab_runner::listener;
 
-/// Connections at the same time: a class that checks at the same moment, and a few pages.
+/// The maximum number of concurrent connections: enough for a whole class at once and a few teacher pages.
 const CONNECTIONS: usize = 400;
-/// How long a client may take to begin: to say a first byte, to shake hands, to send a request's head.
+/// The timeout for each stage of a request: the first byte, the TLS handshake, the headers and the body.
 const GREETING: Duration = Duration::from_secs(5);
-/// How long a connection may last.
+/// The maximum lifetime of a connection.
 const LIFE: Duration = Duration::from_secs(15);
-/// The first byte of TLS: a handshake record.
+/// The first byte of a TLS connection, which is the type of a handshake record.
 const HANDSHAKE: u8 = 22;
 
-/// An open class, as connections see it.
+/// The state of an open class, shared by all connections.
 pub struct Class {
     room: Mutex<Room>,
     secret: [u8; 32],
     /// The key of the teacher's page.
     key: String,
-    /// What students type.
+    /// The command that students run to join.
     join: String,
 }
 
 type Answer = Response<Full<Bytes>>;
 
 impl Class {
-    /// A class with this code; `key` opens its page, which shows `join`.
+    /// Creates a class with this code. `key` protects the teacher's page, which displays `join`.
     pub fn new(room: Room, code: Code, key: String, join: String) -> Self {
         let secret = Sha256::digest(digits(u128::from(code.secret), 8)).into();
         Self { room: Mutex::new(room), secret, key, join }
     }
 
-    /// The room. Nothing that holds it waits for anything.
+    /// Locks the room. The guard must not be held while waiting for anything.
     pub fn room(&self) -> MutexGuard<'_, Room> {
         self.room.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether the request shows the secret. Digests are compared: how long that takes tells nothing of the secret.
+    /// Returns whether the request contains the class's secret. Comparing digests keeps the timing from leaking the
+    /// secret.
     fn is_student(&self, request: &Request<Incoming>) -> bool {
         let shown = request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         shown.is_some_and(|shown| <[u8; 32]>::from(Sha256::digest(shown)) == self.secret)
     }
 }
 
-/// Answers whoever connects, for ever.
+/// Serves connections forever.
 pub async fn serve(listener: TcpListener, tls: TlsAcceptor, class: Arc<Class>) {
     let one = |stream, from| {
         let (tls, class) = (tls.clone(), class.clone());
-        // whoever hangs up or is too slow is told nothing, and nobody else is concerned
+        // A client that disconnects or times out affects nobody else, so ignore the error.
         async move { drop(timeout(LIFE, connection(stream, from, tls, class)).await) }
     };
     listener::connections(listener, CONNECTIONS, one).await;
@@ -89,7 +92,7 @@ async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, c
     if from.ip().to_canonical().is_loopback() {
         return talk(stream, class, false).await;
     }
-    let words = "From another machine this page needs https:// in front.\n";
+    let words = "Use https:// to open this page from another machine.\n";
     let head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length:";
     stream.write_all(format!("{head} {}\r\n\r\n{words}", words.len()).as_bytes()).await
 }
@@ -104,7 +107,7 @@ async fn talk(
         async move { Ok::<_, std::convert::Infallible>(answer(&class, request, sealed).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
-    // one request each: nobody holds a connection between two of them
+    // Disable keep-alive, so that idle clients don't hold connections.
     http.timer(TokioTimer::new()).header_read_timeout(GREETING).max_buf_size(16 << 10).keep_alive(false);
     http.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
 }
@@ -115,7 +118,7 @@ async fn answer(class: &Class, request: Request<Incoming>, sealed: bool) -> Answ
     let mut answer = match parts.as_slice() {
         ["class" | "student"] if sealed => student(class, request).await,
         [key, rest @ ..] if *key == class.key => teacher(class, &request, rest),
-        _ => text(StatusCode::NOT_FOUND, "Nothing is here. Look whether you have all of the address.\n"),
+        _ => text(StatusCode::NOT_FOUND, "Page not found. Check that the address is complete.\n"),
     };
     let headers = answer.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -124,38 +127,36 @@ async fn answer(class: &Class, request: Request<Incoming>, sealed: bool) -> Answ
     answer
 }
 
-/// What students' machines ask.
+/// Handles a request from a student's machine.
 async fn student(class: &Class, request: Request<Incoming>) -> Answer {
     if !class.is_student(&request) {
-        return text(
-            StatusCode::FORBIDDEN,
-            "the end of the code is not that of this class; look whether you typed it right",
-        );
+        return text(StatusCode::FORBIDDEN, "the last part of the class code is wrong; check it for typos");
     }
     if request.method() == Method::GET {
         return json(&class.room().welcome());
     }
     let Ok(Ok(body)) = timeout(GREETING, Limited::new(request.into_body(), limits::MESSAGE).collect()).await else {
-        return text(StatusCode::PAYLOAD_TOO_LARGE, "that is too much, or came too slowly");
+        return text(StatusCode::PAYLOAD_TOO_LARGE, "the request is too large or timed out");
     };
     match serde_json::from_slice::<Word>(&body.to_bytes()) {
         Ok(word) => match class.room().hear(&word, now()) {
             Ok(reply) => json(&reply),
             Err(why) => text(StatusCode::CONFLICT, &why),
         },
-        Err(_) => {
-            text(StatusCode::BAD_REQUEST, "this is nothing that this swarmlab knows; both sides need the same one")
-        }
+        Err(_) => text(
+            StatusCode::BAD_REQUEST,
+            "unrecognized message; the student and the teacher need the same version of swarmlab",
+        ),
     }
 }
 
-/// The page, and what it asks. Only whoever knows its key comes here.
+/// Handles a request for the teacher's page. The caller has already checked the key.
 fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> Answer {
     let mut room = class.room();
     room.look(now());
     match (request.method(), path) {
         (&Method::GET, []) => {
-            // the page asks for what stands beside it
+            // Redirect to add a trailing slash, because the page uses relative URLs.
             let mut answer = text(StatusCode::PERMANENT_REDIRECT, "");
             if let Ok(page) = HeaderValue::from_str(&format!("/{}/", class.key)) {
                 answer.headers_mut().insert(LOCATION, page);
@@ -171,7 +172,7 @@ fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> Answer 
         (&Method::POST, ["helped", number]) if number.parse().is_ok_and(|number| room.helped(number)) => {
             text(StatusCode::OK, "")
         }
-        _ => text(StatusCode::NOT_FOUND, "Nothing is here.\n"),
+        _ => text(StatusCode::NOT_FOUND, "Page not found.\n"),
     }
 }
 

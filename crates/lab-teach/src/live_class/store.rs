@@ -1,6 +1,8 @@
-//! An open class on disk: after a crash, a closed lid or a Ctrl-C too many, `class open` goes on with the same code, and no student
-//! has to do anything. It lies with the teacher's own progress rather than in an assignment's folder, which is handed around: it
-//! holds the certificate's key and students' names.
+//! Saves an open class to disk, so that `class open` can resume it with the same code after a crash, a suspend or
+//! Ctrl-C.
+//!
+//! The file contains the certificate's private key and students' names. It's therefore stored with the teacher's own
+//! progress, not in the assignment folder, which gets shared.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -20,60 +22,60 @@ use versioned_file::{self, FileFormat};
 const FORMAT: FileFormat = FileFormat { name: "the saved class", version: 1, max_bytes: 64 << 20 };
 const FILE: &str = "class.json";
 
-/// A class as it is kept.
+/// The persistent state of a class.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Kept {
     format_version: u32,
-    /// Its certificate and key.
+    /// The class's certificate and private key.
     pub identity: Identity,
     random: [u8; 8],
     /// The key of the teacher's page.
     pub page: String,
-    /// Where it listened.
+    /// The address that the server last listened on.
     pub listen: SocketAddr,
-    /// When it was kept last.
+    /// When the class was last saved, in Unix seconds.
     pub at: i64,
-    /// Who is in it.
+    /// The students and their progress.
     pub room: Room,
 }
 
 impl Kept {
-    /// A new class.
+    /// Creates a class with a new certificate, code and page key.
     pub fn new(room: Room, listen: SocketAddr) -> Result<Self, Failure> {
-        let identity = Identity::create().map_err(Failure::io("make the class's certificate"))?;
-        let random_bytes = || random().map_err(Failure::io("draw the class's code"));
+        let identity = Identity::create().map_err(Failure::io("cannot create the class certificate"))?;
+        let random_bytes = || random().map_err(Failure::io("cannot generate the class code"));
         let page = digits(u128::from(u64::from_be_bytes(random_bytes()?)), 12);
         Ok(Self { format_version: FORMAT.version, identity, random: random_bytes()?, page, listen, at: now(), room })
     }
 
-    /// The code that students type.
+    /// Returns the code that students use to join.
     pub fn code(&self) -> Result<Code, Failure> {
-        let digest = self.identity.digest().map_err(Failure::io("read the class's certificate"))?;
+        let digest = self.identity.digest().map_err(Failure::io("cannot read the class certificate"))?;
         Ok(Code::new(digest, self.random))
     }
 }
 
-/// Where classes are kept; one is open at a time.
+/// The storage for the open class. It holds a lock, so only one class can be open at a time.
 pub struct Keeper {
     path: PathBuf,
     _alone: Flock<File>,
 }
 
 impl Keeper {
-    /// Makes sure that no other class is open.
+    /// Opens the store. Fails if another class is open.
     pub fn open() -> Result<Self, Failure> {
         let folder = Session::class_dir()?;
-        let io = Failure::io("the folder for open classes");
+        let io = Failure::io("cannot open the class state directory");
         fs::create_dir_all(&folder).map_err(&io)?;
         let file =
             File::options().create(true).truncate(false).write(true).open(folder.join("class.lock")).map_err(&io)?;
         let alone = Flock::lock(file, FlockArg::LockExclusiveNonblock);
-        let busy = |_| Failure::usage("a class is open already, in another terminal; Ctrl-C there closes it");
+        let busy = |_| Failure::usage("a class is already open in another terminal; press Ctrl-C there to close it");
         Ok(Self { path: folder.join(FILE), _alone: alone.map_err(busy)? })
     }
 
-    /// The class that was open last, unless it is over. A damaged or newer file is an error, because opening a new class would
-    /// overwrite it.
+    /// Loads the most recent class, unless it has expired. A damaged or newer file is an error, because opening a new
+    /// class would overwrite it.
     pub fn last(&self) -> Result<Option<Kept>, Failure> {
         let remedy = "move it away; `swarmlab class open` then opens a new class, which students have to join again";
         let read = || {
@@ -84,8 +86,8 @@ impl Keeper {
         read().map_err(|error: versioned_file::FormatError| Failure::usage(error.with_remedy(remedy)))
     }
 
-    /// Keeps a class, for its owner's eyes only.
+    /// Saves a class in a file that only its owner can read.
     pub fn keep(&self, kept: &Kept) -> Result<(), Failure> {
-        versioned_file::write(&self.path, kept).map_err(Failure::io("keep the class"))
+        versioned_file::write(&self.path, kept).map_err(Failure::io("cannot save the class"))
     }
 }

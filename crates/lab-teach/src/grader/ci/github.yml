@@ -1,8 +1,8 @@
-# Grades the class, by hand and every night. This is your own private repository: students must not see it.
+# Grades the class, on demand and every night. Keep this repository private, because students must not see it.
 #
 # Settings > Secrets and variables > Actions:
 #   variable REPOSITORIES    https://github.com/my-school/week-3-{}.git, with {} for the student's id in roster.csv
-#   secret CLASSROOM_TOKEN   a token that may read these repositories
+#   secret CLASSROOM_TOKEN   a token with read access to these repositories
 name: Grade
 on:
   workflow_dispatch:
@@ -16,7 +16,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
-      - uses: actions/cache@v4 # what was replayed last night need not be again
+      - uses: actions/cache@v4 # Reuse the replays of earlier runs.
         with:
           path: grades/replays
           key: replays-${{ github.run_id }}
@@ -25,7 +25,7 @@ jobs:
         env:
           REPOSITORIES: ${{ vars.REPOSITORIES }}
           TOKEN: ${{ secrets.CLASSROOM_TOKEN }}
-        # root, since only that machine's root may bound what a cluster takes
+        # Limiting a cluster's resources requires root.
         run: sudo --preserve-env=REPOSITORIES,TOKEN sh grade.sh
       - uses: actions/upload-artifact@v4
         if: always()

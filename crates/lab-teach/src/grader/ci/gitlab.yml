@@ -1,10 +1,10 @@
-# Grades the class, by hand (Build > Pipelines > New pipeline) and by schedule. This is your own private project.
+# Grades the class, on demand (Build > Pipelines > New pipeline) and on a schedule. Keep this project private.
 #
 # Settings > CI/CD > Variables:
 #   REPOSITORIES  https://gitlab.com/my-school/week-3-{}.git, with {} for the student's id in roster.csv
-#   TOKEN         a token that may read these projects
+#   TOKEN         a token with read access to these projects
 #
-# The runner must be privileged, as those of gitlab.com are: clusters are made of namespaces.
+# The runner must be privileged, like those on gitlab.com, because clusters use Linux namespaces.
 grade:
   image: debian:trixie
   timeout: 2h
@@ -14,7 +14,7 @@ grade:
     - apt-get update -qq && apt-get install -qq -y --no-install-recommends ca-certificates git >/dev/null
   script:
     - sh grade.sh
-  cache: # what was replayed last time need not be again
+  cache: # Reuse the replays of earlier runs.
     key: replays
     paths: [grades/replays]
   artifacts:

@@ -1,14 +1,14 @@
 #!/bin/sh
-# Fetches every student's repository and grades the class. The reports are in grades/ afterwards.
+# Fetches every student's repository and grades the class. The reports are written to grades/.
 #
-#   REPOSITORIES  where they are, with {} for the student's id: https://github.com/my-school/week-3-{}.git
-#   TOKEN         a token that may read them, where they are private
+#   REPOSITORIES  their URL, with {} for the student's id: https://github.com/my-school/week-3-{}.git
+#   TOKEN         a token with read access, if they are private
 #
-# A commit's time is what its author's machine said. Where that matters, run this just after the due date.
+# Commit times come from the student's machine and can be forged. If that matters, run this just after the due date.
 set -eu
 cd "$(dirname "$0")"
 if [ -z "${REPOSITORIES:-}" ]; then
-  echo "REPOSITORIES is not set: where are the students' repositories? With {} for the id." >&2
+  echo "REPOSITORIES is not set; set it to the URL of the students' repositories, with {} for the student id" >&2
   exit 2
 fi
 chmod +x swarmlab
@@ -19,8 +19,8 @@ mkdir submissions
   if GIT_TERMINAL_PROMPT=0 git clone --quiet --depth 1 "$url" "submissions/$id" </dev/null 2>/dev/null; then
     echo "$id,$(git -C "submissions/$id" log -1 --format=%cI)" >>submissions/submitted.csv
   else
-    echo "nothing from $id"
+    echo "no submission from $id"
   fi
 done
-# this machine is thrown away afterwards: nobody minds if an answer uses it up
+# --trusted is safe here, because this machine is disposable and an answer may exhaust it.
 ./swarmlab grade submissions --trusted --assignment .
