@@ -56,7 +56,7 @@ struct Heartbeat {
     period: Duration,
     next: Timestamp,
     /// When the last message from the dispatcher arrived.
-    heard: Timestamp,
+    last_received: Timestamp,
     /// When to resend unacknowledged statuses.
     resend: Timestamp,
 }
@@ -83,7 +83,7 @@ impl Agent {
             heartbeat: Heartbeat {
                 period: Duration::from_secs(5),
                 next: Timestamp::ZERO,
-                heard: Timestamp::ZERO,
+                last_received: Timestamp::ZERO,
                 resend: Timestamp::ZERO,
             },
             worker: Worker::default(),
@@ -96,8 +96,14 @@ impl Agent {
 
     /// Sets the maximum backoff between rounds of connection attempts. The default is 8 s, as in Docker. Lower it if
     /// elections are faster, so that nodes find a new leader sooner.
-    pub fn set_longest_wait(&mut self, most: Duration) {
-        self.managers.wait_at_most(most);
+    pub fn set_max_backoff(&mut self, max_backoff: Duration) {
+        self.managers.set_max_backoff(max_backoff);
+    }
+
+    /// The former name of [`set_max_backoff`](Self::set_max_backoff).
+    #[deprecated(since = "0.2.0", note = "renamed to `set_max_backoff`")]
+    pub fn set_longest_wait(&mut self, max_backoff: Duration) {
+        self.set_max_backoff(max_backoff);
     }
 
     /// Handles an input.
@@ -117,7 +123,7 @@ impl Agent {
                 }
             }
             Input::Managers(managers) => {
-                self.managers.learn(managers);
+                self.managers.update(managers);
                 if self.restored && self.link == (Link::Waiting { until: None }) {
                     self.connect(now);
                 }
@@ -131,10 +137,10 @@ impl Agent {
     pub fn tick(&mut self, now: Timestamp) {
         match self.link {
             Link::Waiting { until: Some(until) } if now >= until => self.connect(now),
-            Link::Connecting { deadline } | Link::Opening { deadline } if now >= deadline => self.lose(now),
+            Link::Connecting { deadline } | Link::Opening { deadline } if now >= deadline => self.drop_connection(now),
             Link::Open => {
-                if now >= self.silence_ends() {
-                    self.lose(now);
+                if now >= self.session_deadline() {
+                    self.drop_connection(now);
                 } else {
                     self.beat(now);
                 }
@@ -152,8 +158,8 @@ impl Agent {
             Link::Connecting { deadline } | Link::Opening { deadline } => Some(deadline),
             Link::Open => None,
         };
-        let Heartbeat { next, heard, resend, period: _ } = &mut self.heartbeat;
-        link.into_iter().chain([next, heard, resend]).for_each(|at| *at = at.moved(by));
+        let Heartbeat { next, last_received, resend, period: _ } = &mut self.heartbeat;
+        link.into_iter().chain([next, last_received, resend]).for_each(|at| *at = at.moved(by));
     }
 
     /// Returns the next output, if any.
@@ -168,7 +174,7 @@ impl Agent {
             Link::Connecting { deadline } | Link::Opening { deadline } => Some(deadline),
             Link::Open => {
                 let resend = self.reporter.awaits_answer().then_some(self.heartbeat.resend);
-                let times = [Some(self.heartbeat.next), Some(self.silence_ends()), resend];
+                let times = [Some(self.heartbeat.next), Some(self.session_deadline()), resend];
                 times.into_iter().flatten().min()
             }
         }
@@ -226,7 +232,7 @@ impl Agent {
     }
 
     /// Closes the connection and schedules a retry.
-    fn lose(&mut self, now: Timestamp) {
+    fn drop_connection(&mut self, now: Timestamp) {
         self.outputs.push_back(Output::Disconnect);
         self.retry_later(now);
     }
@@ -247,7 +253,7 @@ impl Agent {
             // Ignore late messages from a closed connection.
             return;
         }
-        self.heartbeat.heard = now;
+        self.heartbeat.last_received = now;
         match message {
             DispatcherMessage::Session {
                 session,
@@ -260,7 +266,7 @@ impl Agent {
                 issuer,
             } => {
                 self.set_period(heartbeat_period);
-                self.managers.learn(managers.clone());
+                self.managers.update(managers.clone());
                 if self.link != Link::Open || self.session != Some(session) {
                     self.opened(now, session);
                 }
@@ -277,13 +283,13 @@ impl Agent {
                 self.with_worker(|worker, reporter, out| outcome = worker.assign(now, set, reporter, out));
                 if outcome.is_err() {
                     self.session = None;
-                    self.lose(now);
+                    self.drop_connection(now);
                 }
             }
             DispatcherMessage::SessionInvalid { leader, .. } => {
                 self.session = None;
                 self.managers.hint(leader);
-                self.lose(now);
+                self.drop_connection(now);
             }
         }
     }
@@ -295,7 +301,7 @@ impl Agent {
         self.worker.session_lost();
         self.reporter.resend();
         self.worker.report_all(&mut self.reporter);
-        self.heartbeat.heard = now;
+        self.heartbeat.last_received = now;
         self.schedule_beat(now);
     }
 
@@ -325,8 +331,8 @@ impl Agent {
         }
     }
 
-    fn silence_ends(&self) -> Timestamp {
-        self.heartbeat.heard.plus(self.heartbeat.period * SILENT_PERIODS)
+    fn session_deadline(&self) -> Timestamp {
+        self.heartbeat.last_received.plus(self.heartbeat.period * SILENT_PERIODS)
     }
 
     fn leave(&mut self, now: Timestamp) {

@@ -23,25 +23,25 @@ pub(crate) struct Managers {
     /// The leader, according to the last manager that rejected the session.
     hint: Option<ManagerPeer>,
     /// The managers already tried in this round.
-    asked: Vec<NodeId>,
+    tried: Vec<NodeId>,
     last: Option<NodeId>,
     backoff: Duration,
     /// The maximum backoff.
-    most: Duration,
+    max_backoff: Duration,
 }
 
 impl Managers {
     pub fn new(known: Vec<ManagerPeer>) -> Self {
-        Self { known, hint: None, asked: Vec::new(), last: None, backoff: Duration::ZERO, most: MAX_BACKOFF }
+        Self { known, hint: None, tried: Vec::new(), last: None, backoff: Duration::ZERO, max_backoff: MAX_BACKOFF }
     }
 
     /// Sets the maximum backoff between rounds.
-    pub fn wait_at_most(&mut self, most: Duration) {
-        self.most = most;
+    pub fn set_max_backoff(&mut self, max_backoff: Duration) {
+        self.max_backoff = max_backoff;
     }
 
     /// Replaces the list of managers. An empty list is ignored.
-    pub fn learn(&mut self, managers: Vec<ManagerPeer>) {
+    pub fn update(&mut self, managers: Vec<ManagerPeer>) {
         if !managers.is_empty() {
             self.known = managers;
         }
@@ -62,7 +62,7 @@ impl Managers {
         let choice = match self.hint.take() {
             Some(leader) => leader,
             None => {
-                let open = |m: &&ManagerPeer| Some(m.node_id) != self.last && !self.asked.contains(&m.node_id);
+                let open = |m: &&ManagerPeer| Some(m.node_id) != self.last && !self.tried.contains(&m.node_id);
                 let others: Vec<&ManagerPeer> = self.known.iter().filter(open).collect();
                 let pool = if others.is_empty() { self.known.iter().collect() } else { others };
                 let index = usize::try_from(random.below(pool.len() as u64)).unwrap_or(0);
@@ -70,7 +70,7 @@ impl Managers {
             }
         };
         self.last = Some(choice.node_id);
-        self.asked.push(choice.node_id);
+        self.tried.push(choice.node_id);
         Some(choice)
     }
 
@@ -80,9 +80,9 @@ impl Managers {
     /// out. Redirects count toward a round, so managers that redirect to each other also cause a backoff.
     pub fn failed(&mut self, random: &mut IdSource) -> Duration {
         let mut bound = FIRST_BACKOFF;
-        if self.asked.len() >= self.known.len() {
-            self.asked.clear();
-            bound = (FIRST_BACKOFF + 2 * self.backoff).min(self.most);
+        if self.tried.len() >= self.known.len() {
+            self.tried.clear();
+            bound = (FIRST_BACKOFF + 2 * self.backoff).min(self.max_backoff);
             self.backoff = bound;
         }
         let half = bound / 2;
@@ -92,7 +92,7 @@ impl Managers {
     /// Resets the backoff after a session opens. The same manager may be tried again if the connection is lost.
     pub fn succeeded(&mut self) {
         self.backoff = Duration::ZERO;
-        self.asked.clear();
+        self.tried.clear();
         self.last = None;
     }
 }

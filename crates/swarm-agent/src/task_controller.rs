@@ -223,7 +223,7 @@ impl TaskController {
     }
 
     fn exited(&mut self, now: Timestamp, code: i32, message: &str) -> bool {
-        let (asked, unhealthy) = (self.wants_stop(), self.unhealthy);
+        let (stop_requested, unhealthy) = (self.wants_stop(), self.unhealthy);
         if self.container == Container::Removing {
             return false;
         }
@@ -234,7 +234,7 @@ impl TaskController {
         let container = self.container_status();
         container.exit_code = code;
         container.pid = 0;
-        if asked && !unhealthy {
+        if stop_requested && !unhealthy {
             // `drive` reports the shutdown.
             return false;
         }

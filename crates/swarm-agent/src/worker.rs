@@ -52,12 +52,12 @@ impl Worker {
         set: Assignments,
         reporter: &mut Reporter,
         outputs: &mut Vec<Output>,
-    ) -> Result<(), OutOfStep> {
+    ) -> Result<(), OutOfSequence> {
         let complete = match set.kind {
             AssignmentsKind::Complete => true,
             AssignmentsKind::Incremental { applies_to } if Some(applies_to) == self.sequence => false,
             AssignmentsKind::Incremental { applies_to } => {
-                return Err(OutOfStep { have: self.sequence, applies_to });
+                return Err(OutOfSequence { have: self.sequence, applies_to });
             }
         };
         self.sequence = Some(set.results_in);
@@ -236,7 +236,7 @@ enum Change {
 /// The error returned when incremental assignments don't follow the set that the node has.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("assignments are out of sequence: they apply to set {applies_to}, but this node has {have:?}")]
-pub(crate) struct OutOfStep {
+pub(crate) struct OutOfSequence {
     have: Option<u64>,
     applies_to: u64,
 }

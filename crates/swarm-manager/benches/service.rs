@@ -17,7 +17,7 @@ use swarm_types::*;
 /// The (nodes, tasks) cases. The targets for the last two are 1 s and 15 s.
 const CASES: [(u64, u64); 4] = [(1_000, 1_000), (1_000, 10_000), (1_000, 100_000), (100_000, 1_000_000)];
 /// The number of nodes created per write.
-const AT_ONCE: u64 = 1_000;
+const BATCH_SIZE: u64 = 1_000;
 
 fn main() {
     // `cargo test` runs benchmarks once in debug mode with `--test`, which isn't worth measuring.
@@ -33,12 +33,12 @@ fn main() {
     }
 }
 
-struct Driven {
+struct Harness {
     manager: Manager,
     now: Timestamp,
 }
 
-impl Driven {
+impl Harness {
     /// Processes all of the manager's pending output.
     fn settle(&mut self) {
         while let Some(output) = self.manager.poll_output() {
@@ -54,13 +54,13 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     let config = || ManagerConfig { raft_id: 1, node_id: NodeId::from_bits(0), raft: RaftSpec::default(), seed: 1 };
     let first = Node { role: NodeRole::Manager, ..node(0) };
     let state = Manager::bootstrap_state(now, &config(), "127.0.0.1:2377".to_owned(), cluster(), first).unwrap();
-    let mut driven = Driven { manager: Manager::new(now, config(), state).unwrap(), now };
-    driven.settle();
-    for from in (1..nodes).step_by(AT_ONCE as usize) {
-        let some = from..(from + AT_ONCE).min(nodes);
+    let mut harness = Harness { manager: Manager::new(now, config(), state).unwrap(), now };
+    harness.settle();
+    for from in (1..nodes).step_by(BATCH_SIZE as usize) {
+        let some = from..(from + BATCH_SIZE).min(nodes);
         let some = some.map(|number| StoreAction::Create(Object::Node(node(number).into())));
-        driven.manager.write(now, some.collect()).unwrap();
-        driven.settle();
+        harness.manager.write(now, some.collect()).unwrap();
+        harness.settle();
     }
 
     let service = ServiceSpec {
@@ -76,21 +76,21 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         endpoint: None,
     };
     let began = Instant::now();
-    driven.manager.control(now, &ControlRequest::CreateService(Box::new(service))).unwrap();
+    harness.manager.control(now, &ControlRequest::CreateService(Box::new(service))).unwrap();
     loop {
-        driven.settle();
-        let all = driven.manager.store().tasks();
+        harness.settle();
+        let all = harness.manager.store().tasks();
         let placed = all.len() as u64 == tasks && all.iter().all(|task| task.node_id.is_some());
         if placed {
-            return (began.elapsed(), driven.now.since(now));
+            return (began.elapsed(), harness.now.since(now));
         }
-        driven.now = driven.manager.poll_timeout();
+        harness.now = harness.manager.poll_timeout();
         assert!(
-            driven.now.since(now) < Duration::from_secs(60),
+            harness.now.since(now) < Duration::from_secs(60),
             "scheduling did not finish ({} tasks exist)",
             all.len()
         );
-        driven.manager.tick(driven.now).unwrap();
+        harness.manager.tick(harness.now).unwrap();
     }
 }
 

@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pools_are_checked_in_dockers_words() {
+    fn invalid_pools_get_docker_error_messages() {
         let check = |pool: &str, size| check(&[pool.to_owned()], size);
         for good in [("10.0.0.0/8", 24), ("10.0.0.0/8", 0), (" 10.1.0.0/29", 29), ("fd00::/16", 24)] {
             check(good.0, good.1).unwrap();

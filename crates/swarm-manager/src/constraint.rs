@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_expressions_are_named() {
+    fn malformed_expressions_get_specific_errors() {
         for (text, message) in [
             ("node.role", "constraint expected one operator from ==, !="),
             ("=manager", "constraint expected one operator from ==, !="),

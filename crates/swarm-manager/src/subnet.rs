@@ -53,7 +53,7 @@ mod tests {
     }
 
     #[test]
-    fn subnets_are_the_first_that_overlap_nothing() {
+    fn the_first_non_overlapping_subnet_is_chosen() {
         let free = |used: &[&str]| {
             let used: Vec<Cidr> = used.iter().map(|s| subnet(s)).collect();
             free_part(subnet("10.0.0.0/8"), 24, &used).map(|s| s.to_string())
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_leave_out_what_is_not_a_hosts() {
+    fn hosts_exclude_network_and_broadcast_addresses() {
         let ends = |text: &str| {
             let (subnet, (first, last)) = (subnet(text), hosts(subnet(text)));
             [first, last].map(|number| subnet.numbered(number).to_string())

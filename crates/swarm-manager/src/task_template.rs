@@ -46,7 +46,7 @@ impl TaskContext {
     }
 
     /// Creates the context for a sample task of a service, for use in validation.
-    pub fn imagined(service: &Annotations) -> Self {
+    pub fn sample(service: &Annotations) -> Self {
         let data = json!({
             "Service": {"ID": "serviceid", "Name": service.name, "Labels": service.labels},
             "Node": {
@@ -57,6 +57,12 @@ impl TaskContext {
             "Task": {"ID": "taskid", "Name": format!("{}.1.taskid", service.name), "Slot": "1"},
         });
         Self { data }
+    }
+
+    /// The former name of [`sample`](Self::sample).
+    #[deprecated(since = "0.2.0", note = "renamed to `sample`")]
+    pub fn imagined(service: &Annotations) -> Self {
+        Self::sample(service)
     }
 
     /// Returns the value of `.Task.Slot`.
@@ -201,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_and_labels_are_replaced_wherever_they_stand() {
+    fn fields_and_labels_are_expanded() {
         let context = context();
         for (text, expanded) in [
             ("n={{.Node.Hostname}}-{{ .Task.Slot }}!", "n=worker1-3!"),
@@ -215,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_field_or_function_is_an_error_that_says_where() {
+    fn unknown_fields_and_functions_are_errors_with_a_position() {
         for (bad, expected) in [
             (
                 "{{.Node.Nope}}",
@@ -259,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn contents_look_into_the_task_s_environment_and_secrets() {
+    fn content_templates_can_read_the_environment_and_secrets() {
         let text = "{{env \"FOO\"}}|{{env \"EMPTY\"}}|{{env \"NOPE\"}}|{{secret \"key\"}}|{{.Node.Hostname}}\n";
         assert_eq!(filled(text, "golang").unwrap(), "bar=1|||s3cret|worker1\n");
         assert_eq!(filled(text, "jinja").unwrap_err(), "unrecognized template type");

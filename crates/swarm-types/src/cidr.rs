@@ -135,7 +135,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn networks_know_their_range() {
+    fn parses_cidrs_and_computes_their_range() {
         let cidr: Cidr = "172.17.3.4/16".parse().unwrap();
         assert_eq!(cidr.network().to_string(), "172.17.0.0/16");
         assert_eq!(cidr.range().1.to_string(), "172.17.255.255");
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_a_family_holds_that_family_only() {
+    fn a_default_route_contains_only_its_own_family() {
         assert!(Cidr::ALL_IPV4.contains(Ipv4Addr::BROADCAST) && !Cidr::ALL_IPV4.contains(Ipv6Addr::LOCALHOST));
         assert!(Cidr::ALL_IPV6.contains(Ipv6Addr::LOCALHOST) && !Cidr::ALL_IPV6.contains(Ipv4Addr::LOCALHOST));
         assert_eq!(Cidr::host(Ipv6Addr::LOCALHOST).to_string(), "::1/128");
@@ -178,7 +178,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_network_holds_its_ends_and_not_their_neighbours(address in addresses(), prefix in 0u8..=128) {
+        fn a_network_contains_its_bounds_but_not_the_next_address(address in addresses(), prefix in 0u8..=128) {
             let Some(cidr) = Cidr::new(address, prefix) else {
                 prop_assert!(address.is_ipv4() && prefix > 32);
                 return Ok(());

@@ -221,14 +221,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn an_id_survives_its_text(bits: u128) {
+        fn an_id_round_trips_through_its_string(bits: u128) {
             let id = TaskId::from_bits(bits);
             prop_assert_eq!(id.to_string().len(), ID_DIGITS);
             prop_assert_eq!(id.to_string().parse::<TaskId>().unwrap(), id);
         }
 
         #[test]
-        fn no_text_makes_parsing_panic(text: String) {
+        fn parsing_never_panics(text: String) {
             let _ = text.parse::<NodeId>();
         }
     }

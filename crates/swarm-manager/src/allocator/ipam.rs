@@ -21,7 +21,7 @@ pub(super) enum Owner {
 }
 
 /// The maximum length of the free run that a new leader picks its starting address from. Keeps IPv6 addresses short.
-const WIDE: u128 = 4096;
+const MAX_START_RANGE: u128 = 4096;
 
 /// The addresses of one subnet and their owners.
 #[derive(Debug)]
@@ -53,9 +53,9 @@ impl Pool {
             return None;
         }
         let start = self.next.clamp(self.first, self.last);
-        let mut circle = (start..=self.last).chain(self.first..start);
+        let mut candidates = (start..=self.last).chain(self.first..start);
         let free = |number: &u128| !self.used.contains_key(number) && !also_taken(self.subnet.numbered(*number));
-        circle.find(free).map(|number| self.subnet.numbered(number))
+        candidates.find(free).map(|number| self.subnet.numbered(number))
     }
 
     /// Returns whether a specific address in the subnet is available.
@@ -74,26 +74,26 @@ impl Pool {
     ///
     /// This is separate from `claim` because a node's addresses are claimed again whenever its attachments change, and
     /// that must not rewind the cursor.
-    pub fn pass(&mut self, address: IpAddr) {
+    pub fn advance_cursor(&mut self, address: IpAddr) {
         self.next = Cidr::number(address).wrapping_add(1);
     }
 
     /// Moves the cursor to near the middle of the longest run of free addresses. Called when a new leader starts.
     ///
     /// The previous leader's cursor is unknown, and the addresses that it freed last, which are close to those that it
-    /// allocated last, may still be in use on a node. `draw` varies the position between leaders, because a short-lived
+    /// allocated last, may still be in use on a node. `seed` varies the position between leaders, because a short-lived
     /// leader may have allocated and freed addresses in the same run.
-    pub fn move_on(&mut self, draw: u64) {
+    pub fn reposition_cursor(&mut self, seed: u64) {
         let size = self.last.saturating_sub(self.first).saturating_add(1);
         let taken: Vec<u128> =
             self.used.range(self.first..=self.last.max(self.first)).map(|(number, _)| number - self.first).collect();
         let after = taken.iter().skip(1).copied().chain(taken.first().map(|first| first.saturating_add(size)));
         let runs = taken.iter().zip(after).map(|(taken, next)| (next - taken - 1, taken + 1));
         let (free, start) = runs.max_by_key(|(free, _)| *free).unwrap_or((size, 0));
-        let free = free.min(WIDE);
-        // Knuth's multiplicative hash maps consecutive values of `draw` far apart.
-        let draw = u128::from(draw.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
-        let middle = free / 4 + draw % (free / 2).max(1);
+        let free = free.min(MAX_START_RANGE);
+        // Knuth's multiplicative hash maps consecutive values of `seed` far apart.
+        let seed = u128::from(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
+        let middle = free / 4 + seed % (free / 2).max(1);
         self.next = self.first.saturating_add(start.saturating_add(middle) % size);
     }
 
@@ -127,14 +127,14 @@ mod tests {
         let mut given = Vec::new();
         while let Some(address) = pool.free(|_| false) {
             pool.claim(address, OWNER);
-            pool.pass(address);
+            pool.advance_cursor(address);
             given.push(address.to_string());
         }
         given
     }
 
     #[test]
-    fn a_freed_address_is_not_given_out_at_once_again() {
+    fn a_freed_address_is_not_reused_immediately() {
         let mut pool = Pool::new("10.0.1.0/29".parse().unwrap(), None);
         pool.claim(address("10.0.1.1"), Owner::Network);
         assert_eq!(all(&mut pool), ["10.0.1.2", "10.0.1.3", "10.0.1.4", "10.0.1.5", "10.0.1.6"]);
@@ -146,29 +146,29 @@ mod tests {
     }
 
     #[test]
-    fn a_new_leader_goes_on_far_from_what_is_in_use() {
+    fn a_new_leader_starts_far_from_used_addresses() {
         let mut pool = Pool::new("10.0.1.0/24".parse().unwrap(), None);
         pool.claim(address("10.0.1.1"), Owner::Network);
         pool.claim(address("10.0.1.250"), OWNER);
-        for draw in 0..100 {
-            pool.move_on(draw);
+        for seed in 0..100 {
+            pool.reposition_cursor(seed);
             let next = Cidr::number(pool.free(|_| false).unwrap()) - Cidr::number(address("10.0.1.0"));
             assert!((60..=190).contains(&next), "{next}");
         }
         let mut full = Pool::new("10.0.1.0/30".parse().unwrap(), None);
         full.claim(address("10.0.1.1"), Owner::Network);
-        full.move_on(7);
+        full.reposition_cursor(7);
         assert_eq!(all(&mut full), ["10.0.1.2"]);
         let mut none = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.0/32".parse().unwrap()));
-        none.move_on(7);
+        none.reposition_cursor(7);
         assert_eq!(none.free(|_| false), None);
         let mut ipv6 = Pool::new("fd00::/64".parse().unwrap(), None);
-        ipv6.move_on(7);
-        assert!(Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::")) < WIDE);
+        ipv6.reposition_cursor(7);
+        assert!(Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::")) < MAX_START_RANGE);
     }
 
     #[test]
-    fn a_range_limits_what_is_given_out_and_not_what_is_asked_for() {
+    fn a_range_limits_automatic_but_not_requested_addresses() {
         let mut pool = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.128/30".parse().unwrap()));
         assert_eq!(all(&mut pool), ["10.0.1.128", "10.0.1.129", "10.0.1.130", "10.0.1.131"]);
         assert!(pool.is_free(address("10.0.1.7")));

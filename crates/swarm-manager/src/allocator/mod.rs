@@ -38,21 +38,21 @@ pub struct Allocator {
     new_tasks: BTreeSet<TaskId>,
     new_nodes: BTreeSet<NodeId>,
     /// Objects that couldn't be allocated. They are retried when something is freed or added.
-    stuck_networks: BTreeSet<NetworkId>,
-    stuck_services: BTreeSet<ServiceId>,
-    stuck_tasks: BTreeSet<TaskId>,
-    stuck_nodes: BTreeSet<NodeId>,
+    blocked_networks: BTreeSet<NetworkId>,
+    blocked_services: BTreeSet<ServiceId>,
+    blocked_tasks: BTreeSet<TaskId>,
+    blocked_nodes: BTreeSet<NodeId>,
     /// The objects in the last proposal, which are checked again in case it was dropped. Tasks are removed in proposal
     /// order as their allocations are applied.
     in_flight: VecDeque<ObjectId>,
 }
 
 /// The addresses newly reserved for one object.
-type Fresh = Vec<(NetworkId, Vec<Cidr>)>;
+type NewAddresses = Vec<(NetworkId, Vec<Cidr>)>;
 
 /// The reason that an allocation is blocked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Wait {
+enum Blocked {
     #[error(transparent)]
     Port(#[from] PortError),
     #[error(transparent)]
@@ -127,11 +127,11 @@ impl Allocator {
     }
 
     /// Requeues all blocked objects after something was freed or added.
-    fn unstick(&mut self) {
-        self.new_networks.append(&mut self.stuck_networks);
-        self.new_services.append(&mut self.stuck_services);
-        self.new_tasks.append(&mut self.stuck_tasks);
-        self.new_nodes.append(&mut self.stuck_nodes);
+    fn retry_blocked(&mut self) {
+        self.new_networks.append(&mut self.blocked_networks);
+        self.new_services.append(&mut self.blocked_services);
+        self.new_tasks.append(&mut self.blocked_tasks);
+        self.new_nodes.append(&mut self.blocked_nodes);
     }
 
     fn network_actions(&mut self, store: &Store, actions: &mut Vec<StoreAction>) {
@@ -143,7 +143,7 @@ impl Allocator {
                     actions.push(StoreAction::Update(Object::Network(Arc::new(allocated))));
                     self.in_flight.push_back(ObjectId::Network(id));
                 }
-                Err(_) => drop(self.stuck_networks.insert(id)),
+                Err(_) => drop(self.blocked_networks.insert(id)),
             }
         }
     }
@@ -167,18 +167,22 @@ impl Allocator {
                     actions.push(StoreAction::SetServiceEndpoint { id, endpoint });
                     self.in_flight.push_back(ObjectId::Service(id));
                 }
-                Err(_) => drop(self.stuck_services.insert(id)),
+                Err(_) => drop(self.blocked_services.insert(id)),
             }
         }
     }
 
     /// Allocates the endpoint that a service's spec requests. Also returns the newly reserved addresses.
-    fn allocate_endpoint(&mut self, service: &Service, store: &Store) -> Result<(ServiceEndpoint, Fresh), Wait> {
+    fn allocate_endpoint(
+        &mut self,
+        service: &Service,
+        store: &Store,
+    ) -> Result<(ServiceEndpoint, NewAddresses), Blocked> {
         let spec = service.spec.endpoint.clone().unwrap_or_default();
         let before = service.endpoint.as_ref();
         let old_ports = before.map_or(&[][..], |endpoint| &endpoint.ports);
         let ports = self.ports.allocate(service.id, &spec.ports, old_ports)?;
-        let mut fresh = Fresh::new();
+        let mut fresh = NewAddresses::new();
         if spec.mode != EndpointMode::Vip {
             return Ok((ServiceEndpoint { spec, ports, virtual_ips: Vec::new() }, fresh));
         }
@@ -206,7 +210,7 @@ impl Allocator {
         Ok((ServiceEndpoint { spec, ports, virtual_ips }, fresh))
     }
 
-    fn roll_back(&mut self, fresh: &Fresh) {
+    fn roll_back(&mut self, fresh: &NewAddresses) {
         for (network, addresses) in fresh {
             self.networks.roll_back(*network, addresses);
         }
@@ -223,10 +227,10 @@ impl Allocator {
                     actions.push(allocated);
                     self.in_flight.push_back(ObjectId::Task(id));
                 }
-                Err(Wait::Endpoint) => drop(self.stuck_tasks.insert(id)),
-                Err(wait) => {
-                    self.stuck_tasks.insert(id);
-                    let err = explain(&wait, store);
+                Err(Blocked::Endpoint) => drop(self.blocked_tasks.insert(id)),
+                Err(reason) => {
+                    self.blocked_tasks.insert(id);
+                    let err = explain(&reason, store);
                     if task.status.err != err {
                         let status = TaskStatus { timestamp: now, err, ..task.status.clone() };
                         actions.push(StoreAction::SetTaskStatus { id, status });
@@ -242,7 +246,7 @@ impl Allocator {
         task: &Task,
         store: &Store,
         endpoints: &mut BTreeMap<ServiceId, Arc<ServiceEndpoint>>,
-    ) -> Result<StoreAction, Wait> {
+    ) -> Result<StoreAction, Blocked> {
         let mut endpoint = task.endpoint.clone();
         let mut networks: Vec<(&Network, &[String], &[String])> = Vec::new();
         for config in &task.spec.networks {
@@ -260,9 +264,9 @@ impl Allocator {
                 networks.insert(0, (ingress(store).ok_or(NetworkError::NoIngress)?, &[], &[]));
             }
         }
-        let (mut fresh, mut attachments) = (Fresh::new(), Vec::new());
-        for (network, aliases, asked) in networks {
-            match self.networks.allocate(network, asked) {
+        let (mut fresh, mut attachments) = (NewAddresses::new(), Vec::new());
+        for (network, aliases, requested) in networks {
+            match self.networks.allocate(network, requested) {
                 Ok(addresses) => {
                     fresh.push((network.id, addresses.clone()));
                     let (network_id, aliases) = (network.id, aliases.to_vec());
@@ -291,14 +295,14 @@ impl Allocator {
     }
 
     /// Returns the endpoint for a service's new tasks, or an error if it doesn't match the service's spec yet.
-    fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Wait> {
+    fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Blocked> {
         if !has_endpoint(service, store) {
             // If the service is blocked, report the same reason for the task.
-            if self.stuck_services.contains(&service.id) {
+            if self.blocked_services.contains(&service.id) {
                 let (_, fresh) = self.allocate_endpoint(service, store)?;
                 self.roll_back(&fresh);
             }
-            return Err(Wait::Endpoint);
+            return Err(Blocked::Endpoint);
         }
         let plain = || ServiceEndpoint {
             spec: service.spec.endpoint.clone().unwrap_or_default(),
@@ -333,7 +337,7 @@ impl Component for Allocator {
             self.claim_node(node);
             self.new_nodes.insert(node.id);
         }
-        self.networks.move_on(store.version().0);
+        self.networks.reposition_cursor(store.version().0);
     }
 
     fn handle(&mut self, _now: Timestamp, event: &Event, store: &Store) {
@@ -341,18 +345,18 @@ impl Component for Allocator {
             Event::Created(Object::Network(network)) => {
                 self.networks.claim_network(network);
                 self.new_networks.insert(network.id);
-                self.unstick();
+                self.retry_blocked();
                 self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
             }
             Event::Updated { new: Object::Network(network), .. } => {
                 self.networks.claim_network(network);
-                self.unstick();
+                self.retry_blocked();
                 self.new_networks.insert(network.id);
                 self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
             }
             Event::Removed(Object::Network(network)) => {
                 self.networks.release_network(network.id);
-                self.unstick();
+                self.retry_blocked();
                 self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
             }
             Event::Created(Object::Node(node)) => {
@@ -363,13 +367,13 @@ impl Component for Allocator {
                 self.release_node(old);
                 self.claim_node(new);
                 self.new_nodes.insert(new.id);
-                self.unstick();
+                self.retry_blocked();
             }
             Event::Removed(Object::Node(node)) => {
                 self.release_node(node);
                 self.new_nodes.remove(&node.id);
-                self.stuck_nodes.remove(&node.id);
-                self.unstick();
+                self.blocked_nodes.remove(&node.id);
+                self.retry_blocked();
             }
             Event::Created(Object::Service(service)) => {
                 self.claim_service(service);
@@ -379,14 +383,14 @@ impl Component for Allocator {
                 if old.endpoint != new.endpoint {
                     self.release_service(old, store);
                     self.claim_service(new);
-                    self.unstick();
+                    self.retry_blocked();
                 }
-                self.stuck_services.remove(&new.id);
+                self.blocked_services.remove(&new.id);
                 self.new_services.insert(new.id);
             }
             Event::Removed(Object::Service(service)) => {
                 self.release_service(service, store);
-                self.unstick();
+                self.retry_blocked();
             }
             Event::Created(Object::Task(task)) => {
                 self.claim_task(task);
@@ -398,11 +402,11 @@ impl Component for Allocator {
             Event::Updated { old: Object::Task(old), new: Object::Task(new) } => self.task_updated(old, new, store),
             Event::Removed(Object::Task(task)) => {
                 self.new_tasks.remove(&task.id);
-                self.stuck_tasks.remove(&task.id);
+                self.blocked_tasks.remove(&task.id);
                 self.release_task(task, store);
                 if !task.networks.is_empty() {
                     self.new_nodes.extend(task.node_id);
-                    self.unstick();
+                    self.retry_blocked();
                 }
             }
             _ => {}
@@ -445,13 +449,13 @@ impl Allocator {
             self.release_task(old, store);
             self.claim_task(new);
             if !old.networks.is_empty() {
-                self.unstick();
+                self.retry_blocked();
             }
         }
         if awaits_allocation(new) {
             // Don't retry just because the allocator wrote its own error message to the task.
             if old.status.err == new.status.err {
-                self.stuck_tasks.remove(&new.id);
+                self.blocked_tasks.remove(&new.id);
                 self.new_tasks.insert(new.id);
             }
         } else {
@@ -459,15 +463,15 @@ impl Allocator {
                 self.in_flight.pop_front();
             }
             self.new_tasks.remove(&new.id);
-            self.stuck_tasks.remove(&new.id);
+            self.blocked_tasks.remove(&new.id);
         }
     }
 }
 
 /// Returns the error message for the status of a blocked task.
-fn explain(wait: &Wait, store: &Store) -> String {
-    match wait {
-        Wait::Port(PortError::Taken { port, holder }) => {
+fn explain(reason: &Blocked, store: &Store) -> String {
+    match reason {
+        Blocked::Port(PortError::Taken { port, holder }) => {
             let name = store.services().get(*holder).map_or("", |service| &service.spec.annotations.name);
             format!("port '{port}' is already in use by service '{name}' ({holder}) as an ingress port")
         }

@@ -91,9 +91,9 @@ impl Networks {
         self.tentative.retain(|(of, _)| *of != network);
     }
 
-    /// Repositions every pool's cursor. A new leader calls this after claiming all addresses; see [`Pool::move_on`].
-    pub fn move_on(&mut self, draw: u64) {
-        self.pools.values_mut().flatten().for_each(|pool| pool.move_on(draw));
+    /// Repositions every pool's cursor. A new leader calls this after claiming all addresses; see [`Pool::reposition_cursor`].
+    pub fn reposition_cursor(&mut self, seed: u64) {
+        self.pools.values_mut().flatten().for_each(|pool| pool.reposition_cursor(seed));
     }
 
     pub fn claim(&mut self, network: NetworkId, Cidr { address, .. }: Cidr, owner: Owner) {
@@ -101,7 +101,7 @@ impl Networks {
         if let Some(pool) = self.pool_of(network, address) {
             pool.claim(address, owner);
             if given {
-                pool.pass(address);
+                pool.advance_cursor(address);
             }
         }
     }
@@ -131,8 +131,8 @@ impl Networks {
 
     /// Tentatively reserves an IPv4 address, and an IPv6 address if the network supports it.
     ///
-    /// Returns no addresses for a node-local network such as `host`. `asked` lists specific addresses to use.
-    pub fn allocate(&mut self, network: &Network, asked: &[String]) -> Result<Vec<Cidr>, NetworkError> {
+    /// Returns no addresses for a node-local network such as `host`. `requested` lists specific addresses to use.
+    pub fn allocate(&mut self, network: &Network, requested: &[String]) -> Result<Vec<Cidr>, NetworkError> {
         let name = || network.spec.annotations.name.clone();
         let pools = self.pools.get(&network.id).ok_or_else(|| NetworkError::NotAllocated(name()))?;
         let taken = |address: IpAddr| self.tentative.contains(&(network.id, address));
@@ -142,8 +142,9 @@ impl Networks {
             if of_family.peek().is_none() {
                 continue;
             }
-            let asked = asked.iter().filter_map(|text| address_of(text)).find(|address| address.is_ipv4() == ipv4);
-            chosen.push(match asked {
+            let requested =
+                requested.iter().filter_map(|text| address_of(text)).find(|address| address.is_ipv4() == ipv4);
+            chosen.push(match requested {
                 Some(address) => {
                     let pool = of_family.find(|pool| pool.subnet.contains(address));
                     let pool = pool.ok_or_else(|| NetworkError::OutOfRange(address.to_string(), name()))?;
@@ -223,11 +224,11 @@ impl Networks {
             let id = text.parse().ok().filter(|id| *id <= LAST_VXLAN_ID && free(*id) && !ids.contains(id));
             ids.push(id.ok_or_else(|| NetworkError::VxlanIdTaken(text.chars().take(16).collect()))?);
         }
-        let asked = ids.clone();
+        let requested = ids.clone();
         let start = self.next_vxlan_id.clamp(FIRST_VXLAN_ID, LAST_VXLAN_ID);
-        let circle = (start..=LAST_VXLAN_ID).chain(FIRST_VXLAN_ID..start);
-        let rest = circle.filter(|id| free(*id) && !asked.contains(id));
-        ids.extend(rest.take(count.saturating_sub(asked.len())));
+        let candidates = (start..=LAST_VXLAN_ID).chain(FIRST_VXLAN_ID..start);
+        let rest = candidates.filter(|id| free(*id) && !requested.contains(id));
+        ids.extend(rest.take(count.saturating_sub(requested.len())));
         if ids.len() < count { Err(NetworkError::NoVxlanId) } else { Ok(ids) }
     }
 

@@ -43,7 +43,7 @@ impl Allocator {
                         Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
                         // The node's tasks still run, but they can't reach virtual IPs until it has an address.
                         Err(_) => {
-                            self.stuck_nodes.insert(id);
+                            self.blocked_nodes.insert(id);
                             continue;
                         }
                     },

@@ -105,7 +105,7 @@ mod tests {
     const DB: ServiceId = ServiceId::from_bits(2);
 
     #[test]
-    fn open_ports_come_from_30000_on_and_stay() {
+    fn dynamic_ports_start_at_30000_and_are_stable() {
         let mut ports = Ports::default();
         let first = ports.allocate(WEB, &[port(80, 0), port(443, 0)], &[]).unwrap();
         assert_eq!(first, [port(80, 30_000), port(443, 30_001)]);
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn when_all_are_taken_that_is_said() {
+    fn exhausting_the_dynamic_range_is_an_error() {
         let mut ports = Ports::default();
         let all: Vec<PortConfig> = DYNAMIC.map(|number| port(number, number)).collect();
         ports.claim(WEB, &endpoint(all));

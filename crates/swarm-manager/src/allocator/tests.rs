@@ -133,7 +133,7 @@ impl Swarm {
 }
 
 #[test]
-fn a_task_without_needs_waits_for_the_scheduler_at_once() {
+fn a_task_without_networks_becomes_pending_immediately() {
     let web = service(1, "web", vec![], &[]);
     let swarm = Swarm::new(vec![Object::Task(task(1, &web).into()), Object::Service(web.into())]);
     let status = &swarm.task(1).status;
@@ -142,14 +142,14 @@ fn a_task_without_needs_waits_for_the_scheduler_at_once() {
 }
 
 #[test]
-fn a_service_that_needs_nothing_stays_as_it_was_created() {
+fn a_service_without_ports_or_networks_is_not_rewritten() {
     let swarm = Swarm::new(vec![mesh(), Object::Service(service(1, "web", vec![], &[]).into())]);
     let web = swarm.store.services().get(ServiceId::from_bits(1)).unwrap();
     assert_eq!((web.meta.version, &web.endpoint), (Version(1), &None));
 }
 
 #[test]
-fn services_get_ports_and_tasks_know_them() {
+fn services_get_ports_and_tasks_inherit_them() {
     let (web, db) = (service(1, "web", vec![port(0)], &[]), service(2, "db", vec![port(0)], &[]));
     let swarm = Swarm::new(vec![
         mesh(),
@@ -163,7 +163,7 @@ fn services_get_ports_and_tasks_know_them() {
 }
 
 #[test]
-fn a_port_that_is_taken_is_waited_for_and_said() {
+fn a_port_conflict_blocks_the_task_and_is_reported() {
     let (web, other) = (service(1, "web", vec![port(8080)], &[]), service(2, "other", vec![port(8080)], &[]));
     let mut swarm = Swarm::new(vec![mesh(), Object::Service(web.into())]);
     swarm.apply(vec![
@@ -180,7 +180,7 @@ fn a_port_that_is_taken_is_waited_for_and_said() {
 }
 
 #[test]
-fn networks_get_subnets_and_ids_and_their_services_addresses() {
+fn networks_get_subnets_and_vxlan_ids_and_services_get_addresses() {
     let web = service(1, "web", vec![port(80)], &["front"]);
     let swarm = Swarm::new(vec![
         Object::Network(network(1, "ingress").into()),
@@ -237,7 +237,7 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
 }
 
 #[test]
-fn an_attached_container_has_its_address_on_its_node_at_once() {
+fn an_attachment_gets_its_address_without_scheduling() {
     let attachment = Some(AttachmentSpec { container_id: "c1".to_owned() });
     let config = NetworkAttachmentConfig { target: "front".to_owned(), ..Default::default() };
     let mut attached = task(1, &service(1, "none", vec![], &[]));
@@ -270,7 +270,7 @@ fn dns_round_robin_has_no_virtual_address() {
 }
 
 #[test]
-fn a_missing_network_is_named() {
+fn a_missing_network_is_reported() {
     let web = service(1, "web", vec![], &["nowhere"]);
     let mut swarm = Swarm::new(vec![Object::Task(task(1, &web).into()), Object::Service(web.into())]);
     assert_eq!(swarm.task(1).status.err, "network nowhere not found");
@@ -300,7 +300,7 @@ fn a_new_leader_knows_what_is_in_use() {
 /// Regression test for simulator seeds 910143, 910371 and 911037, where an address was reallocated while the old task's
 /// node was still using it.
 #[test]
-fn a_new_leader_gives_out_no_address_that_was_just_freed() {
+fn a_new_leader_does_not_reuse_recently_freed_addresses() {
     let web = service(1, "web", Vec::new(), &["front"]);
     let front = Object::Network(network(2, "front").into());
     let mut swarm = Swarm::new(vec![front, Object::Service(web.clone().into())]);
@@ -323,7 +323,7 @@ fn a_new_leader_gives_out_no_address_that_was_just_freed() {
 
 /// A node's addresses are claimed again whenever its attachments change. That must not rewind the allocation cursor.
 #[test]
-fn addresses_go_on_in_their_circle_when_a_node_changes() {
+fn a_node_change_does_not_rewind_the_address_cursor() {
     let (front, back) = (network(2, "front"), network(3, "back"));
     let (web, db) = (service(1, "web", Vec::new(), &["front"]), service(2, "db", Vec::new(), &["back"]));
     let services = [&web, &db].map(|service| Object::Service(service.clone().into()));
@@ -345,7 +345,7 @@ fn addresses_go_on_in_their_circle_when_a_node_changes() {
 
 /// Regression test for simulator seed 215, where a task was given a virtual IP that other tasks were still serving on.
 #[test]
-fn a_virtual_address_is_nobody_elses_before_the_last_task_behind_it_has_ended() {
+fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
     for removed in [false, true] {
         // Use a tiny subnet so that the network fills up.
         let mut front = network(2, "front");

@@ -134,7 +134,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_token_survives_its_text(digest: [u8; 32], secret: [u8; 16]) {
+        fn a_token_round_trips_through_its_string(digest: [u8; 32], secret: [u8; 16]) {
             let text = format_token(&token_digest(digest), &token_secret(secret));
             let token = JoinToken::parse(&text.0).unwrap();
             prop_assert_eq!(token.digest, token_digest(digest));
@@ -142,13 +142,13 @@ mod tests {
         }
 
         #[test]
-        fn no_text_makes_parsing_panic(text: String) {
+        fn parsing_never_panics(text: String) {
             let _ = JoinToken::parse(&text);
         }
     }
 
     #[test]
-    fn a_secret_is_the_same_number_as_an_id() {
+    fn a_token_secret_is_encoded_like_an_id() {
         let bits = 0x0123_4567_89ab_cdef_0011_2233_4455_6677_u128;
         let id = swarm_types::TaskId::from_bits(bits);
         assert_eq!(token_secret(bits.to_be_bytes()).0, id.to_string());

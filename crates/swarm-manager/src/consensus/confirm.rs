@@ -16,7 +16,7 @@ use super::{Consensus, ConsensusError};
 pub(super) struct Confirmation {
     serial: u64,
     term: u64,
-    by: BTreeSet<u64>,
+    responders: BTreeSet<u64>,
 }
 
 impl Consensus {
@@ -25,17 +25,17 @@ impl Consensus {
         if !self.is_leader() {
             return Err(ConsensusError::NotLeader);
         }
-        self.confirmation = Some(Confirmation { serial, term: self.term(), by: BTreeSet::new() });
-        self.repeat_question();
+        self.confirmation = Some(Confirmation { serial, term: self.term(), responders: BTreeSet::new() });
+        self.resend_confirmation();
         self.advance()
     }
 
     /// Resends the pending check. Called on every tick, because the `raft` crate stops resending once any majority has
     /// responded.
-    pub(super) fn repeat_question(&mut self) {
+    pub(super) fn resend_confirmation(&mut self) {
         let term = self.term();
-        if let Some(question) = self.confirmation.as_ref().filter(|question| question.term == term) {
-            self.raw.read_index(question.serial.to_be_bytes().to_vec());
+        if let Some(check) = self.confirmation.as_ref().filter(|check| check.term == term) {
+            self.raw.read_index(check.serial.to_be_bytes().to_vec());
         }
     }
 
@@ -44,15 +44,15 @@ impl Consensus {
     ///
     /// Responses from `except` are ignored, because that member may have lost its disk and forgotten its vote.
     pub fn take_confirmation(&mut self, serial: u64, except: u64) -> bool {
-        let Some(question) = self.confirmation.as_ref().filter(|question| question.serial == serial) else {
+        let Some(check) = self.confirmation.as_ref().filter(|check| check.serial == serial) else {
             return false;
         };
         let known = |id: &&u64| **id != except && self.members.contains_key(id);
-        let others = question.by.iter().filter(known).count();
+        let others = check.responders.iter().filter(known).count();
         // Another leader needs a majority of the n members, so at least n / 2 votes from the n - 2 members other than
         // this one and `except`. Any (n - 1) / 2 of those members overlap with every such majority.
         let enough = others >= (self.members.len().saturating_sub(1)) / 2;
-        let confirmed = enough && self.is_leader() && question.term == self.term();
+        let confirmed = enough && self.is_leader() && check.term == self.term();
         if confirmed {
             self.confirmation = None;
         }
@@ -60,13 +60,13 @@ impl Consensus {
     }
 
     /// Records the sender if the message is a response to the pending check.
-    pub(super) fn note_confirmation(&mut self, message: &Message) {
-        if let Some(question) = &mut self.confirmation
+    pub(super) fn record_confirmation(&mut self, message: &Message) {
+        if let Some(check) = &mut self.confirmation
             && message.get_msg_type() == MessageType::MsgHeartbeatResponse
-            && message.term == question.term
-            && message.context == question.serial.to_be_bytes()[..]
+            && message.term == check.term
+            && message.context == check.serial.to_be_bytes()[..]
         {
-            question.by.insert(message.from);
+            check.responders.insert(message.from);
         }
     }
 }

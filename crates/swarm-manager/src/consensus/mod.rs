@@ -5,9 +5,9 @@
 //! dependent messages sent and the entries counted as stored on this member. This module doesn't interpret entries (see
 //! [`crate::store`]) and doesn't define the wire or disk formats.
 
-mod alone;
 mod confirm;
 mod log;
+mod recovery;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -18,9 +18,13 @@ use serde::{Deserialize, Serialize};
 use swarm_types::{IdSource, ManagerPeer, RaftSpec};
 
 use crate::store::{Proposal, StoreSnapshot};
-pub use alone::Remains;
 use confirm::Confirmation;
 use log::Log;
+pub use recovery::RecoveredState;
+
+/// The former name of [`RecoveredState`].
+#[deprecated(since = "0.2.0", note = "renamed to `RecoveredState`")]
+pub type Remains = RecoveredState;
 
 /// A write that must be on disk before [`Consensus::persisted`] is called with its `number`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -211,8 +215,8 @@ pub struct Consensus {
     timeout_of: Option<(u64, StateRole)>,
     timeout: usize,
     /// The remaining ticks in which this member campaigns without waiting for the election timeout. See
-    /// [`Self::ask_early`].
-    early: usize,
+    /// [`Self::campaign_early`].
+    early_campaign_ticks: usize,
     applied: (u64, u64),
     // This member's own proposals and their terms, by log index, so that they can be applied without decoding.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
@@ -229,7 +233,7 @@ pub struct Consensus {
     // The number of the pending write that contains a received snapshot.
     snapshot_unwritten: Option<u64>,
     // A locally created snapshot to include in the next write.
-    made: Option<PersistedSnapshot>,
+    local_snapshot: Option<PersistedSnapshot>,
     confirmation: Option<Confirmation>,
 }
 
@@ -302,7 +306,7 @@ impl Consensus {
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let mut raw = RawNode::new(&config, log, &logger).map_err(raft_error)?;
         let voters = raw.store().conf_state.voters.clone();
-        let early = if voters.len() > 1 && voters.contains(&raft_id) { election_tick } else { 0 };
+        let early_campaign_ticks = if voters.len() > 1 && voters.contains(&raft_id) { election_tick } else { 0 };
         if voters == [raft_id] {
             // A sole voter doesn't need to wait for an election timeout.
             raw.campaign().map_err(raft_error)?;
@@ -314,7 +318,7 @@ impl Consensus {
             ids: IdSource::from_seed(seed),
             timeout_of: None,
             timeout: 0,
-            early,
+            early_campaign_ticks,
             applied,
             proposed: BTreeMap::new(),
             snapshot_interval: spec.snapshot_interval.max(1),
@@ -326,7 +330,7 @@ impl Consensus {
             held: VecDeque::new(),
             snapshots_sent: BTreeMap::new(),
             snapshot_unwritten: None,
-            made: None,
+            local_snapshot: None,
             confirmation: None,
         };
         consensus.advance()?;
@@ -384,9 +388,9 @@ impl Consensus {
     /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
         self.raw.tick();
-        self.ask_early()?;
+        self.campaign_early()?;
         self.retry_lost_snapshots();
-        self.repeat_question();
+        self.resend_confirmation();
         self.advance()
     }
 
@@ -396,15 +400,19 @@ impl Consensus {
     /// can't disrupt an existing leader, and members skip ticks at random to avoid split votes. A member whose last
     /// vote was for itself was probably the leader. It gets a head start and campaigns on every tick, so a restarted
     /// swarm keeps its leader.
-    fn ask_early(&mut self) -> Result<(), ConsensusError> {
-        if self.early == 0 {
+    fn campaign_early(&mut self) -> Result<(), ConsensusError> {
+        if self.early_campaign_ticks == 0 {
             return Ok(());
         }
-        self.early = if self.leader().is_some() { 0 } else { self.early - 1 };
+        self.early_campaign_ticks = if self.leader().is_some() { 0 } else { self.early_campaign_ticks - 1 };
         let waits = matches!(self.raw.raft.state, StateRole::Follower | StateRole::PreCandidate);
-        let has_led = self.raw.raft.vote == self.raw.raft.id;
-        let has_waited = self.early + HEAD_START_TICKS < self.raw.raft.election_timeout();
-        if self.early > 0 && waits && self.raw.raft.promotable() && (has_led || has_waited && self.ids.below(2) == 0) {
+        let was_leader = self.raw.raft.vote == self.raw.raft.id;
+        let has_waited = self.early_campaign_ticks + HEAD_START_TICKS < self.raw.raft.election_timeout();
+        if self.early_campaign_ticks > 0
+            && waits
+            && self.raw.raft.promotable()
+            && (was_leader || has_waited && self.ids.below(2) == 0)
+        {
             self.raw.campaign().map_err(raft_error)?;
         }
         Ok(())
@@ -424,7 +432,7 @@ impl Consensus {
         if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
             return Err(ConsensusError::Forgotten { last, committed: message.commit });
         }
-        self.note_confirmation(&message);
+        self.record_confirmation(&message);
         match self.raw.step(message) {
             Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
             Err(error) => return Err(raft_error(error)),
@@ -443,15 +451,15 @@ impl Consensus {
 
     /// Resends snapshots that go unacknowledged for an election timeout. The `raft` crate would otherwise wait forever.
     fn retry_lost_snapshots(&mut self) {
-        let patience = self.raw.raft.election_timeout();
+        let timeout_ticks = self.raw.raft.election_timeout();
         let raw = &mut self.raw;
         self.snapshots_sent.retain(|raft_id, ticks| {
             let waiting = raw.raft.prs().get(*raft_id).is_some_and(|p| p.state == raft::ProgressState::Snapshot);
             *ticks += 1;
-            if waiting && *ticks > patience {
+            if waiting && *ticks > timeout_ticks {
                 raw.report_snapshot(*raft_id, raft::SnapshotStatus::Failure);
             }
-            waiting && *ticks <= patience
+            waiting && *ticks <= timeout_ticks
         });
     }
 
@@ -532,7 +540,7 @@ impl Consensus {
         let conf = self.raw.raft.prs().conf().to_conf_state();
         let snapshot = encode_snapshot(index, term, conf, &data)?;
         let keep_after = index.saturating_sub(self.keep_entries);
-        self.made = Some(persisted_snapshot(&snapshot, false, keep_after)?);
+        self.local_snapshot = Some(persisted_snapshot(&snapshot, false, keep_after)?);
         let log = self.raw.mut_store();
         log.snapshot = snapshot;
         log.compact(keep_after);
@@ -550,7 +558,7 @@ impl Consensus {
     fn advance(&mut self) -> Result<(), ConsensusError> {
         self.report_applied();
         self.pin_election_timeout();
-        while self.raw.has_ready() || self.made.is_some() {
+        while self.raw.has_ready() || self.local_snapshot.is_some() {
             let mut ready = self.raw.ready();
             let number = ready.number();
             let messages = ready.take_messages();
@@ -566,12 +574,12 @@ impl Consensus {
                 self.proposed.clear();
                 self.applied = (index, snapshot.get_metadata().term);
                 persist.snapshot = Some(persisted_snapshot(&snapshot, true, index)?);
-                self.made = None;
+                self.local_snapshot = None;
                 self.snapshot_unwritten = Some(number);
                 self.raw.mut_store().reset_to(snapshot);
                 self.committed.push_back(Committed::Snapshot(Box::new(data)));
-            } else if let Some(made) = self.made.take() {
-                persist.snapshot = Some(made);
+            } else if let Some(local_snapshot) = self.local_snapshot.take() {
+                persist.snapshot = Some(local_snapshot);
                 persist.sync = true;
             }
             let entries = ready.take_entries();

@@ -62,7 +62,7 @@ impl Cluster {
     fn settle(&mut self) {
         for _ in 0..1000 {
             let mut quiet = true;
-            let mut mail = Vec::new();
+            let mut messages = Vec::new();
             for (id, consensus) in &mut self.members {
                 while let Some(persist) = consensus.poll_persist() {
                     quiet = false;
@@ -79,10 +79,10 @@ impl Cluster {
                     quiet = false;
                 }
                 while let Some(message) = consensus.poll_message() {
-                    mail.push((*id, message));
+                    messages.push((*id, message));
                 }
             }
-            for (from, (to, bytes)) in mail {
+            for (from, (to, bytes)) in messages {
                 quiet = false;
                 match self.members.get_mut(&to) {
                     Some(consensus) => consensus.step(&bytes).unwrap(),
@@ -121,7 +121,7 @@ impl Cluster {
 }
 
 #[test]
-fn a_group_of_one_leads_at_once_and_commits() {
+fn a_single_member_leads_immediately_and_commits() {
     let mut cluster = Cluster::of_one();
     assert!(cluster.members[&1].is_leader());
     cluster.propose(1);
@@ -129,7 +129,7 @@ fn a_group_of_one_leads_at_once_and_commits() {
 }
 
 #[test]
-fn a_restart_applies_again_what_was_committed_after_the_snapshot() {
+fn a_restart_replays_the_entries_after_the_snapshot() {
     let mut cluster = Cluster::of_one();
     (1..=3).for_each(|serial| cluster.propose(serial));
     cluster.restart(1);
@@ -179,7 +179,7 @@ fn the_others_elect_a_new_leader_when_the_leader_dies() {
 }
 
 #[test]
-fn where_all_were_switched_off_a_leader_is_there_before_an_election_timeout() {
+fn a_restarted_cluster_elects_a_leader_before_the_election_timeout() {
     for members in [2, 3, 5] {
         let mut cluster = Cluster::of_one();
         (2..=members).for_each(|id| cluster.add(id));
@@ -203,7 +203,7 @@ fn members_that_come_back_without_their_leader_elect_another_early() {
 }
 
 #[test]
-fn who_comes_back_to_a_group_with_a_leader_disturbs_nobody() {
+fn a_restarted_member_does_not_disrupt_the_leader() {
     let mut cluster = Cluster::of_one();
     (2..=3).for_each(|id| cluster.add(id));
     let (leader, term) = (cluster.leader().raft_id(), cluster.leader().term());
@@ -247,7 +247,7 @@ fn a_malformed_message_changes_nothing() {
 }
 
 #[test]
-fn a_leader_is_sure_to_lead_once_no_majority_can_have_elected_another() {
+fn leadership_is_confirmed_once_no_other_majority_is_possible() {
     // Each case is the group size and the number of responses needed, not counting the waiting member.
     for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::of_one();
@@ -269,7 +269,7 @@ fn a_leader_is_sure_to_lead_once_no_majority_can_have_elected_another() {
 }
 
 #[test]
-fn a_leader_that_was_deposed_while_it_was_cut_off_is_not_sure() {
+fn a_deposed_leader_in_a_partition_gets_no_confirmation() {
     let mut cluster = Cluster::of_one();
     cluster.add(2);
     cluster.add(3);
@@ -285,7 +285,7 @@ fn a_leader_that_was_deposed_while_it_was_cut_off_is_not_sure() {
 }
 
 #[test]
-fn a_leader_goes_on_asking_when_the_member_that_does_not_count_makes_a_majority() {
+fn confirmation_is_retried_when_the_excluded_member_completes_the_majority() {
     let mut cluster = Cluster::of_one();
     cluster.add(2);
     cluster.add(3);
@@ -299,7 +299,7 @@ fn a_leader_goes_on_asking_when_the_member_that_does_not_count_makes_a_majority(
 }
 
 #[test]
-fn a_member_that_goes_on_alone_keeps_all_that_it_has_on_disk() {
+fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
     let mut cluster = Cluster::of_one();
     cluster.add(2);
     cluster.add(3);
@@ -311,11 +311,11 @@ fn a_member_that_goes_on_alone_keeps_all_that_it_has_on_disk() {
     assert_eq!(cluster.applied[&1].last(), Some(&7));
 
     let disk = &cluster.disks[&1];
-    let remains = Remains::read(disk).unwrap();
-    assert_eq!(remains.proposals.last().unwrap().1.id.serial, 8);
-    let index = remains.next_index();
+    let recovered = RecoveredState::read(disk).unwrap();
+    assert_eq!(recovered.proposals.last().unwrap().1.id.serial, 8);
+    let index = recovered.next_index();
     assert_eq!(index, disk.entries.last().unwrap().index + 1);
-    let state = remains.state_of_one(1, member(1), StoreSnapshot::default()).unwrap();
+    let state = recovered.state_of_one(1, member(1), StoreSnapshot::default()).unwrap();
     assert!(state.hard_state.term > disk.hard_state.term);
     cluster.start(1, state);
     cluster.propose(9);
@@ -331,6 +331,6 @@ fn a_member_that_goes_on_alone_keeps_all_that_it_has_on_disk() {
 }
 
 #[test]
-fn a_member_that_never_heard_of_the_group_cannot_go_on_alone() {
-    assert!(Remains::read(&PersistedState::default()).unwrap_err().to_string().contains("has not received"));
+fn a_member_without_a_snapshot_cannot_force_a_new_cluster() {
+    assert!(RecoveredState::read(&PersistedState::default()).unwrap_err().to_string().contains("has not received"));
 }

@@ -30,12 +30,12 @@ pub(super) fn config<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Config>
 /// Finds a node by ID, hostname or ID prefix. Hostnames aren't necessarily unique.
 pub(super) fn node<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Node>, ControlError> {
     let hostname = |node: &&Arc<Node>| node.description.as_ref().is_some_and(|d| d.hostname == text);
-    by_id(store.nodes(), text).map_or_else(|| one(text, store.nodes(), |node| hostname(&node)), Ok)
+    by_id(store.nodes(), text).map_or_else(|| find_unique(text, store.nodes(), |node| hostname(&node)), Ok)
 }
 
 /// Finds a task by ID, name or ID prefix.
 pub(super) fn task<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Task>, ControlError> {
-    by_id(store.tasks(), text).map_or_else(|| one(text, store.tasks(), |task| task.name() == text), Ok)
+    by_id(store.tasks(), text).map_or_else(|| find_unique(text, store.tasks(), |task| task.name() == text), Ok)
 }
 
 fn by_name_or_id<'a, T>(table: &'a Table<T>, text: &str) -> Result<&'a Arc<T>, ControlError>
@@ -44,7 +44,7 @@ where
     T::Kind: IdKind,
 {
     let named = by_id(table, text).or_else(|| table.by_name(text));
-    named.map_or_else(|| one(text, table, |_| false), Ok)
+    named.map_or_else(|| find_unique(text, table, |_| false), Ok)
 }
 
 fn by_id<'a, T>(table: &'a Table<T>, text: &str) -> Option<&'a Arc<T>>
@@ -56,7 +56,11 @@ where
 }
 
 /// Finds the unique object whose name matches or, failing that, whose ID starts with `text`.
-fn one<'a, T>(text: &str, table: &'a Table<T>, named: impl Fn(&'a Arc<T>) -> bool) -> Result<&'a Arc<T>, ControlError>
+fn find_unique<'a, T>(
+    text: &str,
+    table: &'a Table<T>,
+    named: impl Fn(&'a Arc<T>) -> bool,
+) -> Result<&'a Arc<T>, ControlError>
 where
     T: Stored,
     T::Kind: IdKind,

@@ -100,7 +100,7 @@ pub fn handle(
         }
         ControlRequest::UpdateNode { node, version, spec } => nodes::update(store, view, node, *version, spec),
         ControlRequest::RemoveNode { node, force } => nodes::remove(now, store, view, node, *force),
-        ControlRequest::LoseNode(text) => nodes::lose(store, text),
+        ControlRequest::LoseNode(text) => nodes::mark_down(store, text),
 
         ControlRequest::ListServices(filters) => {
             let matching = store.services().iter().filter(|service| filter::matches_services(filters, service));

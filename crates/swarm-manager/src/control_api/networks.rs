@@ -32,7 +32,7 @@ pub(super) fn create(ids: &mut IdSource, store: &Store, spec: &NetworkSpec) -> R
     }
     if spec.scope == "local" {
         let message = "cannot downgrade network scope for overlay networks";
-        return Err(plain(ControlErrorKind::PermissionDenied, message));
+        return Err(daemon_error(ControlErrorKind::PermissionDenied, message));
     }
     check_driver(store, spec)?;
     check_ipam(store, spec)?;
@@ -107,7 +107,7 @@ fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     if !matches!(driver.name.as_str(), "" | "overlay") {
         return Err(match driver.name.as_str() {
             "bridge" | "host" | "ipvlan" | "macvlan" if spec.ingress => {
-                plain(ControlErrorKind::PermissionDenied, "Ingress network can only be global scope network")
+                daemon_error(ControlErrorKind::PermissionDenied, "Ingress network can only be global scope network")
             }
             "bridge" | "host" | "ipvlan" | "macvlan" => rpc(
                 ControlErrorKind::Unimplemented,
@@ -123,18 +123,18 @@ fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     for text in list.split(',').map(str::trim) {
         let shown: String = text.chars().take(16).collect();
         let id: u32 = text.parse().ok().filter(|id| *id < 1 << 24).ok_or_else(|| {
-            plain(ControlErrorKind::InvalidArgument, format!("invalid vxlan id value {shown:?} passed"))
+            daemon_error(ControlErrorKind::InvalidArgument, format!("invalid vxlan id value {shown:?} passed"))
         })?;
         if used.contains(&id) {
             let message = format!("could not assign vxlan id {id}: it is in use by another network");
-            return Err(plain(ControlErrorKind::InvalidArgument, message));
+            return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
         }
     }
     Ok(())
 }
 
 /// Creates an error without SwarmKit's gRPC prefix, as the Docker daemon itself would.
-fn plain(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
+fn daemon_error(kind: ControlErrorKind, message: impl Into<String>) -> ControlError {
     ControlError::new(kind, message)
 }
 
@@ -156,14 +156,14 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
         many => Some(format!("invalid network config:\n* {}", many.join("\n* "))),
     };
     if let Some(message) = message {
-        return Err(plain(ControlErrorKind::InvalidArgument, message));
+        return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
     }
     let mut used = address_pools::in_use(store);
     for config in &ipam.configs {
         let Ok(subnet) = config.subnet.parse().map(Cidr::network) else { continue };
         if used.iter().any(|other| other.overlaps(subnet)) {
             let message = "invalid pool request: Pool overlaps with other one on this address space";
-            return Err(plain(ControlErrorKind::PermissionDenied, message));
+            return Err(daemon_error(ControlErrorKind::PermissionDenied, message));
         }
         used.push(subnet);
         check_own_addresses(config, subnet)?;
@@ -171,7 +171,7 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let has_ipv4 = ipam.configs.iter().any(|config| !config.subnet.contains(':'));
     if !has_ipv4 && address_pools::free_ipv4(store, &used).is_none() {
         let message = "all predefined address pools have been fully subnetted";
-        return Err(plain(ControlErrorKind::InvalidArgument, message));
+        return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
     }
     Ok(())
 }
@@ -184,7 +184,7 @@ fn check_own_addresses(config: &IpamConfig, subnet: Cidr) -> Result<(), ControlE
         address_of(text).is_none_or(|address| (first..=last).contains(&Cidr::number(address)) && taken.insert(address))
     };
     let in_use = |what: String| {
-        plain(ControlErrorKind::PermissionDenied, format!("failed to allocate {what}: Address already in use"))
+        daemon_error(ControlErrorKind::PermissionDenied, format!("failed to allocate {what}: Address already in use"))
     };
     if !take(&config.gateway) {
         return Err(in_use(format!("gateway ({})", config.gateway)));

@@ -61,7 +61,7 @@ fn may_demote(store: &Store, view: &ClusterView, node: &Node) -> Result<(), Cont
 
 /// Marks a node as down immediately. Docker has no equivalent. Labs use it to skip the heartbeat timeout for a machine
 /// that is known to be off.
-pub(super) fn lose(store: &Store, text: &str) -> Result<Decision, ControlError> {
+pub(super) fn mark_down(store: &Store, text: &str) -> Result<Decision, ControlError> {
     let node = lookup::node(store, text)?;
     let message = "heartbeat failure".to_owned();
     let status = NodeStatus { state: NodeState::Down, message, addr: node.status.addr.clone() };

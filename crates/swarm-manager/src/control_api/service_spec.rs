@@ -199,9 +199,9 @@ pub(super) fn with_network_ids(store: &Store, spec: &ServiceSpec) -> Result<Serv
     let mut attachments = spec.task.networks.clone();
     for attachment in &mut attachments {
         let network = lookup::network(store, &attachment.target).map_err(|error| {
-            let nodes_own = NODE_NETWORKS.contains(&attachment.target.as_str());
+            let node_local = NODE_NETWORKS.contains(&attachment.target.as_str());
             let explained = "could not find the corresponding predefined swarm network";
-            if nodes_own { ControlError::new(error.kind, format!("{explained}: {error}")) } else { error }
+            if node_local { ControlError::new(error.kind, format!("{explained}: {error}")) } else { error }
         })?;
         if network.spec.ingress {
             let name = &network.spec.annotations.name;
@@ -224,17 +224,17 @@ pub(super) fn check_against_store(store: &Store, spec: &ServiceSpec) -> Result<(
             .get(reference.secret_id)
             .is_none_or(|secret| secret.spec.annotations.name != reference.secret_name)
     });
-    all_there("secret", secrets.map(|reference| reference.secret_name.as_str()).collect())?;
+    check_none_missing("secret", secrets.map(|reference| reference.secret_name.as_str()).collect())?;
     let configs = container.configs.iter().filter(|reference| {
         store
             .configs()
             .get(reference.config_id)
             .is_none_or(|config| config.spec.annotations.name != reference.config_name)
     });
-    all_there("config", configs.map(|reference| reference.config_name.as_str()).collect())
+    check_none_missing("config", configs.map(|reference| reference.config_name.as_str()).collect())
 }
 
-fn all_there(kind: &str, missing: Vec<&str>) -> Result<(), ControlError> {
+fn check_none_missing(kind: &str, missing: Vec<&str>) -> Result<(), ControlError> {
     let plural = match missing.len() {
         0 => return Ok(()),
         1 => "",

@@ -18,7 +18,7 @@ pub(super) fn create(
     check(spec)?;
     let spec = with_network_ids(store, spec)?;
     check_ports_free(store, &spec, None)?;
-    needs_met(store, &spec)?;
+    check_ingress_exists(store, &spec)?;
     check_against_store(store, &spec)?;
     if let Some(holder) = store.services().by_name(&spec.annotations.name) {
         return Err(name_taken(ObjectId::Service(holder.id), &spec.annotations.name));
@@ -72,7 +72,7 @@ pub(super) fn update(
     if current.spec.annotations.name != spec.annotations.name {
         return Err(rpc(ControlErrorKind::Unimplemented, "renaming services is not supported"));
     }
-    needs_met(store, &spec)?;
+    check_ingress_exists(store, &spec)?;
     if current.meta.version != version {
         return Err(out_of_sequence());
     }
@@ -97,7 +97,7 @@ pub(super) fn update(
     Ok(Decision::done(vec![StoreAction::Update(Object::Service(Arc::new(service)))]))
 }
 
-fn needs_met(store: &Store, spec: &ServiceSpec) -> Result<(), ControlError> {
+fn check_ingress_exists(store: &Store, spec: &ServiceSpec) -> Result<(), ControlError> {
     if networks::needs_ingress(spec) && networks::ingress(store).is_none() {
         return Err(precondition("service needs ingress network, but no ingress network is present"));
     }

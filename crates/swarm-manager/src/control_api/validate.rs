@@ -131,12 +131,12 @@ fn is_digest(text: &str) -> bool {
 
 /// Validates the templates in a container spec by expanding them for a sample task.
 pub(super) fn templates(service: &Annotations, container: &ContainerSpec) -> Result<(), ControlError> {
-    let context = TaskContext::imagined(service);
-    let told = |what: &str, why: String| invalid(format!("expanding {what}: {why}"));
-    let check = |what: &str, text: &str| context.expand(text).map(drop).map_err(|why| told(what, why));
+    let context = TaskContext::sample(service);
+    let expansion_error = |what: &str, why: String| invalid(format!("expanding {what}: {why}"));
+    let check = |what: &str, text: &str| context.expand(text).map(drop).map_err(|why| expansion_error(what, why));
     for env in &container.env {
         let what = format!("env failed: expanding env {env:?}");
-        context.expand_variable(env).map_err(|why| told(&what, why))?;
+        context.expand_variable(env).map_err(|why| expansion_error(&what, why))?;
     }
     for mount in &container.mounts {
         for (part, text) in [("source", &mount.source), ("target", &mount.target)] {
@@ -151,7 +151,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn image_references_are_told_from_nonsense() {
+    fn image_references_are_validated() {
         let digest = format!("nginx@sha256:{}", "a".repeat(64));
         for good in [
             "nginx",

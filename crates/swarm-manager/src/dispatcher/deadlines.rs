@@ -6,7 +6,7 @@ use swarm_types::{NodeId, Timestamp};
 
 /// The kind of timeout that a node's deadline represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Watch {
+pub(super) enum DeadlineKind {
     /// The node has a session and is marked down if it misses its heartbeats.
     Session,
     /// The node was known to the previous leader and is marked down unless it connects to this one.
@@ -17,14 +17,14 @@ pub(super) enum Watch {
 
 #[derive(Debug, Default)]
 pub(super) struct Deadlines {
-    by_node: BTreeMap<NodeId, (Timestamp, Watch)>,
+    by_node: BTreeMap<NodeId, (Timestamp, DeadlineKind)>,
     by_time: BTreeSet<(Timestamp, NodeId)>,
 }
 
 impl Deadlines {
-    pub fn set(&mut self, node: NodeId, at: Timestamp, watch: Watch) {
+    pub fn set(&mut self, node: NodeId, at: Timestamp, kind: DeadlineKind) {
         self.clear(node);
-        self.by_node.insert(node, (at, watch));
+        self.by_node.insert(node, (at, kind));
         self.by_time.insert((at, node));
     }
 
@@ -44,17 +44,17 @@ impl Deadlines {
     }
 
     /// Returns the nodes that have a deadline of this kind.
-    pub fn watched(&self, watch: Watch) -> impl Iterator<Item = NodeId> {
-        self.by_node.iter().filter(move |(_, (_, of))| *of == watch).map(|(node, _)| *node)
+    pub fn nodes_with(&self, kind: DeadlineKind) -> impl Iterator<Item = NodeId> {
+        self.by_node.iter().filter(move |(_, (_, of))| *of == kind).map(|(node, _)| *node)
     }
 
     /// Removes and returns the earliest deadline if it has passed.
-    pub fn pop_due(&mut self, now: Timestamp) -> Option<(NodeId, Watch)> {
+    pub fn pop_due(&mut self, now: Timestamp) -> Option<(NodeId, DeadlineKind)> {
         let (at, node) = *self.by_time.first()?;
         if at > now {
             return None;
         }
         self.by_time.pop_first();
-        self.by_node.remove(&node).map(|(_, watch)| (node, watch))
+        self.by_node.remove(&node).map(|(_, kind)| (node, kind))
     }
 }

@@ -26,7 +26,7 @@ use swarm_types::*;
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
 use assignment::concerns_agent;
-use deadlines::{Deadlines, Watch};
+use deadlines::{DeadlineKind, Deadlines};
 use session::{RateLimit, Session};
 use statuses::Statuses;
 
@@ -135,14 +135,14 @@ impl Dispatcher {
             return self.refuse(node, "session has expired or was replaced");
         }
         let period = heartbeat_period(store);
-        self.deadlines.set(node, now.plus(period * SILENT_PERIODS), Watch::Session);
+        self.deadlines.set(node, now.plus(period * SILENT_PERIODS), DeadlineKind::Session);
         match message {
             AgentMessage::Session { .. } => {}
             AgentMessage::Heartbeat { .. } => {
                 self.send(node, DispatcherMessage::HeartbeatAck { heartbeat_period: period })
             }
             AgentMessage::TaskStatuses { statuses, .. } => {
-                let settled = self.statuses.take_in(node, statuses, store);
+                let settled = self.statuses.receive(node, statuses, store);
                 self.acknowledge(settled);
             }
             AgentMessage::Leave { .. } => self.down(now, node, "node left the swarm", store),
@@ -162,7 +162,7 @@ impl Dispatcher {
     /// Returns the nodes that haven't reconnected since the leader changed but still may. They only have the previous
     /// leader's list of managers.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
-        self.deadlines.watched(Watch::Unknown)
+        self.deadlines.nodes_with(DeadlineKind::Unknown)
     }
 
     fn open(
@@ -186,7 +186,7 @@ impl Dispatcher {
             session.sent = assignment::Sent::default();
             session.dirty.clear();
         }
-        self.deadlines.set(node, now.plus(heartbeat_period(store) * SILENT_PERIODS), Watch::Session);
+        self.deadlines.set(node, now.plus(heartbeat_period(store) * SILENT_PERIODS), DeadlineKind::Session);
         self.orphaned.remove(&node);
         let addr = match (from.addr.is_empty(), store.nodes().get(node)) {
             (true, Some(known)) => known.status.addr.clone(),
@@ -194,14 +194,14 @@ impl Dispatcher {
         };
         self.node_statuses.insert(node, NodeStatus { state: NodeState::Ready, message: String::new(), addr });
         self.descriptions.insert(node, description.clone());
-        self.send_facts(node, store);
+        self.send_session_info(node, store);
         if let Some(session) = self.sessions.get_mut(&node) {
             let set = session.sent.complete(node, store);
             self.send(node, DispatcherMessage::Assignments(set));
         }
     }
 
-    fn send_facts(&mut self, node: NodeId, store: &Store) {
+    fn send_session_info(&mut self, node: NodeId, store: &Store) {
         let (Some(session), Some(known)) = (self.sessions.get(&node), store.nodes().get(node)) else { return };
         let message = DispatcherMessage::Session {
             session: session.id,
@@ -216,10 +216,10 @@ impl Dispatcher {
         self.send(node, message);
     }
 
-    fn send_facts_to_all(&mut self, store: &Store) {
+    fn broadcast_session_info(&mut self, store: &Store) {
         let nodes: Vec<NodeId> = self.sessions.keys().copied().collect();
         for node in nodes {
-            self.send_facts(node, store);
+            self.send_session_info(node, store);
         }
     }
 
@@ -249,7 +249,7 @@ impl Dispatcher {
         self.dirty.remove(&node);
         let addr = store.nodes().get(node).map(|n| n.status.addr.clone()).unwrap_or_default();
         self.node_statuses.insert(node, NodeStatus { state: NodeState::Down, message: message.to_owned(), addr });
-        self.deadlines.set(node, now.plus(ORPHAN_AFTER), Watch::Down);
+        self.deadlines.set(node, now.plus(ORPHAN_AFTER), DeadlineKind::Down);
     }
 
     fn forget_all(&mut self) {
@@ -312,7 +312,7 @@ impl Dispatcher {
                 let attached = old.attachments != new.attachments;
                 let placed = old.role != new.role || old.manager_status != new.manager_status;
                 if old.spec != new.spec || placed || old.certificate != new.certificate || attached {
-                    self.send_facts(new.id, store);
+                    self.send_session_info(new.id, store);
                 }
                 if attached && self.sessions.contains_key(&new.id) {
                     // The node's assigned networks depend on its attachments.
@@ -328,7 +328,7 @@ impl Dispatcher {
             let managers = managers(store);
             if managers != self.managers {
                 self.managers = managers;
-                self.send_facts_to_all(store);
+                self.broadcast_session_info(store);
             }
         }
     }
@@ -347,11 +347,11 @@ impl Dispatcher {
 
     fn orphan_actions(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
         self.orphaned.retain(|node| {
-            let given_up = |t: &&std::sync::Arc<Task>| {
+            let should_orphan = |t: &&std::sync::Arc<Task>| {
                 t.status.state >= TaskState::Assigned && t.status.state <= TaskState::Running
             };
             let before = actions.len();
-            actions.extend(store.node_tasks(*node).filter(given_up).map(|task| StoreAction::SetTaskStatus {
+            actions.extend(store.node_tasks(*node).filter(should_orphan).map(|task| StoreAction::SetTaskStatus {
                 id: task.id,
                 status: TaskStatus { state: TaskState::Orphaned, timestamp: now, ..task.status.clone() },
             }));
@@ -373,13 +373,13 @@ impl Component for Dispatcher {
         let grace = heartbeat_period(store) * UNKNOWN_PERIODS;
         for node in store.nodes().iter().filter(|n| n.spec.membership == NodeMembership::Accepted) {
             if node.status.state == NodeState::Down {
-                self.deadlines.set(node.id, now.plus(ORPHAN_AFTER), Watch::Down);
+                self.deadlines.set(node.id, now.plus(ORPHAN_AFTER), DeadlineKind::Down);
                 continue;
             }
             let message = "Node moved to \"unknown\" state due to leadership change in cluster".to_owned();
             let status = NodeStatus { state: NodeState::Unknown, message, addr: node.status.addr.clone() };
             self.node_statuses.insert(node.id, status);
-            self.deadlines.set(node.id, now.plus(grace), Watch::Unknown);
+            self.deadlines.set(node.id, now.plus(grace), DeadlineKind::Unknown);
         }
     }
 
@@ -397,7 +397,7 @@ impl Component for Dispatcher {
                         || old.network_keys != new.network_keys
                         || old.spec.heartbeat_period != new.spec.heartbeat_period)
                 {
-                    self.send_facts_to_all(store);
+                    self.broadcast_session_info(store);
                 }
             }
             Object::Network(_) | Object::Secret(_) | Object::Config(_) => {
@@ -412,11 +412,11 @@ impl Component for Dispatcher {
     }
 
     fn tick(&mut self, now: Timestamp, store: &Store) {
-        while let Some((node, watch)) = self.deadlines.pop_due(now) {
-            match watch {
-                Watch::Session => self.down(now, node, "heartbeat failure", store),
-                Watch::Unknown => self.down(now, node, "heartbeat failure for node in \"unknown\" state", store),
-                Watch::Down => drop(self.orphaned.insert(node)),
+        while let Some((node, kind)) = self.deadlines.pop_due(now) {
+            match kind {
+                DeadlineKind::Session => self.down(now, node, "heartbeat failure", store),
+                DeadlineKind::Unknown => self.down(now, node, "heartbeat failure for node in \"unknown\" state", store),
+                DeadlineKind::Down => drop(self.orphaned.insert(node)),
             }
         }
         if self.dirty_since.is_some() {

@@ -23,7 +23,7 @@ impl Statuses {
     ///
     /// Returns the reports that won't be stored, because the task is gone, belongs to another node or has an invalid
     /// state. The caller acknowledges them so that the agent stops resending them.
-    pub fn take_in(
+    pub fn receive(
         &mut self,
         node: NodeId,
         reported: Vec<(TaskId, TaskStatus)>,
@@ -32,12 +32,12 @@ impl Statuses {
         let mut settled = Vec::new();
         for (id, mut status) in reported {
             // Only managers may set `ORPHANED` or a state below `ACCEPTED`.
-            let sensible = status.state > TaskState::Assigned && status.state < TaskState::Orphaned;
+            let valid = status.state > TaskState::Assigned && status.state < TaskState::Orphaned;
             let own = store
                 .tasks()
                 .get(id)
                 .is_some_and(|task| task.node_id == Some(node) && task.status.state >= TaskState::Assigned);
-            if !sensible || !own {
+            if !valid || !own {
                 settled.push((node, id, status.state));
                 continue;
             }

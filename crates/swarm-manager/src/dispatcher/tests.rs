@@ -97,20 +97,20 @@ impl Swarm {
         self.settle();
     }
 
-    fn say(&mut self, from: NodeId, message: AgentMessage) -> Vec<DispatcherMessage> {
+    fn send(&mut self, from: NodeId, message: AgentMessage) -> Vec<DispatcherMessage> {
         let peer = AgentNode { node_id: from, role: NodeRole::Worker, addr: "10.77.0.12".to_owned() };
         self.dispatcher.handle_agent(self.now, &peer, message, &self.store);
         self.settle();
-        self.heard(from)
+        self.received(from)
     }
 
-    fn heard(&mut self, node: NodeId) -> Vec<DispatcherMessage> {
+    fn received(&mut self, node: NodeId) -> Vec<DispatcherMessage> {
         std::iter::from_fn(|| self.dispatcher.poll_message()).filter(|(to, _)| *to == node).map(|(_, m)| m).collect()
     }
 
     fn open(&mut self, node: NodeId) -> (SessionId, Vec<DispatcherMessage>) {
         let description = Box::new(NodeDescription { hostname: "worker1".to_owned(), ..NodeDescription::default() });
-        let answers = self.say(node, AgentMessage::Session { session: None, description });
+        let answers = self.send(node, AgentMessage::Session { session: None, description });
         let DispatcherMessage::Session { session, .. } = &answers[0] else { panic!("no session: {answers:?}") };
         (*session, answers)
     }
@@ -146,7 +146,7 @@ fn sets(messages: &[DispatcherMessage]) -> Vec<(AssignmentsKind, Vec<String>)> {
 }
 
 #[test]
-fn a_session_makes_the_node_ready_and_sends_all_that_it_has() {
+fn a_session_makes_the_node_ready_and_sends_all_assignments() {
     let secrets = [1, 2].map(|bits| Object::Secret(secret(bits).into()));
     let mut objects = vec![Object::Task(task(1, WORKER, &[1]).into()), Object::Task(task(2, OTHER, &[2]).into())];
     objects.extend(secrets);
@@ -160,90 +160,90 @@ fn a_session_makes_the_node_ready_and_sends_all_that_it_has() {
 }
 
 #[test]
-fn changes_are_sent_as_increments_and_secrets_go_with_the_last_task() {
+fn changes_are_incremental_and_secrets_are_withdrawn_with_the_last_task() {
     let mut swarm = Swarm::new(vec![Object::Secret(secret(1).into())]);
     swarm.open(WORKER);
     let create = |bits| StoreAction::Create(Object::Task(task(bits, WORKER, &[1]).into()));
     swarm.apply(vec![create(1), create(2)]);
     swarm.settle();
     let first = AssignmentsKind::Incremental { applies_to: 1 };
-    let messages = swarm.heard(WORKER);
+    let messages = swarm.received(WORKER);
     assert_eq!(sets(&messages), [(first, ["+secret 1", "+task 1", "+task 2"].map(str::to_owned).to_vec())]);
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
     swarm.settle();
     let second = AssignmentsKind::Incremental { applies_to: 2 };
-    let messages = swarm.heard(WORKER);
+    let messages = swarm.received(WORKER);
     assert_eq!(sets(&messages), [(second, vec!["-task 1".to_owned()])]);
     let id = TaskId::from_bits(2);
     swarm.apply(vec![StoreAction::SetTaskStatus { id, status: status(TaskState::Failed) }]);
     swarm.settle();
-    let messages = swarm.heard(WORKER);
+    let messages = swarm.received(WORKER);
     assert_eq!(sets(&messages)[0].1, ["+task 2", "-secret 1"], "a terminated task stays assigned but loses its secret");
 }
 
 #[test]
-fn a_report_comes_back_as_stored_and_not_as_an_assignment() {
+fn a_status_report_is_acknowledged_and_not_echoed() {
     let mut swarm = Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     let id = TaskId::from_bits(1);
     let answers =
-        swarm.say(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![(id, status(TaskState::Running))] });
+        swarm.send(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![(id, status(TaskState::Running))] });
     assert_eq!(answers, [DispatcherMessage::StatusesStored { tasks: vec![(id, TaskState::Running)] }]);
     assert_eq!(swarm.task(1).status.state, TaskState::Running);
 }
 
 #[test]
-fn a_node_speaks_only_for_its_own_tasks_and_only_forwards() {
+fn a_node_can_only_advance_its_own_tasks() {
     let mut swarm =
         Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into()), Object::Task(task(2, OTHER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     let report = |bits, state| (TaskId::from_bits(bits), status(state));
     let statuses = vec![report(1, TaskState::Orphaned), report(2, TaskState::Failed), report(3, TaskState::Failed)];
-    swarm.say(WORKER, AgentMessage::TaskStatuses { session, statuses });
+    swarm.send(WORKER, AgentMessage::TaskStatuses { session, statuses });
     assert_eq!(swarm.task(1).status.state, TaskState::Assigned);
     assert_eq!(swarm.task(2).status.state, TaskState::Assigned);
     let failed = AgentMessage::TaskStatuses { session, statuses: vec![report(1, TaskState::Failed)] };
-    swarm.say(WORKER, failed);
+    swarm.send(WORKER, failed);
     let answers =
-        swarm.say(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![report(1, TaskState::Running)] });
+        swarm.send(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![report(1, TaskState::Running)] });
     assert_eq!(swarm.task(1).status.state, TaskState::Failed);
     assert_eq!(answers.len(), 1, "a stale status is acknowledged so that the agent stops resending it");
 }
 
 #[test]
-fn an_endless_error_text_is_cut() {
+fn a_long_error_is_truncated() {
     let mut swarm = Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     let status = TaskStatus { err: "é".repeat(100_000), ..status(TaskState::Failed) };
-    swarm.say(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![(TaskId::from_bits(1), status)] });
+    swarm.send(WORKER, AgentMessage::TaskStatuses { session, statuses: vec![(TaskId::from_bits(1), status)] });
     assert_eq!(swarm.task(1).status.err.len(), 4096);
 }
 
 #[test]
-fn three_silent_periods_bring_a_node_down_and_a_day_gives_its_tasks_up() {
+fn a_silent_node_is_down_after_three_periods_and_orphans_tasks_after_a_day() {
     let mut swarm = Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     swarm.after(14);
-    let answers = swarm.say(WORKER, AgentMessage::Heartbeat { session });
+    let answers = swarm.send(WORKER, AgentMessage::Heartbeat { session });
     assert_eq!(answers, [DispatcherMessage::HeartbeatAck { heartbeat_period: Duration::from_secs(5) }]);
     swarm.after(14);
     assert_eq!(swarm.state(WORKER).0, NodeState::Ready);
     swarm.after(1);
     assert_eq!(swarm.state(WORKER), (NodeState::Down, "heartbeat failure"));
-    let answers = swarm.say(WORKER, AgentMessage::Heartbeat { session });
+    let answers = swarm.send(WORKER, AgentMessage::Heartbeat { session });
     assert!(matches!(answers[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.after(24 * 3600);
     assert_eq!(swarm.task(1).status.state, TaskState::Orphaned);
 }
 
 #[test]
-fn a_node_that_somebody_gives_up_is_down_at_once_and_its_next_word_brings_it_back() {
+fn a_node_marked_down_externally_recovers_with_a_new_session() {
     let mut swarm = Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     let down = NodeStatus { state: NodeState::Down, message: "heartbeat failure".into(), addr: String::new() };
     swarm.apply(vec![StoreAction::SetNodeStatus { id: WORKER, status: down }]);
     assert_eq!(swarm.state(WORKER), (NodeState::Down, "heartbeat failure"));
-    let answers = swarm.say(WORKER, AgentMessage::Heartbeat { session });
+    let answers = swarm.send(WORKER, AgentMessage::Heartbeat { session });
     assert!(matches!(answers[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.open(WORKER);
     assert_eq!(swarm.state(WORKER), (NodeState::Ready, ""));
@@ -252,12 +252,12 @@ fn a_node_that_somebody_gives_up_is_down_at_once_and_its_next_word_brings_it_bac
 }
 
 #[test]
-fn a_period_that_no_node_can_keep_brings_none_down() {
+fn a_tiny_heartbeat_period_is_raised_to_the_minimum() {
     let mut swarm = Swarm::new(vec![]);
     let (session, _) = swarm.open(WORKER);
     let spec = ClusterSpec { heartbeat_period: Duration::from_nanos(1), ..ClusterSpec::default() };
     swarm.apply(vec![StoreAction::Create(Object::Cluster(cluster(spec).into()))]);
-    let answers = swarm.say(WORKER, AgentMessage::Heartbeat { session });
+    let answers = swarm.send(WORKER, AgentMessage::Heartbeat { session });
     assert_eq!(answers, [DispatcherMessage::HeartbeatAck { heartbeat_period: Duration::from_millis(200) }]);
     swarm.now = swarm.now.plus(Duration::from_millis(500));
     swarm.settle();
@@ -265,7 +265,7 @@ fn a_period_that_no_node_can_keep_brings_none_down() {
 }
 
 #[test]
-fn a_new_leader_gives_nodes_time_to_turn_up() {
+fn a_new_leader_gives_nodes_time_to_reconnect() {
     let mut swarm = Swarm::new(vec![]);
     assert_eq!(swarm.state(WORKER).0, NodeState::Unknown);
     swarm.open(WORKER);
@@ -278,54 +278,54 @@ fn a_new_leader_gives_nodes_time_to_turn_up() {
 }
 
 #[test]
-fn sessions_are_rationed() {
+fn sessions_are_rate_limited() {
     let mut swarm = Swarm::new(vec![]);
     (0..3).for_each(|_| drop(swarm.open(WORKER)));
     let again = || AgentMessage::Session { session: None, description: Box::default() };
-    assert!(matches!(swarm.say(WORKER, again())[..], [DispatcherMessage::SessionInvalid { .. }]));
+    assert!(matches!(swarm.send(WORKER, again())[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.after(8);
     swarm.open(WORKER);
 }
 
 #[test]
-fn a_session_that_is_gone_on_with_costs_nothing_and_sends_all_again() {
+fn resuming_a_session_skips_the_rate_limit_and_resends_everything() {
     let mut swarm = Swarm::new(vec![Object::Task(task(1, WORKER, &[]).into())]);
     let (session, _) = swarm.open(WORKER);
     for _ in 0..10 {
         let description = Box::default();
-        let answers = swarm.say(WORKER, AgentMessage::Session { session: Some(session), description });
+        let answers = swarm.send(WORKER, AgentMessage::Session { session: Some(session), description });
         assert_eq!(sets(&answers), [(AssignmentsKind::Complete, vec!["+task 1".to_owned()])]);
     }
 }
 
 #[test]
-fn strangers_and_removed_nodes_are_turned_away() {
+fn unknown_and_removed_nodes_are_rejected() {
     let mut swarm = Swarm::new(vec![]);
     let hello = || AgentMessage::Session { session: None, description: Box::default() };
     let stranger = NodeId::from_bits(9);
-    assert!(matches!(swarm.say(stranger, hello())[..], [DispatcherMessage::SessionInvalid { .. }]));
+    assert!(matches!(swarm.send(stranger, hello())[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.open(WORKER);
     swarm.apply(vec![StoreAction::Remove(ObjectId::Node(WORKER))]);
-    assert!(matches!(swarm.heard(WORKER)[..], [DispatcherMessage::SessionInvalid { .. }]));
+    assert!(matches!(swarm.received(WORKER)[..], [DispatcherMessage::SessionInvalid { .. }]));
     assert_eq!(swarm.dispatcher.sessions(), 0);
 }
 
 #[test]
-fn a_manager_that_lost_the_lead_names_the_leader() {
+fn a_former_leader_redirects_to_the_new_leader() {
     let mut swarm = Swarm::new(vec![]);
     let (session, _) = swarm.open(WORKER);
     let leader = ManagerPeer { node_id: OTHER, addr: "10.77.0.12:2377".to_owned() };
     swarm.dispatcher.stop(Some(leader.clone()));
-    for messages in [swarm.heard(WORKER), swarm.say(WORKER, AgentMessage::Heartbeat { session })] {
+    for messages in [swarm.received(WORKER), swarm.send(WORKER, AgentMessage::Heartbeat { session })] {
         assert!(matches!(&messages[..], [DispatcherMessage::SessionInvalid { leader: Some(l), .. }] if *l == leader));
     }
 }
 
 #[test]
-fn a_node_that_leaves_is_down_at_once() {
+fn a_node_that_leaves_is_down_immediately() {
     let mut swarm = Swarm::new(vec![]);
     let (session, _) = swarm.open(WORKER);
-    swarm.say(WORKER, AgentMessage::Leave { session });
+    swarm.send(WORKER, AgentMessage::Leave { session });
     assert_eq!(swarm.state(WORKER), (NodeState::Down, "node left the swarm"));
 }
 
@@ -347,24 +347,24 @@ fn attached(network: u128) -> NetworkAttachment {
 }
 
 #[test]
-fn a_node_gets_the_networks_that_it_is_attached_to_itself_and_hears_of_its_addresses() {
+fn a_node_receives_its_own_networks_and_addresses() {
     let mut swarm = Swarm::new(vec![Object::Network(network(1).into()), Object::Network(network(2).into())]);
     swarm.open(WORKER);
     let attachments = std::collections::BTreeMap::from([(NetworkId::from_bits(1), attached(1))]);
     swarm.apply(vec![StoreAction::SetNodeAttachments { id: WORKER, attachments: attachments.clone() }]);
     swarm.settle();
-    let messages = swarm.heard(WORKER);
+    let messages = swarm.received(WORKER);
     assert!(matches!(&messages[0], DispatcherMessage::Session { node, .. } if node.attachments == attachments));
     let first = AssignmentsKind::Incremental { applies_to: 1 };
     assert_eq!(sets(&messages), [(first, vec!["+other".to_owned()])]);
     swarm.apply(vec![StoreAction::SetNodeAttachments { id: WORKER, attachments: Default::default() }]);
     swarm.settle();
     let second = AssignmentsKind::Incremental { applies_to: 2 };
-    assert_eq!(sets(&swarm.heard(WORKER)), [(second, vec!["-other".to_owned()])]);
+    assert_eq!(sets(&swarm.received(WORKER)), [(second, vec!["-other".to_owned()])]);
 }
 
 #[test]
-fn a_task_that_is_told_to_stop_keeps_its_network_until_it_has() {
+fn a_stopping_task_keeps_its_network_until_it_terminates() {
     let mut on_network = task(1, WORKER, &[1]);
     on_network.networks = vec![attached(1)];
     let mut swarm = Swarm::new(vec![
@@ -376,10 +376,10 @@ fn a_task_that_is_told_to_stop_keeps_its_network_until_it_has() {
     let id = TaskId::from_bits(1);
     swarm.apply(vec![StoreAction::SetDesiredState { id, desired: DesiredState::Shutdown }]);
     swarm.settle();
-    assert_eq!(sets(&swarm.heard(WORKER))[0].1, ["+task 1", "-secret 1"]);
+    assert_eq!(sets(&swarm.received(WORKER))[0].1, ["+task 1", "-secret 1"]);
     swarm.apply(vec![StoreAction::SetTaskStatus { id, status: status(TaskState::Shutdown) }]);
     swarm.settle();
-    assert_eq!(sets(&swarm.heard(WORKER))[0].1, ["+task 1", "-other"]);
+    assert_eq!(sets(&swarm.received(WORKER))[0].1, ["+task 1", "-other"]);
 }
 
 #[test]
@@ -389,13 +389,13 @@ fn a_change_of_availability_reaches_the_agent() {
     let mut node = Node::clone(swarm.store.nodes().get(WORKER).unwrap());
     node.spec.availability = NodeAvailability::Drain;
     swarm.apply(vec![StoreAction::Update(Object::Node(node.into()))]);
-    let messages = swarm.heard(WORKER);
+    let messages = swarm.received(WORKER);
     assert!(matches!(&messages[..], [DispatcherMessage::Session { node, .. }]
         if node.spec.availability == NodeAvailability::Drain));
 }
 
 #[test]
-fn a_task_that_names_no_log_driver_gets_the_swarm_s() {
+fn a_task_without_a_log_driver_gets_the_cluster_default() {
     let driver = |name: &str| Some(Driver { name: name.to_owned(), ..Driver::default() });
     let spec = ClusterSpec { default_log_driver: driver("none"), ..ClusterSpec::default() };
     let mut own = task(2, WORKER, &[]);

@@ -19,7 +19,7 @@ pub const KEY_SUBSYSTEMS: [&str; 2] = ["networking:gossip", "networking:ipsec"];
 pub const KEY_BYTES: usize = 16;
 
 /// The number of keys per subsystem.
-const RING: usize = 3;
+const KEYS_PER_SUBSYSTEM: usize = 3;
 
 /// The interval between key rotations, counted from when the leader took over.
 pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
@@ -28,7 +28,7 @@ pub const KEY_ROTATION: Duration = Duration::from_secs(12 * 3600);
 /// fails.
 pub fn first_network_keys(mut draw: impl FnMut() -> Option<[u8; KEY_BYTES]>) -> Option<Vec<EncryptionKey>> {
     let mut keys = Vec::new();
-    for _ in 0..RING {
+    for _ in 0..KEYS_PER_SUBSYSTEM {
         keys = rotated(&keys, &mut draw)?;
     }
     Some(keys)
@@ -42,7 +42,7 @@ fn rotated(keys: &[EncryptionKey], draw: &mut impl FnMut() -> Option<[u8; KEY_BY
         ring.sort_by_key(|key| key.lamport_time);
         let key = SecretBytes(draw()?.to_vec());
         ring.push(EncryptionKey { subsystem: subsystem.to_owned(), key, lamport_time });
-        let surplus = ring.len().saturating_sub(RING);
+        let surplus = ring.len().saturating_sub(KEYS_PER_SUBSYSTEM);
         rotated.extend(ring.into_iter().skip(surplus));
     }
     Some(rotated)
@@ -77,7 +77,7 @@ impl Manager {
         self.keys_due = if none { now } else { now.plus(KEY_ROTATION) };
     }
 
-    pub(super) fn ask_for_keys(&mut self, now: Timestamp) {
+    pub(super) fn request_key_rotation(&mut self, now: Timestamp) {
         if self.leading.is_some() && self.keys_due <= now {
             self.keys_due = now.plus(KEY_ROTATION);
             self.outputs.push_back(Output::RotateNetworkKeys);

@@ -10,8 +10,8 @@
 //! handles sockets, certificates, disks and forwarding requests to the leader.
 
 mod components;
-mod first_networks;
 mod in_flight;
+mod initial_networks;
 mod keys;
 mod members;
 mod requests;
@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use swarm_types::*;
 
-use crate::consensus::{Committed, Consensus, ConsensusError, Member, PersistedState, Remains, SnapshotData};
+use crate::consensus::{Committed, Consensus, ConsensusError, Member, PersistedState, RecoveredState, SnapshotData};
 use crate::control_api::{self, ControlError, ControlErrorKind, ControlRequest, ControlResponse};
 use crate::dispatcher::AgentNode;
 use crate::store::{Applied, Event, Proposal, ProposalId, Store, StoreAction};
@@ -159,7 +159,7 @@ impl Manager {
         let mut actions =
             vec![StoreAction::Create(Object::Cluster(cluster.into())), StoreAction::Create(Object::Node(node.into()))];
         // Use a different seed so that these IDs don't collide with the ones that the manager generates later.
-        actions.extend(first_networks::first_networks(&mut IdSource::from_seed(
+        actions.extend(initial_networks::initial_networks(&mut IdSource::from_seed(
             config.seed.rotate_left(32) ^ now.as_nanos() as u64,
         )));
         store.apply(crate::consensus::FIRST_INDEX, Proposal { id, now, atomic: true, actions });
@@ -177,9 +177,9 @@ impl Manager {
         spec: &ClusterSpec,
         state: &PersistedState,
     ) -> Result<PersistedState, ConsensusError> {
-        let mut remains = Remains::read(state)?;
-        let mut store = Store::restore(std::mem::take(&mut remains.store));
-        for (index, proposal) in std::mem::take(&mut remains.proposals) {
+        let mut recovered = RecoveredState::read(state)?;
+        let mut store = Store::restore(std::mem::take(&mut recovered.store));
+        for (index, proposal) in std::mem::take(&mut recovered.proposals) {
             store.apply(index, proposal);
         }
         let mut actions = Vec::new();
@@ -192,8 +192,8 @@ impl Manager {
             actions.push(StoreAction::Update(Object::Cluster(cluster.into())));
         }
         let id = ProposalId { proposer: config.raft_id, serial: u64::try_from(now.as_nanos()).unwrap_or(0) };
-        store.apply(remains.next_index(), Proposal { id, now, atomic: true, actions });
-        remains.state_of_one(config.raft_id, Member { node_id: config.node_id, addr }, store.snapshot())
+        store.apply(recovered.next_index(), Proposal { id, now, atomic: true, actions });
+        recovered.state_of_one(config.raft_id, Member { node_id: config.node_id, addr }, store.snapshot())
     }
 
     /// Creates a manager from its persisted state. With an empty state, the manager waits for the leader to add it with
@@ -300,7 +300,7 @@ impl Manager {
                 self.next_tick = now.plus(self.tick);
             }
         }
-        self.ask_for_keys(now);
+        self.request_key_rotation(now);
         if self.leading.is_some() {
             for component in self.components.iter_mut() {
                 if component.poll_timeout().is_some_and(|at| at <= now) {
@@ -548,7 +548,7 @@ impl Manager {
         if self.leading.is_none() {
             return Ok(false);
         }
-        let mut proposed = self.take_turns(now);
+        let mut proposed = self.process_writes(now);
         let idle =
             self.components.iter_mut().enumerate().map(|(index, component)| (Proposer::Component(index), component));
         let idle = idle.filter(|(proposer, _)| !self.in_flight.has(*proposer));

@@ -34,7 +34,7 @@ impl Manager {
     }
 
     /// Processes queued writes until one is in flight. Returns whether one was proposed.
-    pub(super) fn take_turns(&mut self, now: Timestamp) -> bool {
+    pub(super) fn process_writes(&mut self, now: Timestamp) -> bool {
         while !self.in_flight.has(Proposer::Users)
             && let Some((id, request)) = self.writes.pop_front()
         {

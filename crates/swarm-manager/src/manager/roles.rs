@@ -33,23 +33,23 @@ impl Manager {
             return Ok(false);
         }
         if let Some(leaving) = self.leaving {
-            self.let_go(leaving)?;
+            self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
-        let (actions, leaving) = self.look_at_roles();
+        let (actions, leaving) = self.plan_role_changes();
         if actions.is_empty() {
             self.leaving = Some(leaving);
-            self.let_go(leaving)?;
+            self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
         // Keep a demoted member until all manager statuses are stored, because storing them notifies the connected
         // nodes.
-        self.let_go(Leaving { demoted: None, ..leaving })?;
+        self.remove_leaving_member(Leaving { demoted: None, ..leaving })?;
         Ok(self.propose_for(Proposer::Roles, now, actions))
     }
 
     /// Returns the updates to nodes' roles and manager statuses, and the members to remove.
-    fn look_at_roles(&self) -> (Vec<StoreAction>, Leaving) {
+    fn plan_role_changes(&self) -> (Vec<StoreAction>, Leaving) {
         let mut actions = Vec::new();
         let mut demoted = None;
         for node in self.store.nodes().iter().filter(|node| node.role != node.spec.desired_role) {
@@ -76,17 +76,17 @@ impl Manager {
     }
 
     /// Removes a member from the group, if one should leave and that is safe.
-    fn let_go(&mut self, Leaving { demoted, gone }: Leaving) -> Result<(), ConsensusError> {
+    fn remove_leaving_member(&mut self, Leaving { demoted, gone }: Leaving) -> Result<(), ConsensusError> {
         // Keep a demoted member until every node has reconnected to this leader and learned the remaining managers.
         // Don't wait for the demoted node itself if it is unreachable.
         let known = |(node, raft_id): &(NodeId, u64)| {
-            let is_there = self.consensus.recently_active(*raft_id).unwrap_or(false);
-            !self.components.dispatcher.awaited().any(|awaited| is_there || awaited != *node)
+            let is_reachable = self.consensus.recently_active(*raft_id).unwrap_or(false);
+            !self.components.dispatcher.awaited().any(|awaited| is_reachable || awaited != *node)
         };
         let leave = demoted.filter(known).map(|(_, raft_id)| raft_id).or(gone);
         let idle = self.member_changes.waiting.is_empty() && !self.in_flight.has(Proposer::Members);
         match leave.filter(|_| idle) {
-            Some(raft_id) => self.take_out(raft_id),
+            Some(raft_id) => self.remove_member(raft_id),
             None => Ok(()),
         }
     }
@@ -97,7 +97,7 @@ impl Manager {
         Some(ManagerStatus { raft_id: *raft_id, addr: member.addr.clone(), ..ManagerStatus::default() })
     }
 
-    fn take_out(&mut self, raft_id: u64) -> Result<(), ConsensusError> {
+    fn remove_member(&mut self, raft_id: u64) -> Result<(), ConsensusError> {
         let members = self.members().len();
         let reachable = |id: &u64| self.consensus.recently_active(*id).unwrap_or(false);
         let rest = self.members().keys().filter(|id| **id != raft_id && reachable(id)).count();
@@ -107,8 +107,8 @@ impl Manager {
         }
         if raft_id == self.config.raft_id {
             // The leader doesn't remove itself. It transfers leadership, and the next leader removes it.
-            let heir = self.members().keys().copied().find(|id| *id != raft_id && reachable(id));
-            return heir.map_or(Ok(()), |heir| self.consensus.transfer_leader(heir));
+            let successor = self.members().keys().copied().find(|id| *id != raft_id && reachable(id));
+            return successor.map_or(Ok(()), |successor| self.consensus.transfer_leader(successor));
         }
         self.member_changes.waiting.push_back(MemberChange { request: None, raft_id, member: None });
         Ok(())

@@ -37,7 +37,7 @@ fn first_manager() -> Manager {
 }
 
 #[test]
-fn the_first_manager_leads_once_its_disk_answered() {
+fn the_first_manager_leads_once_its_state_is_persisted() {
     let mut manager = first_manager();
     assert!(!manager.is_leader());
     let outputs = outputs(&mut manager);
@@ -47,7 +47,7 @@ fn the_first_manager_leads_once_its_disk_answered() {
 }
 
 #[test]
-fn a_write_is_answered_when_the_disk_has_it_and_not_before() {
+fn a_write_is_answered_only_after_it_is_persisted() {
     let mut manager = first_manager();
     outputs(&mut manager);
     let request = manager.write(now(), vec![StoreAction::Create(Object::Node(node(8).into()))]).unwrap();
@@ -113,7 +113,7 @@ fn a_request_is_answered_after_it_was_written_and_its_tasks_follow() {
 }
 
 #[test]
-fn a_swarm_begins_with_the_ingress_network_and_names_for_the_nodes_own() {
+fn a_swarm_starts_with_the_ingress_and_predefined_networks() {
     let mut manager = first_manager();
     outputs(&mut manager);
     let ingress = manager.store().networks().by_name("ingress").unwrap();
@@ -128,7 +128,7 @@ fn a_swarm_begins_with_the_ingress_network_and_names_for_the_nodes_own() {
 }
 
 #[test]
-fn the_networks_keys_are_made_at_once_where_there_are_none_and_rotated_after_half_a_day() {
+fn missing_network_keys_are_generated_and_then_rotated_after_12_hours() {
     let mut manager = first_manager();
     let mut drawn = 0;
     let mut asked = |manager: &mut Manager, now| {
@@ -180,7 +180,7 @@ fn using_config(name: &str, config: ConfigId) -> ServiceSpec {
 /// Regression test for simulator seeds 29293418 and 700582, where a config was removed while a service that uses it was
 /// being created.
 #[test]
-fn a_write_is_decided_on_what_those_before_it_lead_to() {
+fn a_write_is_validated_after_earlier_writes_are_applied() {
     let mut manager = first_manager();
     outputs(&mut manager);
     let spec = ConfigSpec { annotations: Annotations::named("motd"), data: b"hello".to_vec(), templating: None };

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use swarm_types::*;
 
 use super::pass::Pass;
-use super::restart::{should_restart, start_ready, tend};
+use super::restart::{restart_or_start, should_restart, start_ready};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
-use super::update::{Run, update};
+use super::update::{UpdateProgress, update};
 use crate::outdated::matches_constraints;
 
 /// Reconciles a global service's tasks with its spec.
-pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option<Run>) {
+pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option<UpdateProgress>) {
     let slots = slots_of(pass.store, service);
     let mut kept: Vec<&Slot<'_>> = Vec::new();
     for slot in slots.values() {
@@ -43,20 +43,20 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
     for slot in paused {
         // A paused node gets no new tasks, so terminated tasks aren't replaced.
         for task in slot.active().filter(|task| task.status.state > TaskState::Running) {
-            if pass.room(1) {
+            if pass.has_room(1) {
                 pass.desire(task, DesiredState::Shutdown);
             }
         }
         start_ready(pass, slot);
     }
     for slot in updatable.iter().filter(|slot| !updated.slots.contains(&slot.key)) {
-        tend(pass, service, slot, |_, task| task.status.state > TaskState::Running);
+        restart_or_start(pass, service, slot, |_, task| task.status.state > TaskState::Running);
     }
     let served: BTreeSet<SlotKey> = kept.iter().map(|slot| slot.key).collect();
     for node in pass.store.nodes().iter() {
         let key = SlotKey::Node(node.id);
-        if takes_tasks(&service.spec.task, node) && !served.contains(&key) {
-            if !pass.room(1) {
+        if is_eligible(&service.spec.task, node) && !served.contains(&key) {
+            if !pass.has_room(1) {
                 return;
             }
             let task = pass.new_task(service, key, DesiredState::Running);
@@ -66,7 +66,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
 }
 
 /// Returns whether a node is eligible for a new global task.
-pub(super) fn takes_tasks(spec: &TaskSpec, node: &Node) -> bool {
+pub(super) fn is_eligible(spec: &TaskSpec, node: &Node) -> bool {
     node.spec.availability == NodeAvailability::Active
         && node.status.state == NodeState::Ready
         && matches_constraints(spec, node)
@@ -74,7 +74,7 @@ pub(super) fn takes_tasks(spec: &TaskSpec, node: &Node) -> bool {
 
 fn apply_to_all(pass: &mut Pass<'_>, slot: &Slot<'_>, desired: DesiredState) {
     for task in &slot.tasks {
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return;
         }
         pass.desire(task, desired);

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use swarm_types::*;
 
-use super::global::takes_tasks;
+use super::global::is_eligible;
 use super::pass::Pass;
-use super::restart::{should_restart, tend};
+use super::restart::{restart_or_start, should_restart};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 
 /// Reconciles a job's tasks with its spec.
@@ -24,7 +24,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
             slot.tasks.iter().copied().partition(|task| task.job_iteration.unwrap_or_default() == iteration);
         let keeps_history = matches!(service.spec.mode, ServiceMode::ReplicatedJob { .. });
         for task in old {
-            if !(keeps_history && task.status.state.is_terminal()) && pass.room(1) {
+            if !(keeps_history && task.status.state.is_terminal()) && pass.has_room(1) {
                 pass.desire(task, DesiredState::Remove);
             }
         }
@@ -46,13 +46,15 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
         taken.extend(slot.active().map(|_| slot.key));
         if matches!(service.spec.mode, ServiceMode::GlobalJob) && slot.active().any(|task| is_lost(pass, task)) {
             for task in slot.active() {
-                if pass.room(1) {
+                if pass.has_room(1) {
                     pass.desire(task, DesiredState::Shutdown);
                 }
             }
             continue;
         }
-        tend(pass, service, &slot, |pass, task| task.status.state > TaskState::Complete || is_lost(pass, task));
+        restart_or_start(pass, service, &slot, |pass, task| {
+            task.status.state > TaskState::Complete || is_lost(pass, task)
+        });
     }
 
     match service.spec.mode {
@@ -70,7 +72,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
         ServiceMode::GlobalJob => {
             for node in pass.store.nodes().iter() {
                 let key = SlotKey::Node(node.id);
-                if takes_tasks(&service.spec.task, node) && !taken.contains(&key) && !create(pass, service, key) {
+                if is_eligible(&service.spec.task, node) && !taken.contains(&key) && !create(pass, service, key) {
                     return;
                 }
             }
@@ -80,10 +82,10 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
 }
 
 fn create(pass: &mut Pass<'_>, service: &Service, key: SlotKey) -> bool {
-    let room = pass.room(1);
-    if room {
+    let has_room = pass.has_room(1);
+    if has_room {
         let task = pass.new_task(service, key, DesiredState::Complete);
         pass.create(task);
     }
-    room
+    has_room
 }

@@ -17,11 +17,11 @@ pub(super) struct Pass<'a> {
     /// When to reconcile the service again even if no event arrives.
     pub wake: Option<Timestamp>,
     /// Whether actions were left out because the proposal was full, so that another pass is needed immediately.
-    pub cut: bool,
+    pub truncated: bool,
     /// Empty slots that didn't get a task only because the proposal was full.
-    pub left: Vec<SlotKey>,
+    pub unfilled: Vec<SlotKey>,
     /// The number of tasks created.
-    pub made: usize,
+    pub created: usize,
     /// The data shared by the most recently created tasks.
     shared: Option<Shared>,
     actions: &'a mut Vec<StoreAction>,
@@ -48,14 +48,14 @@ impl Shared {
 
 impl<'a> Pass<'a> {
     pub fn new(now: Timestamp, store: &'a Store, ids: &'a mut IdSource, actions: &'a mut Vec<StoreAction>) -> Self {
-        Self { now, store, ids, wake: None, cut: false, left: Vec::new(), made: 0, shared: None, actions }
+        Self { now, store, ids, wake: None, truncated: false, unfilled: Vec::new(), created: 0, shared: None, actions }
     }
 
     /// Returns whether `count` more actions fit in the proposal. Callers check related actions together, so that no
     /// proposal stops a task without creating its replacement.
-    pub fn room(&mut self, count: usize) -> bool {
+    pub fn has_room(&mut self, count: usize) -> bool {
         let fits = self.actions.len() + count <= MAX_ACTIONS;
-        self.cut |= !fits;
+        self.truncated |= !fits;
         fits
     }
 
@@ -74,7 +74,7 @@ impl<'a> Pass<'a> {
     /// Creates a task and returns its ID.
     pub fn create(&mut self, task: Task) -> TaskId {
         let id = task.id;
-        self.made += 1;
+        self.created += 1;
         self.push(StoreAction::Create(Object::Task(Arc::new(task))));
         id
     }
@@ -87,7 +87,7 @@ impl<'a> Pass<'a> {
     /// Returns whether `wait` has elapsed since a stored timestamp, and schedules another pass if it hasn't.
     ///
     /// A timestamp more than `wait` in the future means that the clock was set back, so it counts as elapsed.
-    pub fn is_over(&mut self, since: Timestamp, wait: Duration) -> bool {
+    pub fn has_elapsed(&mut self, since: Timestamp, wait: Duration) -> bool {
         let end = since.plus(wait);
         let over = self.now >= end || since.since(self.now) > wait;
         if !over {

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_types::*;
 
 use super::pass::Pass;
-use super::restart::{should_restart, tend};
+use super::restart::{restart_or_start, should_restart};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
-use super::update::{Run, update};
+use super::update::{UpdateProgress, update};
 
 /// Reconciles a replicated service's tasks with its spec.
-pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, run: &mut Option<Run>) {
+pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, run: &mut Option<UpdateProgress>) {
     let slots = slots_of(pass.store, service);
     let (mut used, dead): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
 
@@ -36,17 +36,17 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
         if updated.slots.contains(&slot.key) {
             continue;
         }
-        tend(pass, service, slot, |pass, task| {
+        restart_or_start(pass, service, slot, |pass, task| {
             task.status.state > TaskState::Running
                 || task.node_id.is_some_and(|id| must_leave(pass.store.nodes().get(id)))
         });
     }
     // Unless the proposal is already full, only the new slots remain to be handled.
-    let only_new = !pass.cut;
+    let only_new = !pass.truncated;
     let mut added = added.into_iter();
     while let Some(key) = added.next() {
-        if !pass.room(1) {
-            pass.left = if only_new { std::iter::once(key).chain(added).collect() } else { Vec::new() };
+        if !pass.has_room(1) {
+            pass.unfilled = if only_new { std::iter::once(key).chain(added).collect() } else { Vec::new() };
             return;
         }
         let task = pass.new_task(service, key, DesiredState::Running);
@@ -99,7 +99,7 @@ fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
 
 fn remove(pass: &mut Pass<'_>, slot: &Slot<'_>) {
     for task in &slot.tasks {
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return;
         }
         pass.desire(task, DesiredState::Remove);

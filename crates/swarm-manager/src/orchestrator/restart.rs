@@ -53,7 +53,12 @@ fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item 
 
 /// Restarts the slot's tasks for which `ended` returns true. If none was restarted, starts any waiting tasks that are
 /// due.
-pub(super) fn tend(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, ended: impl Fn(&Pass<'_>, &Task) -> bool) {
+pub(super) fn restart_or_start(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    slot: &Slot<'_>,
+    ended: impl Fn(&Pass<'_>, &Task) -> bool,
+) {
     let mut restarted = false;
     for task in slot.active() {
         if ended(pass, task) {
@@ -72,14 +77,14 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
         // The task failed during its restart delay. Wait out the delay, or a missing image would be retried in a tight
         // loop.
         let delay = restart_delay(pass, slot, task);
-        if !pass.is_over(task.meta.created_at, delay) {
+        if !pass.has_elapsed(task.meta.created_at, delay) {
             return false;
         }
     }
     // If an update has already put a newer task in the slot, that task is the replacement.
     let newest = slot.active().last().is_none_or(|last| last.id == task.id);
     let replace = newest && should_restart(service, slot, task);
-    if pass.room(1 + usize::from(replace)) {
+    if pass.has_room(1 + usize::from(replace)) {
         pass.desire(task, DesiredState::Shutdown);
         if replace {
             let new = pass.new_task(service, slot.key, DesiredState::Ready);
@@ -95,13 +100,13 @@ pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
         if task.desired_state != DesiredState::Ready || task.status.state > TaskState::Running {
             continue;
         }
-        let (made, delay) = (task.meta.created_at, restart_delay(pass, slot, task));
+        let (created, delay) = (task.meta.created_at, restart_delay(pass, slot, task));
         let waits = |old: &&Arc<Task>| old.id != task.id && is_stopping(pass, old);
         let delay = if slot.tasks.iter().any(waits) { delay.max(OLD_TASK_TIMEOUT) } else { delay };
-        if !pass.is_over(made, delay) {
+        if !pass.has_elapsed(created, delay) {
             continue;
         }
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return;
         }
         let desired = if task.job_iteration.is_some() { DesiredState::Complete } else { DesiredState::Running };

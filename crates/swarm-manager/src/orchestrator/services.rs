@@ -6,7 +6,7 @@ use swarm_types::*;
 
 use super::pass::Pass;
 use super::slot::{SlotKey, is_active, must_leave};
-use super::update::Run;
+use super::update::UpdateProgress;
 use super::{global, jobs, replicated};
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
@@ -22,7 +22,7 @@ pub struct ServiceOrchestrator {
     dirty: BTreeSet<ServiceId>,
     /// Services to reconcile later, when a restart delay or monitoring period ends.
     wakes: BTreeMap<ServiceId, Timestamp>,
-    updates: BTreeMap<ServiceId, Run>,
+    updates: BTreeMap<ServiceId, UpdateProgress>,
     /// Services whose only remaining work is to create tasks for empty slots.
     ///
     /// This is a fast path. A service with a million replicas takes hundreds of proposals, and scanning all of its
@@ -47,14 +47,14 @@ impl ServiceOrchestrator {
         let Some(service_id) = task.service_id else { return };
         let ended = task.status.state > TaskState::Running;
         let just_ended = ended && old.is_none_or(|old| old.status.state <= TaskState::Running);
-        let told = old.is_none_or(|old| old.desired_state != task.desired_state);
+        let desired_changed = old.is_none_or(|old| old.desired_state != task.desired_state);
         let misplaced = || {
             is_active(task)
                 && task.node_id != old.and_then(|old| old.node_id)
                 && task.node_id.is_some_and(|id| must_leave(store.nodes().get(id)))
         };
         let updating = || store.services().get(service_id).is_some_and(|service| is_updating(service));
-        if just_ended || told || misplaced() || updating() {
+        if just_ended || desired_changed || misplaced() || updating() {
             // The fast path creates tasks itself, so only a change to an existing task ends it.
             if old.is_some() {
                 self.filling.remove(&service_id);
@@ -64,7 +64,7 @@ impl ServiceOrchestrator {
     }
 
     /// Marks services for a full reconciliation.
-    fn look_at(&mut self, services: impl IntoIterator<Item = ServiceId>) {
+    fn mark_dirty(&mut self, services: impl IntoIterator<Item = ServiceId>) {
         for id in services {
             self.filling.remove(&id);
             self.dirty.insert(id);
@@ -85,7 +85,7 @@ impl ServiceOrchestrator {
             return false;
         }
         let mut pass = Pass::new(now, store, &mut self.ids, actions);
-        while !filling.slots.is_empty() && pass.room(1) {
+        while !filling.slots.is_empty() && pass.has_room(1) {
             let Some(key) = filling.slots.pop() else { break };
             let task = pass.new_task(service, key, DesiredState::Running);
             pass.create(task);
@@ -94,11 +94,11 @@ impl ServiceOrchestrator {
     }
 
     fn on_node(&mut self, id: NodeId, store: &Store) {
-        self.look_at(store.node_tasks(id).filter_map(|task| task.service_id));
+        self.mark_dirty(store.node_tasks(id).filter_map(|task| task.service_id));
         let everywhere = |service: &&std::sync::Arc<Service>| {
             matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob)
         };
-        self.look_at(store.services().iter().filter(everywhere).map(|service| service.id));
+        self.mark_dirty(store.services().iter().filter(everywhere).map(|service| service.id));
     }
 
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {
@@ -129,7 +129,7 @@ fn remove_all(pass: &mut Pass<'_>, service: ServiceId) {
         if task.desired_state == DesiredState::Remove {
             continue;
         }
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return;
         }
         pass.desire(task, DesiredState::Remove);
@@ -152,12 +152,12 @@ impl Component for ServiceOrchestrator {
     fn handle(&mut self, _now: Timestamp, event: &Event, store: &Store) {
         match (event, event.object()) {
             (_, Object::Service(service)) => {
-                self.look_at([service.id]);
+                self.mark_dirty([service.id]);
             }
             (Event::Updated { old: Object::Task(old), .. }, Object::Task(task)) => {
                 self.on_task(task, Some(old), store);
             }
-            (Event::Removed(_), Object::Task(task)) if is_active(task) => self.look_at(task.service_id),
+            (Event::Removed(_), Object::Task(task)) if is_active(task) => self.mark_dirty(task.service_id),
             (Event::Removed(_), Object::Task(_)) => {}
             (_, Object::Task(task)) => self.on_task(task, None, store),
             (Event::Updated { old: Object::Node(old), .. }, Object::Node(node)) => {
@@ -179,7 +179,7 @@ impl Component for ServiceOrchestrator {
         let due: Vec<ServiceId> = self.wakes.iter().filter(|(_, at)| **at <= now).map(|(id, _)| *id).collect();
         for id in due {
             self.wakes.remove(&id);
-            self.look_at([id]);
+            self.mark_dirty([id]);
         }
     }
 
@@ -198,19 +198,20 @@ impl Component for ServiceOrchestrator {
             let mut ids = std::mem::replace(&mut self.ids, IdSource::from_seed(0));
             let mut pass = Pass::new(now, store, &mut ids, &mut actions);
             self.reconcile(&mut pass, id);
-            let (wake, cut, made, mut slots) = (pass.wake, pass.cut, pass.made, std::mem::take(&mut pass.left));
+            let (wake, truncated, created, mut slots) =
+                (pass.wake, pass.truncated, pass.created, std::mem::take(&mut pass.unfilled));
             self.ids = ids;
-            services += usize::from(made > 0);
+            services += usize::from(created > 0);
             if !slots.is_empty() {
                 slots.reverse();
-                let tasks = store.count_service_tasks(id) + made + slots.len();
+                let tasks = store.count_service_tasks(id) + created + slots.len();
                 self.filling.insert(id, Filling { slots, tasks });
             }
             match wake {
                 Some(at) => self.wakes.insert(id, at),
                 None => self.wakes.remove(&id),
             };
-            if cut {
+            if truncated {
                 break;
             }
             self.dirty.remove(&id);
@@ -226,6 +227,6 @@ impl Component for ServiceOrchestrator {
         self.updates.values_mut().for_each(|run| run.clock_set(by));
         // Recompute these deadlines, because they derive from stored timestamps, which weren't shifted.
         let waiting = std::mem::take(&mut self.wakes);
-        self.look_at(waiting.into_keys());
+        self.mark_dirty(waiting.into_keys());
     }
 }

@@ -40,11 +40,11 @@ impl TaskReaper {
 
 /// Returns whether a task can't be running and is either marked for removal or a network attachment.
 fn is_removable(task: &Task) -> bool {
-    (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && may_be_forgotten(task)
+    (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && is_finished(task)
 }
 
 /// Returns whether a task isn't running and never will be.
-fn may_be_forgotten(task: &Task) -> bool {
+fn is_finished(task: &Task) -> bool {
     task.status.state.is_terminal()
         || (task.status.state < TaskState::Assigned && task.desired_state >= DesiredState::Shutdown)
 }
@@ -66,14 +66,14 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
             slots.entry(key).or_default().push(task);
         }
     }
-    let mut forgotten = Vec::new();
+    let mut expired = Vec::new();
     for tasks in slots.values_mut() {
         let Some(excess) = tasks.len().checked_sub(limit).filter(|excess| *excess > 0) else { continue };
         sort_by_age(tasks);
-        let old = tasks.iter().filter(|task| may_be_forgotten(task) && !holds_its_slot(service, task, tasks));
-        forgotten.extend(old.take(excess).map(|task| task.id));
+        let old = tasks.iter().filter(|task| is_finished(task) && !is_still_needed(service, task, tasks));
+        expired.extend(old.take(excess).map(|task| task.id));
     }
-    forgotten
+    expired
 }
 
 /// Returns whether the orchestrator still needs a terminated task.
@@ -81,7 +81,7 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
 /// A completed task of a job's current run and the last task of a slot show that the slot needs no new task. The
 /// predecessor of a waiting task determines its restart delay. Without them, the orchestrator would redo the work or
 /// skip the delay.
-fn holds_its_slot(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
+fn is_still_needed(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;
     let mut newest = slot.iter().rev();
@@ -122,8 +122,7 @@ impl Component for TaskReaper {
             (Event::Updated { old: Object::Task(old), .. }, Object::Task(task)) => {
                 if is_removable(task) {
                     self.ended.insert(task.id);
-                } else if (may_be_forgotten(task) && !may_be_forgotten(old)) || task.desired_state != old.desired_state
-                {
+                } else if (is_finished(task) && !is_finished(old)) || task.desired_state != old.desired_state {
                     self.dirty.extend(task.service_id);
                 }
             }

@@ -6,7 +6,7 @@
 //! failure ratio. If the ratio is exceeded, the update either pauses or restores the previous spec and rolls back using
 //! the same logic. The update is complete when no slot is dirty and the monitoring period is over.
 //!
-//! A [`Run`] tracks an update's progress. A new leader reconstructs it from the tasks' versions and timestamps.
+//! A [`UpdateProgress`] tracks an update's progress. A new leader reconstructs it from the tasks' versions and timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,10 +24,10 @@ const DEFAULT_MONITOR: Duration = Duration::from_secs(5);
 
 /// The progress of a running update.
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct UpdateProgress {
     spec_version: Version,
     /// The tasks that the update created, and when each was first seen running or terminated.
-    made: BTreeMap<TaskId, Option<Timestamp>>,
+    created: BTreeMap<TaskId, Option<Timestamp>>,
     /// The created tasks that count as failures.
     failed: BTreeSet<TaskId>,
     /// The number of slots that the update covers.
@@ -46,44 +46,49 @@ pub(super) struct Updated {
 }
 
 /// Advances a service's update by one step.
-pub(super) fn update(pass: &mut Pass<'_>, service: &Service, slots: &[&Slot<'_>], run: &mut Option<Run>) -> Updated {
+pub(super) fn update(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    slots: &[&Slot<'_>],
+    run: &mut Option<UpdateProgress>,
+) -> Updated {
     let mut updated = Updated::default();
     let state = service.update_status.as_ref().map(|status| status.state);
     if matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused)) {
         *run = None;
         return updated;
     }
-    let under_way = matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted));
+    let in_progress = matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted));
     let dirty: Vec<&Slot<'_>> = slots.iter().copied().filter(|slot| is_slot_dirty(service, slot, pass.store)).collect();
-    if dirty.is_empty() && !under_way {
+    if dirty.is_empty() && !in_progress {
         *run = None;
         return updated;
     }
     if state.is_none() {
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return updated;
         }
         set_status(pass, service, UpdateState::Updating, "update in progress");
     }
     if run.as_ref().is_none_or(|run| run.spec_version != service.spec_version) {
-        *run = Some(Run::read_back(pass, service, slots, dirty.len()));
+        *run = Some(UpdateProgress::reconstruct(pass, service, slots, dirty.len()));
     }
     let Some(current) = run.as_mut() else { return updated };
 
     let config = config_of(service, state);
     let monitor = config.monitor.unwrap_or(DEFAULT_MONITOR);
-    current.look(pass, config.delay);
+    current.observe_tasks(pass, config.delay);
     if current.count_failures(pass.now, pass.store, monitor) && current.ratio() > config.max_failure_ratio {
         let failed = current.failed.last().copied();
         if let (Some(task), true) = (failed, config.failure_action != FailureAction::Continue) {
-            updated.reverted = give_up(pass, service, config.failure_action, task);
+            updated.reverted = pause_or_roll_back(pass, service, config.failure_action, task);
             *run = None;
             return updated;
         }
     }
 
     let in_flight = |slot: &&&Slot<'_>| slot.active().any(|task| current.in_flight(task, pass.now, &config));
-    let mut under_way_now = slots.iter().filter(in_flight).count();
+    let mut slots_in_progress = slots.iter().filter(in_flight).count();
     let parallelism = match usize::try_from(config.parallelism) {
         Ok(0) | Err(_) => usize::MAX,
         Ok(parallelism) => parallelism,
@@ -99,19 +104,19 @@ pub(super) fn update(pass: &mut Pass<'_>, service: &Service, slots: &[&Slot<'_>]
             }
             continue;
         }
-        if under_way_now >= parallelism || !pass.room(1 + slot.active().count()) {
+        if slots_in_progress >= parallelism || !pass.has_room(1 + slot.active().count()) {
             continue;
         }
         let new = pass.new_task(service, slot.key, DesiredState::Ready);
         let id = pass.create(new);
-        current.made.insert(id, None);
+        current.created.insert(id, None);
         if config.order == UpdateOrder::StopFirst {
             stop_others(pass, slot, None);
         }
         updated.slots.insert(slot.key);
-        under_way_now += 1;
+        slots_in_progress += 1;
     }
-    if dirty.is_empty() && under_way_now == 0 && under_way {
+    if dirty.is_empty() && slots_in_progress == 0 && in_progress {
         complete(pass, service, &config, monitor, run);
     }
     updated
@@ -140,23 +145,29 @@ fn stop_others(pass: &mut Pass<'_>, slot: &Slot<'_>, keep: Option<&Arc<Task>>) {
         if keep.is_some_and(|keep| keep.id == task.id) {
             continue;
         }
-        if !pass.room(1) {
+        if !pass.has_room(1) {
             return;
         }
         pass.desire(task, DesiredState::Shutdown);
     }
 }
 
-fn complete(pass: &mut Pass<'_>, service: &Service, config: &UpdateConfig, monitor: Duration, run: &mut Option<Run>) {
+fn complete(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    config: &UpdateConfig,
+    monitor: Duration,
+    run: &mut Option<UpdateProgress>,
+) {
     let last = run.as_ref().map_or(Timestamp::ZERO, |run| run.last_started);
     // If the delay is at least as long as the monitoring period, extend monitoring so that it outlasts the delay.
-    let watched = if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor };
-    let done = last.plus(config.delay).plus(watched);
+    let monitoring = if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor };
+    let done = last.plus(config.delay).plus(monitoring);
     if !last.is_zero() && pass.now < done {
         pass.wake_at(done);
         return;
     }
-    if !pass.room(1) {
+    if !pass.has_room(1) {
         return;
     }
     let rolled_back = service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
@@ -170,10 +181,10 @@ fn complete(pass: &mut Pass<'_>, service: &Service, config: &UpdateConfig, monit
 }
 
 /// Pauses the update or restores the previous spec. Returns `true` if it restored the spec.
-fn give_up(pass: &mut Pass<'_>, service: &Service, action: FailureAction, task: TaskId) -> bool {
+fn pause_or_roll_back(pass: &mut Pass<'_>, service: &Service, action: FailureAction, task: TaskId) -> bool {
     let rolling_back =
         service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
-    if !pass.room(1) {
+    if !pass.has_room(1) {
         return false;
     }
     if rolling_back {
@@ -216,13 +227,13 @@ fn set_status(pass: &mut Pass<'_>, service: &Service, state: UpdateState, messag
     pass.push(StoreAction::SetUpdateStatus { id: service.id, spec_version: service.spec_version, status });
 }
 
-impl Run {
+impl UpdateProgress {
     /// Reconstructs an update's progress from the tasks of the current version that have replaced an outdated task
     /// since the update started.
-    fn read_back(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
+    fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
         let mut run = Self {
             spec_version: service.spec_version,
-            made: BTreeMap::new(),
+            created: BTreeMap::new(),
             failed: BTreeSet::new(),
             slots: 0,
             last_started: Timestamp::ZERO,
@@ -234,7 +245,7 @@ impl Run {
             let Some((index, task)) = first.and_then(|index| Some((index, slot.tasks.get(index)?))) else { continue };
             let replaced = slot.tasks[..index].iter().any(|old| is_dirty(service, old, pass.store));
             if replaced && began.is_some_and(|began| task.meta.created_at >= began) {
-                run.made.insert(task.id, None);
+                run.created.insert(task.id, None);
                 done += usize::from(slot.active().count() == 1);
             }
         }
@@ -243,10 +254,10 @@ impl Run {
     }
 
     /// Records which tasks have started, drops those that are gone, and schedules a pass for when a delay ends.
-    fn look(&mut self, pass: &mut Pass<'_>, delay: Duration) {
+    fn observe_tasks(&mut self, pass: &mut Pass<'_>, delay: Duration) {
         // All earlier proposals were applied or dropped, so a task that isn't in the store never will be.
-        self.made.retain(|id, _| pass.store.tasks().get(*id).is_some());
-        for (id, started) in &mut self.made {
+        self.created.retain(|id, _| pass.store.tasks().get(*id).is_some());
+        for (id, started) in &mut self.created {
             let Some(task) = pass.store.tasks().get(*id) else { continue };
             if started.is_none() && task.status.state >= TaskState::Running {
                 // The agent's clock may be wrong, so use its timestamp only if it is in the past, as it is after a
@@ -265,14 +276,14 @@ impl Run {
 
     /// See [`Component::clock_set`](crate::component::Component::clock_set).
     pub fn clock_set(&mut self, by: i64) {
-        let started = self.made.values_mut().flatten();
+        let started = self.created.values_mut().flatten();
         started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = at.moved(by));
     }
 
     /// Records tasks that failed or exited early. Returns whether there are new failures.
     fn count_failures(&mut self, now: Timestamp, store: &Store, monitor: Duration) -> bool {
         let before = self.failed.len();
-        for (id, started) in &self.made {
+        for (id, started) in &self.created {
             let Some(task) = store.tasks().get(*id) else { continue };
             let ended = matches!(task.status.state, TaskState::Complete | TaskState::Failed | TaskState::Rejected);
             if ended && started.is_none_or(|started| now.since(started) <= monitor) {
@@ -291,7 +302,7 @@ impl Run {
 
     /// Returns whether a task of this update still counts against `parallelism`.
     fn in_flight(&self, task: &Task, now: Timestamp, config: &UpdateConfig) -> bool {
-        match self.made.get(&task.id) {
+        match self.created.get(&task.id) {
             None => false,
             Some(None) => is_active(task),
             Some(Some(started)) => now < started.plus(config.delay),

@@ -144,11 +144,11 @@ fn architecture(name: &str) -> &str {
 
 /// The number of nodes that each filter rejected.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Refusals {
+pub(super) struct Rejections {
     counts: [usize; FILTERS],
 }
 
-impl Refusals {
+impl Rejections {
     pub fn count(&mut self, filter: Filter) {
         self.counts[filter as usize] += 1;
     }

@@ -238,10 +238,10 @@ impl Scheduler {
                     self.outbox.push_back(id);
                 }
                 Err(filter) => {
-                    let mut refusals = eligible::Refusals::default();
-                    refusals.count(filter);
+                    let mut rejections = eligible::Rejections::default();
+                    rejections.count(filter);
                     self.unplaced.insert(id);
-                    self.explanations.insert(id, refusals.explain());
+                    self.explanations.insert(id, rejections.explain());
                 }
             }
         }
@@ -283,7 +283,7 @@ impl Scheduler {
         }
     }
 
-    fn hand_out(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
+    fn propose_bookings(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.outbox.pop_front() else { break };
             let Some(booking) = self.booked.get_mut(&id).filter(|booking| !booking.proposed) else { continue };
@@ -358,7 +358,7 @@ impl Component for Scheduler {
                 tasks.iter().for_each(|task| self.account(task, true));
                 self.retry = true;
             }
-            Event::Updated { old: Object::Node(old), new: Object::Node(new) } if matters_for_placing(old, new) => {
+            Event::Updated { old: Object::Node(old), new: Object::Node(new) } if affects_placement(old, new) => {
                 self.nodes.put(new.clone());
                 self.retry = true;
             }
@@ -379,7 +379,7 @@ impl Component for Scheduler {
         self.check_preassigned(store);
         self.place_pending(now, store);
         let mut actions = Vec::new();
-        self.hand_out(now, store, &mut actions);
+        self.propose_bookings(now, store, &mut actions);
         self.explain(now, store, &mut actions);
         actions
     }
@@ -405,7 +405,7 @@ fn group_key(task: &Task) -> Option<(ServiceId, Version)> {
 }
 
 /// Returns whether a node changed in a way that affects filters or constraints.
-fn matters_for_placing(old: &Node, new: &Node) -> bool {
+fn affects_placement(old: &Node, new: &Node) -> bool {
     old.status != new.status || old.spec != new.spec || old.role != new.role || old.description != new.description
 }
 

@@ -15,7 +15,7 @@ const FAILURE_WINDOW: Duration = Duration::from_secs(300);
 /// The number of recent failures of one service after which a node is ranked last for it.
 pub(super) const MAX_FAILURES: u32 = 5;
 /// The maximum number of failures recorded per service. Further failures make no difference.
-const REMEMBERED_FAILURES: usize = 32;
+const MAX_RECORDED_FAILURES: usize = 32;
 
 /// An unordered set of nodes, indexed by ID.
 #[derive(Debug, Default)]
@@ -75,7 +75,7 @@ impl NodeInfo {
     pub fn failed(&mut self, now: Timestamp, service: ServiceId, version: Version) {
         let times = self.failures.entry((service, version)).or_default();
         times.retain(|at| now.since(*at) < FAILURE_WINDOW);
-        if times.len() < REMEMBERED_FAILURES {
+        if times.len() < MAX_RECORDED_FAILURES {
             times.push(now);
         }
         self.failures.retain(|_, times| times.last().is_some_and(|at| now.since(*at) < FAILURE_WINDOW));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use swarm_types::*;
 
 use super::demand::Demand;
-use super::eligible::{Refusals, Requirements};
+use super::eligible::{Rejections, Requirements};
 use super::node_set::{MAX_FAILURES, NodeInfo, NodeSet};
 
 /// Tasks with the same service and spec version, and therefore the same requirements.
@@ -75,7 +75,7 @@ pub(super) struct Prepared {
     requirements: Requirements,
     candidates: Branch,
     /// Whether any node is ranked lower because of failures. Failures expire, so such a ranking can't be reused.
-    passing: bool,
+    has_penalties: bool,
     /// The value of [`NodeSet::changes`] when the last task was placed.
     changes: u64,
 }
@@ -98,14 +98,14 @@ impl Prepared {
             endpoint: endpoint.clone(),
             network_drivers: network_drivers.clone(),
             requirements,
-            passing: candidates.iter().any(|candidate| candidate.failures > 0),
+            has_penalties: candidates.iter().any(|candidate| candidate.failures > 0),
             candidates: Branch::build(candidates, nodes, &preferences),
             changes: nodes.changes,
         }
     }
 
-    fn still_holds(&self, nodes: &NodeSet, group: &Group) -> bool {
-        !self.passing
+    fn is_valid_for(&self, nodes: &NodeSet, group: &Group) -> bool {
+        !self.has_penalties
             && self.changes == nodes.changes
             && (self.service, self.spec_version) == (group.service, group.spec_version)
             && self.endpoint == group.endpoint
@@ -113,8 +113,8 @@ impl Prepared {
     }
 }
 
-pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, kept: &mut Option<Prepared>) -> Placed {
-    let prepared = kept.take().filter(|prepared| prepared.still_holds(nodes, group));
+pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, cache: &mut Option<Prepared>) -> Placed {
+    let prepared = cache.take().filter(|prepared| prepared.is_valid_for(nodes, group));
     let mut prepared = prepared.unwrap_or_else(|| Prepared::new(nodes, group, now));
     let Prepared { requirements, candidates, .. } = &mut prepared;
     let mut placed = Placed { demand: Arc::new(requirements.demand.clone()), ..Placed::default() };
@@ -134,17 +134,17 @@ pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, ke
     }
     nodes.changes += 1;
     prepared.changes = nodes.changes;
-    *kept = Some(prepared);
+    *cache = Some(prepared);
     placed
 }
 
 /// Explains why no node can take another task.
 fn explain(nodes: &NodeSet, requirements: &Requirements) -> String {
-    let mut refusals = Refusals::default();
+    let mut rejections = Rejections::default();
     for filter in nodes.nodes.iter().filter_map(|info| requirements.check(info).err()) {
-        refusals.count(filter);
+        rejections.count(filter);
     }
-    match refusals.explain() {
+    match rejections.explain() {
         reasons if reasons.is_empty() => "no suitable node".to_owned(),
         reasons => format!("no suitable node ({reasons})"),
     }

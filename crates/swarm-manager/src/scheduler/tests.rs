@@ -146,7 +146,7 @@ fn a_service_spreads_by_its_own_tasks_first() {
 }
 
 #[test]
-fn no_suitable_node_is_explained_in_swarmkits_words() {
+fn no_suitable_node_is_explained_with_swarmkit_messages() {
     let mut swarm = Swarm::new((1..=3).map(node));
     swarm.update_node(1, |node| node.spec.annotations.labels = [("disk".to_owned(), "ssd".to_owned())].into());
     swarm.update_node(1, |node| node.spec.availability = NodeAvailability::Drain);
@@ -172,7 +172,7 @@ fn reservations_fill_nodes_and_are_given_back() {
 }
 
 #[test]
-fn generic_resources_are_set_aside_by_name() {
+fn generic_resources_are_reserved_by_name() {
     let gpu = |value: &str| GenericResource::Named { kind: "gpu".to_owned(), value: value.to_owned() };
     let mut with_gpus = node(1);
     with_gpus.description.as_mut().unwrap().resources.generic = vec![gpu("a"), gpu("b")];
@@ -187,7 +187,7 @@ fn generic_resources_are_set_aside_by_name() {
 }
 
 #[test]
-fn a_host_port_is_on_a_node_once() {
+fn a_host_port_is_used_once_per_node() {
     let mut swarm = Swarm::new((1..=2).map(node));
     let port =
         PortConfig { target_port: 80, published_port: 8080, publish_mode: PublishMode::Host, ..PortConfig::default() };
@@ -207,7 +207,7 @@ fn max_replicas_bounds_each_node() {
 }
 
 #[test]
-fn platforms_and_plugins_are_looked_at() {
+fn nodes_are_filtered_by_platform_and_plugins() {
     let mut arm = node(1);
     arm.description.as_mut().unwrap().architecture = "aarch64".to_owned();
     let mut nfs = node(2);
@@ -278,7 +278,7 @@ fn a_task_that_is_no_longer_wanted_is_not_placed() {
 }
 
 #[test]
-fn a_lost_proposal_is_made_again_and_counts_once() {
+fn a_lost_proposal_is_retried_and_counted_once() {
     let mut swarm = Swarm::new((1..=2).map(node));
     let tasks = many(1, 3, 1, &TaskSpec::default());
     swarm.apply(tasks.into_iter().map(|task| StoreAction::Create(Object::Task(task.into()))).collect());
@@ -290,7 +290,7 @@ fn a_lost_proposal_is_made_again_and_counts_once() {
 }
 
 #[test]
-fn a_service_that_comes_in_parts_is_spread_as_if_it_came_at_once() {
+fn batching_does_not_change_how_a_service_is_spread() {
     let spec = reserving(Resources { memory_bytes: 1000, ..Resources::default() });
     let mut whole = Swarm::new((1..=3).map(node));
     whole.create(many(1, 11, 1, &spec));
@@ -307,7 +307,7 @@ fn a_service_that_comes_in_parts_is_spread_as_if_it_came_at_once() {
 }
 
 #[test]
-fn a_decision_for_a_node_that_went_down_is_not_handed_out() {
+fn a_booking_for_a_node_that_went_down_is_not_proposed() {
     let mut swarm = Swarm::new((1..=2).map(node));
     let tasks = many(1, 2 * MAX_ACTIONS as u128, 1, &TaskSpec::default());
     swarm.apply(tasks.into_iter().map(|task| StoreAction::Create(Object::Task(task.into()))).collect());
@@ -322,7 +322,7 @@ proptest! {
 
     /// After any sequence of operations, the scheduler's accounting matches the store and no node is overcommitted.
     #[test]
-    fn the_books_agree_with_the_store(ops in proptest::collection::vec((0u8..5, 0u128..12, any::<bool>()), 1..60)) {
+    fn resource_accounting_matches_the_store(ops in proptest::collection::vec((0u8..5, 0u128..12, any::<bool>()), 1..60)) {
         let mut swarm = Swarm::new((1..=4).map(node));
         let spec = reserving(Resources { memory_bytes: 1000, ..Resources::default() });
         let mut next = 1;

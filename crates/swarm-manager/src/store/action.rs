@@ -124,9 +124,9 @@ impl StoreAction {
     }
 }
 
-/// An entry in the Raft log. The `written` module defines its encoding.
+/// An entry in the Raft log. The `encoding` module defines its encoding.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(try_from = "super::written::Written")]
+#[serde(try_from = "super::encoding::EncodedProposal")]
 pub struct Proposal {
     /// The ID used to report the outcome to the proposer.
     pub id: ProposalId,

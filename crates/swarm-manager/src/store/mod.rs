@@ -6,8 +6,8 @@
 
 mod action;
 mod apply;
+mod encoding;
 mod table;
-mod written;
 
 #[cfg(test)]
 mod tests;
@@ -128,8 +128,8 @@ impl Store {
         let Some(id) = old.or(new).map(|task| task.id) else { return };
         let service = |task: Option<&Task>| task.and_then(|task| task.service_id);
         let node = |task: Option<&Task>| task.and_then(|task| task.node_id);
-        move_in(&mut self.tasks_of_service, service(old), service(new), id);
-        move_in(&mut self.tasks_on_node, node(old), node(new), id);
+        reindex(&mut self.tasks_of_service, service(old), service(new), id);
+        reindex(&mut self.tasks_on_node, node(old), node(new), id);
     }
 
     /// Inserts an object without changing its metadata, and returns the object that it replaces.
@@ -151,7 +151,7 @@ impl Store {
 }
 
 /// Moves a task from key `from` to key `to` in a secondary index.
-fn move_in<K: Ord>(index: &mut BTreeMap<K, BTreeSet<TaskId>>, from: Option<K>, to: Option<K>, task: TaskId) {
+fn reindex<K: Ord>(index: &mut BTreeMap<K, BTreeSet<TaskId>>, from: Option<K>, to: Option<K>, task: TaskId) {
     if from == to {
         return;
     }

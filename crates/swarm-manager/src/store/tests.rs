@@ -105,7 +105,7 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
 }
 
 #[test]
-fn the_actions_of_components_stand_on_their_own() {
+fn non_atomic_actions_are_applied_independently() {
     let mut store = Store::default();
     let applied =
         propose(&mut store, false, vec![create_service(1, "a"), create_service(2, "A"), create_service(3, "b")]);
@@ -206,7 +206,7 @@ fn action() -> impl Strategy<Value = StoreAction> {
 }
 
 /// Asserts that the indexes agree with the tables.
-fn indices_hold(store: &Store) {
+fn assert_indices_consistent(store: &Store) {
     for service in store.services().iter() {
         let named = store.services().by_name(&service.spec.annotations.name).unwrap();
         assert_eq!(named.id, service.id);
@@ -226,7 +226,7 @@ fn indices_hold(store: &Store) {
 
 /// The legacy encoding of a proposal, which lists every action in full.
 #[derive(serde::Serialize)]
-struct Former {
+struct LegacyProposal {
     id: ProposalId,
     now: Timestamp,
     atomic: bool,
@@ -234,7 +234,7 @@ struct Former {
 }
 
 #[test]
-fn tasks_of_one_spec_take_little_room_in_the_log_and_share_it_when_read() {
+fn tasks_with_one_spec_encode_compactly_and_share_it_when_decoded() {
     let spec = Arc::new(TaskSpec {
         container: ContainerSpec { env: vec!["KEY=value".repeat(100)], ..ContainerSpec::default() },
         ..TaskSpec::default()
@@ -255,15 +255,15 @@ fn tasks_of_one_spec_take_little_room_in_the_log_and_share_it_when_read() {
 
 proptest! {
     #[test]
-    fn a_proposal_is_read_as_it_was_written_whoever_wrote_it(
+    fn proposals_round_trip_in_both_encodings(
         actions in prop::collection::vec(action(), 0..20),
     ) {
         let (id, now, atomic) = (ProposalId { proposer: 1, serial: 2 }, Timestamp::from_secs(3), true);
         let proposal = Proposal { id, now, atomic, actions: actions.clone() };
         let written = rmp_serde::to_vec_named(&proposal).unwrap();
         prop_assert_eq!(&rmp_serde::from_slice::<Proposal>(&written).unwrap(), &proposal);
-        let former = rmp_serde::to_vec_named(&Former { id, now, atomic, actions }).unwrap();
-        prop_assert_eq!(&rmp_serde::from_slice::<Proposal>(&former).unwrap(), &proposal);
+        let legacy = rmp_serde::to_vec_named(&LegacyProposal { id, now, atomic, actions }).unwrap();
+        prop_assert_eq!(&rmp_serde::from_slice::<Proposal>(&legacy).unwrap(), &proposal);
     }
 
     #[test]
@@ -280,10 +280,10 @@ proptest! {
             }
             propose(&mut follower, atomic, actions);
             prop_assert_eq!(store.snapshot(), follower.snapshot());
-            indices_hold(&store);
+            assert_indices_consistent(&store);
             let restored = Store::restore(store.snapshot());
             prop_assert_eq!(restored.snapshot(), store.snapshot());
-            indices_hold(&restored);
+            assert_indices_consistent(&restored);
         }
     }
 }

@@ -68,7 +68,7 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 /// A swarm that operations are applied to.
-struct Life {
+struct Simulation {
     swarm: Swarm,
     next: u128,
 }
@@ -77,7 +77,7 @@ fn pick<T: Clone>(all: Vec<T>, number: u8) -> Option<T> {
     (!all.is_empty()).then(|| all[usize::from(number) % all.len()].clone())
 }
 
-impl Life {
+impl Simulation {
     fn new() -> Self {
         Self { swarm: Swarm::new(vec![mesh(), Object::Node(node(1).into())]), next: 10 }
     }
@@ -112,7 +112,7 @@ impl Life {
         self.swarm.store.nodes().iter().map(|node| node.id).collect()
     }
 
-    fn happen(&mut self, op: &Op) {
+    fn apply_op(&mut self, op: &Op) {
         match op {
             Op::CreateNetwork { ipv6, small } => {
                 let bits = self.fresh();
@@ -313,16 +313,16 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_is_given_twice_and_nothing_is_lost(ops in proptest::collection::vec(op(), 1..120)) {
-        let mut life = Life::new();
+    fn nothing_is_allocated_twice_or_leaked(ops in proptest::collection::vec(op(), 1..120)) {
+        let mut sim = Simulation::new();
         for op in &ops {
-            life.happen(op);
+            sim.apply_op(op);
             if !matches!(op, Op::LoseProposal) {
-                life.swarm.settle();
-                life.check();
+                sim.swarm.settle();
+                sim.check();
             }
         }
-        life.end();
+        sim.end();
     }
 }
 
@@ -330,60 +330,60 @@ proptest! {
 /// robin and attached containers.
 #[test]
 fn ten_thousand_tasks_and_services_leave_nothing_behind() {
-    let mut life = Life::new();
+    let mut sim = Simulation::new();
     for (bits, name) in [(2, "front"), (3, "back"), (4, "six")] {
         let mut new = network(bits, name);
         new.spec.ipv6 = name == "six";
-        life.create(Object::Network(new.into()));
+        sim.create(Object::Network(new.into()));
     }
-    life.swarm.settle();
+    sim.swarm.settle();
     let (mut done, mut round) = (0, 0u64);
     while done < 10_000 {
         round += 1;
-        let (service_bits, first) = (life.fresh(), life.next + 1);
+        let (service_bits, first) = (sim.fresh(), sim.next + 1);
         let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
         let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
         if round.is_multiple_of(5) {
             // DNS round robin can't be used with the routing mesh.
             web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
         }
-        life.create(Object::Service(web.clone().into()));
-        let tasks: Vec<u128> = (0..99).map(|_| life.fresh()).collect();
+        sim.create(Object::Service(web.clone().into()));
+        let tasks: Vec<u128> = (0..99).map(|_| sim.fresh()).collect();
         let create = |bits: &u128| StoreAction::Create(Object::Task(task(*bits, &web).into()));
-        life.swarm.apply(tasks.iter().map(create).collect());
-        life.happen(&Op::Attach { network: round.to_le_bytes()[0], node: 0 });
-        life.swarm.settle();
+        sim.swarm.apply(tasks.iter().map(create).collect());
+        sim.apply_op(&Op::Attach { network: round.to_le_bytes()[0], node: 0 });
+        sim.swarm.settle();
         for bits in &tasks {
-            let read = life.swarm.task(*bits).meta.version;
+            let read = sim.swarm.task(*bits).meta.version;
             let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
             let (id, node) = (TaskId::from_bits(*bits), NodeId::from_bits(1));
-            life.swarm.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
+            sim.swarm.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
         }
-        life.swarm.settle();
+        sim.swarm.settle();
         let on_mesh = usize::from(!round.is_multiple_of(5));
-        assert_eq!(life.swarm.task(first).networks.len(), 3 + on_mesh);
-        let endpoint = life.swarm.task(first).endpoint.as_ref().unwrap();
+        assert_eq!(sim.swarm.task(first).networks.len(), 3 + on_mesh);
+        let endpoint = sim.swarm.task(first).endpoint.as_ref().unwrap();
         assert_eq!(endpoint.virtual_ips.len(), if on_mesh == 1 { 5 } else { 0 });
         if round % 10 == 1 {
-            life.check();
-            life.happen(&Op::NewLeader);
-            life.happen(&Op::LoseProposal);
+            sim.check();
+            sim.apply_op(&Op::NewLeader);
+            sim.apply_op(&Op::LoseProposal);
         }
         // Remove some tasks after they terminate and others while they run. Remove the service before its last tasks.
         let ended = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
             id: TaskId::from_bits(*bits),
             status: TaskStatus { state: TaskState::Failed, ..TaskStatus::default() },
         });
-        life.swarm.apply(ended.collect());
-        life.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(web.id))]);
-        let attached = life.tasks().into_iter().filter(|task| task.spec.attachment.is_some()).map(|task| task.id);
+        sim.swarm.apply(ended.collect());
+        sim.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(web.id))]);
+        let attached = sim.tasks().into_iter().filter(|task| task.spec.attachment.is_some()).map(|task| task.id);
         let ids = attached.chain(tasks.iter().map(|bits| TaskId::from_bits(*bits)));
-        life.swarm.apply(ids.map(|id| StoreAction::Remove(ObjectId::Task(id))).collect());
-        life.swarm.settle();
-        let in_use = |bits| life.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
+        sim.swarm.apply(ids.map(|id| StoreAction::Remove(ObjectId::Task(id))).collect());
+        sim.swarm.settle();
+        let in_use = |bits| sim.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
         assert_eq!([in_use(1), in_use(2), in_use(3), in_use(4)], [2, 1, 1, 2], "gateways, and a node on the mesh");
-        assert_eq!(life.swarm.allocator.ports.in_use(), 0, "in round {round}");
+        assert_eq!(sim.swarm.allocator.ports.in_use(), 0, "in round {round}");
         done += 100;
     }
-    life.end();
+    sim.end();
 }

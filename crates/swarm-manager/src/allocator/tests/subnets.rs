@@ -32,7 +32,7 @@ fn vips(swarm: &Swarm) -> Vec<String> {
 }
 
 #[test]
-fn a_range_limits_what_is_given_out_and_the_gateway_may_be_chosen() {
+fn a_range_limits_allocation_and_the_gateway_is_configurable() {
     let swarm = swarm(vec![config("10.5.0.0/16", "10.5.7.0/24", "10.5.255.254")], false, 1);
     assert_eq!(configs(&swarm), [["10.5.0.0/16", "10.5.255.254"]]);
     assert_eq!(vips(&swarm), ["10.5.7.0/16"]);
@@ -42,7 +42,7 @@ fn a_range_limits_what_is_given_out_and_the_gateway_may_be_chosen() {
 }
 
 #[test]
-fn addresses_set_aside_are_nobodys() {
+fn reserved_addresses_are_not_allocated() {
     let mut aside = config("10.5.0.0/29", "", "");
     let reserved = [("router", "10.5.0.1"), ("printer", "10.5.0.3")];
     aside.reserved = reserved.into_iter().map(|(name, address)| (name.to_owned(), address.to_owned())).collect();
@@ -53,7 +53,7 @@ fn addresses_set_aside_are_nobodys() {
 }
 
 #[test]
-fn when_one_subnet_is_full_the_next_one_serves() {
+fn a_full_subnet_overflows_into_the_next() {
     let both = vec![config("10.5.0.0/30", "", ""), config("10.6.0.0/24", "", "")];
     let swarm = swarm(both, false, 2);
     assert_eq!(vips(&swarm), ["10.5.0.2/30"]);
@@ -64,7 +64,7 @@ fn when_one_subnet_is_full_the_next_one_serves() {
 }
 
 #[test]
-fn a_full_network_makes_tasks_wait_until_somebody_leaves() {
+fn a_full_network_blocks_tasks_until_an_address_is_freed() {
     let mut swarm = swarm(vec![config("10.5.0.0/29", "", "")], false, 5);
     let states = |swarm: &Swarm| (1..=5).map(|bits| swarm.task(bits).status.state).collect::<Vec<_>>();
     use TaskState::{New, Pending};
@@ -77,7 +77,7 @@ fn a_full_network_makes_tasks_wait_until_somebody_leaves() {
 }
 
 #[test]
-fn ipv6_stands_beside_ipv4_for_tasks_services_and_nodes() {
+fn tasks_services_and_nodes_get_both_ipv4_and_ipv6() {
     let mut swarm = swarm(vec![config("fd05::/64", "", "")], true, 1);
     assert_eq!(configs(&swarm), [["10.0.1.0/24", "10.0.1.1"], ["fd05::/64", "fd05::1"]]);
     assert_eq!(vips(&swarm), ["10.0.1.2/24", "fd05::2/64"]);
@@ -87,7 +87,7 @@ fn ipv6_stands_beside_ipv4_for_tasks_services_and_nodes() {
 }
 
 #[test]
-fn ipv6_without_a_subnet_gets_one_that_follows_from_the_swarms_id() {
+fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
     let swarm = |id: u128| {
         let cluster = Cluster {
             default_address_pool: vec!["172.30.0.0/16".to_owned(), "172.20.0.0/16".to_owned()],
@@ -112,10 +112,10 @@ fn ipv6_without_a_subnet_gets_one_that_follows_from_the_swarms_id() {
 }
 
 #[test]
-fn an_address_that_is_asked_for_is_given_or_said_to_be_taken() {
-    let attached = |bits: u128, asked: &[&str]| {
+fn a_requested_address_is_allocated_or_reported_as_in_use() {
+    let attached = |bits: u128, requested: &[&str]| {
         let mut attached = task(bits, &service(9, "none", vec![], &[]));
-        let addresses = asked.iter().map(|text| (*text).to_owned()).collect();
+        let addresses = requested.iter().map(|text| (*text).to_owned()).collect();
         let networks = vec![NetworkAttachmentConfig {
             target: "front".to_owned(),
             addresses,
@@ -143,10 +143,11 @@ fn an_address_that_is_asked_for_is_given_or_said_to_be_taken() {
 }
 
 #[test]
-fn vxlan_ids_are_those_asked_for_or_ones_that_were_not_just_given_up() {
-    let mut asked = network(5, "asked");
-    asked.spec.driver.as_mut().unwrap().options.insert(networks::VXLAN_OPTION.to_owned(), "77".to_owned());
-    let mut swarm = Swarm::new(vec![mesh(), Object::Network(network(2, "one").into()), Object::Network(asked.into())]);
+fn vxlan_ids_honour_requests_and_are_not_reused_immediately() {
+    let mut requested = network(5, "asked");
+    requested.spec.driver.as_mut().unwrap().options.insert(networks::VXLAN_OPTION.to_owned(), "77".to_owned());
+    let mut swarm =
+        Swarm::new(vec![mesh(), Object::Network(network(2, "one").into()), Object::Network(requested.into())]);
     let id = |swarm: &Swarm, bits| {
         let network = swarm.store.networks().get(NetworkId::from_bits(bits)).unwrap();
         network.driver_state.as_ref().unwrap().options[networks::VXLAN_OPTION].clone()
@@ -159,7 +160,7 @@ fn vxlan_ids_are_those_asked_for_or_ones_that_were_not_just_given_up() {
 }
 
 #[test]
-fn a_network_of_each_node_gives_no_addresses() {
+fn a_node_local_network_allocates_no_addresses() {
     let mut host = network(4, "host");
     host.spec.driver = Some(Driver { name: "host".to_owned(), ..Driver::default() });
     let web = service(1, "web", vec![], &["host"]);
@@ -177,7 +178,7 @@ fn a_network_of_each_node_gives_no_addresses() {
 }
 
 #[test]
-fn ports_and_networks_of_a_service_change_while_it_lives() {
+fn updating_a_service_reallocates_its_ports_and_virtual_ips() {
     let web = service(1, "web", vec![port(8080)], &["front"]);
     let networks = [network(2, "front"), network(3, "back")].map(|network| Object::Network(network.into()));
     let mut swarm = Swarm::new([mesh(), Object::Service(web.into())].into_iter().chain(networks).collect());

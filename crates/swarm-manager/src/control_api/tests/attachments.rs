@@ -61,7 +61,7 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
 }
 
 #[test]
-fn what_cannot_be_attached_is_refused() {
+fn invalid_attachments_are_refused() {
     let mut leader = Leader::of(1, 1);
     overlay(&mut leader, "closed", false);
     overlay(&mut leader, "open", true);
@@ -85,7 +85,7 @@ fn what_cannot_be_attached_is_refused() {
 }
 
 #[test]
-fn a_network_with_attached_containers_stays() {
+fn a_network_with_attached_containers_cannot_be_removed() {
     let mut leader = Leader::of(1, 1);
     overlay(&mut leader, "open", true);
     let node = worker(&leader, 0);

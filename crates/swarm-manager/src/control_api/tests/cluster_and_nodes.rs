@@ -96,7 +96,7 @@ fn rotating_changes_the_secret_of_one_token_and_keeps_the_digest() {
 }
 
 #[test]
-fn autolock_makes_a_key_and_unlocking_forgets_it() {
+fn enabling_autolock_creates_a_key_and_disabling_it_removes_the_key() {
     let mut leader = Leader::of(1, 0);
     let key = |leader: &mut Leader| match leader.ask(&ControlRequest::GetUnlockKey) {
         Ok(ControlResponse::UnlockKey(key)) => key.0.len(),
@@ -110,7 +110,7 @@ fn autolock_makes_a_key_and_unlocking_forgets_it() {
 }
 
 #[test]
-fn managers_show_their_place_in_the_raft_group() {
+fn managers_report_their_raft_status() {
     let mut leader = Leader::of(2, 1);
     let Ok(ControlResponse::Objects(nodes)) = leader.ask(&ControlRequest::ListNodes(NodeFilters::default())) else {
         panic!("expected a list")
@@ -131,7 +131,7 @@ fn managers_show_their_place_in_the_raft_group() {
 }
 
 #[test]
-fn the_last_manager_and_the_quorum_stay() {
+fn demotion_cannot_remove_the_last_manager_or_break_quorum() {
     let mut leader = Leader::of(1, 1);
     assert_eq!(
         leader.refused(&demote(&leader, "m1")),
@@ -170,7 +170,7 @@ fn a_node_is_promoted_labelled_and_drained_by_its_spec() {
 }
 
 #[test]
-fn only_nodes_that_are_down_are_removed_unless_forced_and_managers_never() {
+fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
     let mut leader = Leader::of(2, 2);
     let remove = |node: &str, force| ControlRequest::RemoveNode { node: node.into(), force };
     for force in [false, true] {

@@ -28,7 +28,7 @@ fn subnet(text: &str) -> ControlRequest {
 }
 
 #[test]
-fn subnets_and_addresses_are_checked_in_themselves() {
+fn invalid_subnets_and_addresses_are_refused() {
     let mut leader = Leader::of(1, 0);
     let mut aux = config("10.1.0.0/24", "", "");
     aux.reserved = [("router".to_owned(), "10.2.0.1".to_owned())].into();
@@ -86,7 +86,7 @@ fn overlapping_subnets_are_refused() {
 }
 
 #[test]
-fn without_a_free_subnet_in_the_pools_one_must_be_named() {
+fn exhausted_pools_require_an_explicit_subnet() {
     let mut leader = Leader::of(1, 0);
     let mut cluster = Cluster::clone(leader.store.cluster().unwrap());
     cluster.default_address_pool = vec!["10.1.0.0/24".to_owned()];
@@ -129,7 +129,7 @@ fn drivers_and_options_are_checked() {
 }
 
 #[test]
-fn the_ingress_network_is_one_and_goes_when_nothing_is_published() {
+fn the_ingress_network_is_unique_and_removable_only_when_unused() {
     let mut leader = Leader::of(1, 0).with_ingress();
     let prefix = "rpc error: code =";
     let both = create("mesh", |spec| (spec.ingress, spec.attachable) = (true, true));
@@ -163,7 +163,7 @@ fn the_ingress_network_is_one_and_goes_when_nothing_is_published() {
 }
 
 #[test]
-fn a_network_in_use_stays() {
+fn a_network_in_use_cannot_be_removed() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&create("n", |_| {})).unwrap();
     let mut web = spec("web");
@@ -198,7 +198,7 @@ fn a_network_in_use_stays() {
 /// Each request must fail without changing the store, which [`Leader::refused`] checks. The messages come from Docker
 /// 20.10, except those for subnets, which come from the stricter Docker 28.
 #[test]
-fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
+fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let mut leader = Leader::of(1, 1).with_ingress();
     let mut cluster = Cluster::clone(leader.store.cluster().unwrap());
     cluster.default_address_pool = vec!["10.60.0.0/24".to_owned()];
@@ -322,7 +322,7 @@ fn bad_input_of_networks_and_ports_is_refused_and_leaves_nothing() {
 }
 
 #[test]
-fn services_name_the_networks_that_every_node_has() {
+fn services_can_use_predefined_networks() {
     let mut leader = Leader::of(1, 0);
     let on = |target: &str| {
         let mut web = spec("web");

@@ -53,7 +53,7 @@ fn reader(leader: &Leader, name: &str) -> ServiceSpec {
 }
 
 #[test]
-fn a_secrets_value_is_never_told() {
+fn a_secret_value_is_never_returned() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&secret("s", b"value")).unwrap();
     let shown = [
@@ -117,7 +117,7 @@ fn a_rollback_returns_to_a_secret_that_is_gone() {
 }
 
 #[test]
-fn what_a_service_reads_cannot_be_removed() {
+fn secrets_and_configs_in_use_cannot_be_removed() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&secret("s", b"v")).unwrap();
     leader.ask(&config("c", b"v")).unwrap();
@@ -142,7 +142,7 @@ fn what_a_service_reads_cannot_be_removed() {
 }
 
 #[test]
-fn references_must_lead_somewhere_and_not_to_the_same_place() {
+fn references_must_exist_and_have_distinct_targets() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&secret("s1", b"v")).unwrap();
     leader.ask(&secret("s2", b"v")).unwrap();

@@ -14,7 +14,7 @@ fn create(spec: ServiceSpec) -> ControlRequest {
 }
 
 #[test]
-fn what_is_wrong_with_a_spec_is_said_in_swarmkits_words() {
+fn invalid_specs_get_swarmkit_error_messages() {
     let task = |edit: fn(&mut TaskSpec)| {
         let mut spec = spec("web");
         edit(Arc::make_mut(&mut spec.task));
@@ -87,7 +87,7 @@ fn what_is_wrong_with_a_spec_is_said_in_swarmkits_words() {
 }
 
 #[test]
-fn templates_that_no_task_could_fill_in_are_refused() {
+fn invalid_templates_are_refused() {
     let mut leader = Leader::of(1, 0);
     let with = |change: &dyn Fn(&mut ContainerSpec)| {
         let mut spec = spec("web");
@@ -135,7 +135,7 @@ fn a_spec_that_is_too_large_for_the_log_is_refused() {
 }
 
 #[test]
-fn a_name_is_given_once_also_when_two_requests_race() {
+fn names_stay_unique_when_two_requests_race() {
     let mut leader = Leader::of(1, 0);
     let taken = "rpc error: code = AlreadyExists desc = name conflicts with an existing object: service web already \
                  exists";
@@ -265,7 +265,7 @@ fn a_job_is_run_again_by_each_update() {
 }
 
 #[test]
-fn networks_are_named_by_name_and_stored_by_id() {
+fn network_names_are_resolved_to_ids() {
     let mut leader = Leader::of(1, 0).with_ingress();
     let network = NetworkSpec { annotations: Annotations::named("back"), ..NetworkSpec::default() };
     leader.ask(&ControlRequest::CreateNetwork(Box::new(network))).unwrap();
@@ -380,7 +380,7 @@ fn listed(leader: &mut Leader, filters: TaskFilters) -> Result<Vec<TaskId>, Stri
 }
 
 #[test]
-fn a_task_is_up_to_date_when_it_is_as_its_service_wants_it_now() {
+fn a_task_is_up_to_date_when_it_matches_the_current_spec() {
     let mut leader = Leader::of(1, 0);
     leader.create(&spec("web"));
     add_task(&mut leader, 1, DesiredState::Running);

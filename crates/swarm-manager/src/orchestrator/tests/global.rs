@@ -11,7 +11,7 @@ fn global(spec: &mut ServiceSpec) {
 }
 
 #[test]
-fn every_eligible_node_runs_one_task_also_those_that_join_later() {
+fn every_eligible_node_runs_one_task_including_new_nodes() {
     let mut world = World::with_nodes(2);
     world.create("mon", "mon", 0, global);
     world.settle();
@@ -53,7 +53,7 @@ fn a_paused_node_keeps_its_task_and_gets_no_new_one() {
 }
 
 #[test]
-fn a_removed_node_takes_its_global_tasks_along() {
+fn removing_a_node_deletes_its_global_tasks() {
     let mut world = World::with_nodes(2);
     world.create("mon", "mon", 0, global);
     world.settle();

@@ -24,7 +24,7 @@ pub struct World {
     pub lagging: bool,
     ids: IdSource,
     /// Whether tasks ignore requests to stop.
-    pub stubborn: bool,
+    pub ignore_stop: bool,
 }
 
 pub fn secs(secs: u64) -> Duration {
@@ -41,7 +41,7 @@ impl World {
             in_flight: Vec::new(),
             lagging: false,
             ids: IdSource::from_seed(7),
-            stubborn: false,
+            ignore_stop: false,
         };
         world.new_leader();
         let cluster = Cluster::new(world.ids.id());
@@ -202,8 +202,8 @@ impl World {
                 self.in_flight[position] = actions;
             }
             count += self.in_flight[position].len();
-            let under_way = self.lagging && self.ids.below(2) == 0;
-            if !under_way && !self.in_flight[position].is_empty() {
+            let in_progress = self.lagging && self.ids.below(2) == 0;
+            if !in_progress && !self.in_flight[position].is_empty() {
                 let actions = std::mem::take(&mut self.in_flight[position]);
                 self.apply(actions);
             }
@@ -290,7 +290,7 @@ impl World {
             }
             let image = task.spec.container.image.as_str();
             let next = match task.desired_state {
-                DesiredState::Shutdown | DesiredState::Remove if self.stubborn => task.status.state,
+                DesiredState::Shutdown | DesiredState::Remove if self.ignore_stop => task.status.state,
                 DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
                 _ if image.starts_with("bad") => TaskState::Rejected,
                 DesiredState::Ready => TaskState::Ready,

@@ -15,7 +15,7 @@ fn completed(world: &World) -> usize {
 }
 
 #[test]
-fn a_job_runs_until_all_completed_and_no_more_at_once_than_allowed() {
+fn a_job_runs_to_completion_within_its_concurrency_limit() {
     let mut world = World::with_nodes(2);
     world.create("job", "slow", 0, job(2, 5));
     world.settle();
@@ -28,7 +28,7 @@ fn a_job_runs_until_all_completed_and_no_more_at_once_than_allowed() {
 }
 
 #[test]
-fn a_completed_job_is_not_run_again_by_a_new_leader_but_by_an_update() {
+fn a_completed_job_is_rerun_by_an_update_but_not_by_a_new_leader() {
     let mut world = World::with_nodes(2);
     world.create("job", "done", 0, job(3, 3));
     world.pass(secs(60));
@@ -44,7 +44,7 @@ fn a_completed_job_is_not_run_again_by_a_new_leader_but_by_an_update() {
 }
 
 #[test]
-fn a_job_s_history_ends_where_the_limit_does() {
+fn job_history_respects_the_retention_limit() {
     let mut world = World::with_nodes(2);
     world.create("job", "done", 0, job(2, 2));
     for _ in 0..8 {
@@ -56,7 +56,7 @@ fn a_job_s_history_ends_where_the_limit_does() {
 }
 
 #[test]
-fn what_still_runs_of_a_job_is_stopped_by_its_next_run() {
+fn a_new_job_run_stops_the_tasks_of_the_previous_run() {
     let mut world = World::with_nodes(2);
     world.create("job", "slow", 0, job(2, 2));
     world.settle();

@@ -72,7 +72,7 @@ proptest! {
 
     /// Without `lagging`, the harness also asserts that no proposal is rejected.
     #[test]
-    fn a_service_ends_as_it_was_asked_for(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
+    fn a_service_converges_to_its_spec(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
         let mut world = World::with_nodes(4);
         world.lagging = lagging;
         world.create("web", "v0", 3, |_| {});
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn a_global_service_ends_on_all_nodes(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
+    fn a_global_service_converges_on_all_nodes(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
         let mut world = World::with_nodes(4);
         world.lagging = lagging;
         world.create("web", "v0", 0, |spec| spec.mode = ServiceMode::Global);

@@ -14,7 +14,7 @@ fn set_limit(world: &mut World, limit: i64) {
 }
 
 #[test]
-fn a_slot_keeps_five_tasks_unless_told_otherwise() {
+fn a_slot_keeps_five_tasks_by_default() {
     let mut world = World::with_nodes(1);
     world.create("web", "crash", 1, |_| {});
     world.pass(secs(300));
@@ -28,7 +28,7 @@ fn a_slot_keeps_five_tasks_unless_told_otherwise() {
 }
 
 #[test]
-fn no_history_keeps_just_what_is_needed() {
+fn a_history_limit_of_zero_keeps_only_needed_tasks() {
     let mut world = World::with_nodes(1);
     set_limit(&mut world, 0);
     world.create("web", "crash", 2, |_| {});
@@ -42,7 +42,7 @@ fn no_history_keeps_just_what_is_needed() {
 }
 
 #[test]
-fn a_limit_of_restarts_keeps_the_history_that_it_is_counted_from() {
+fn max_attempts_keeps_enough_history_to_count_restarts() {
     let mut world = World::with_nodes(1);
     set_limit(&mut world, 1);
     world.create("web", "crash", 1, |spec| {
@@ -90,7 +90,7 @@ fn attach(world: &mut World, bits: u128, node: &str) -> TaskId {
 }
 
 #[test]
-fn attached_containers_are_forgotten_as_soon_as_they_end_and_not_before() {
+fn attachments_are_deleted_exactly_when_they_terminate() {
     let mut world = World::with_nodes(2);
     let [first, second, third] = [1, 2, 3].map(|bits| attach(&mut world, bits, "n1"));
     world.set_availability("n1", NodeAvailability::Drain);

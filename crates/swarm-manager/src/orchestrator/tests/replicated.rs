@@ -7,7 +7,7 @@ use crate::component::MAX_ACTIONS;
 use crate::orchestrator::services::MAX_SERVICES;
 
 #[test]
-fn a_service_gets_as_many_tasks_as_replicas_in_slots_from_one() {
+fn a_service_gets_one_task_per_replica_starting_at_slot_one() {
     let mut world = World::with_nodes(2);
     world.create("web", "web", 3, |_| {});
     world.settle();
@@ -16,7 +16,7 @@ fn a_service_gets_as_many_tasks_as_replicas_in_slots_from_one() {
 }
 
 #[test]
-fn a_service_larger_than_a_proposal_comes_in_several() {
+fn a_large_service_is_split_across_proposals() {
     let mut world = World::with_nodes(3);
     let replicas = 2 * MAX_ACTIONS + 50;
     world.create("web", "web", replicas as u64, |_| {});
@@ -79,15 +79,15 @@ fn scaling_down_takes_tasks_that_do_not_run_first() {
 }
 
 #[test]
-fn a_removed_service_takes_its_tasks_along_when_they_have_stopped() {
+fn tasks_of_a_removed_service_are_deleted_once_stopped() {
     let mut world = World::with_nodes(1);
     world.create("web", "web", 2, |_| {});
     world.settle();
-    world.stubborn = true;
+    world.ignore_stop = true;
     world.remove_service("web");
     world.settle();
     assert_eq!(world.show("web"), ["1 n1 web remove/running", "2 n1 web remove/running"]);
-    world.stubborn = false;
+    world.ignore_stop = false;
     world.settle();
     assert_eq!(world.show("web").len(), 0);
 }

@@ -15,7 +15,7 @@ fn policy(condition: RestartCondition, max_attempts: u64, window: Duration) -> i
 }
 
 #[test]
-fn a_failed_task_is_replaced_at_once_but_starts_after_the_delay() {
+fn a_replacement_is_created_immediately_but_starts_after_the_delay() {
     let mut world = World::with_nodes(1);
     world.create("web", "web", 1, |_| {});
     world.settle();
@@ -29,7 +29,7 @@ fn a_failed_task_is_replaced_at_once_but_starts_after_the_delay() {
 }
 
 #[test]
-fn a_clock_that_is_set_back_holds_up_no_restart_and_no_update() {
+fn setting_the_clock_back_does_not_block_restarts_or_updates() {
     let mut world = World::with_nodes(1);
     world.create("web", "web", 1, |_| {});
     world.settle();
@@ -51,7 +51,7 @@ fn a_clock_that_is_set_back_holds_up_no_restart_and_no_update() {
 }
 
 #[test]
-fn a_completed_task_is_replaced_too_unless_only_failures_count() {
+fn a_completed_task_is_replaced_only_with_restart_condition_any() {
     for (condition, tasks) in
         [(RestartCondition::Any, 2), (RestartCondition::OnFailure, 1), (RestartCondition::None, 1)]
     {
@@ -82,7 +82,7 @@ fn a_task_that_is_not_restarted_keeps_its_slot_until_the_service_changes() {
 }
 
 #[test]
-fn a_task_that_always_fails_is_restarted_up_to_max_attempts_also_by_a_new_leader() {
+fn max_attempts_is_enforced_across_a_leader_change() {
     let mut world = World::with_nodes(1);
     world.create("web", "crash", 1, policy(RestartCondition::Any, 3, Duration::ZERO));
     world.pass(secs(3));
@@ -127,11 +127,11 @@ fn an_image_that_cannot_be_fetched_is_tried_once_per_delay() {
 }
 
 #[test]
-fn a_replacement_waits_for_the_old_task_to_stop_but_not_for_ever() {
+fn a_replacement_waits_for_the_old_task_to_stop_until_a_timeout() {
     let mut world = World::with_nodes(2);
     world.create("web", "web", 1, |_| {});
     world.settle();
-    world.stubborn = true;
+    world.ignore_stop = true;
     world.set_availability("n1", NodeAvailability::Drain);
     world.pass(secs(59));
     assert_eq!(world.show("web"), ["1 n1 web shutdown/running", "1 n2 web ready/ready"]);

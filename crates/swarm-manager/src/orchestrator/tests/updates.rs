@@ -46,7 +46,7 @@ fn tasks_are_replaced_one_at_a_time_the_old_one_first() {
 }
 
 #[test]
-fn parallelism_bounds_how_many_are_under_way() {
+fn parallelism_limits_the_slots_in_progress() {
     for (parallelism, expected) in [(2, 2), (0, 5)] {
         let mut world = updating(5, "slow", UpdateConfig { parallelism, ..UpdateConfig::default() });
         world.pass(secs(60));
@@ -113,7 +113,7 @@ fn a_rollback_that_fails_too_pauses() {
 }
 
 #[test]
-fn an_update_that_continues_replaces_all_whatever_happens() {
+fn failure_action_continue_replaces_all_tasks() {
     let config = UpdateConfig { failure_action: FailureAction::Continue, ..UpdateConfig::default() };
     let mut world = updating(3, "crash", config);
     world.pass(secs(600));
@@ -122,7 +122,7 @@ fn an_update_that_continues_replaces_all_whatever_happens() {
 }
 
 #[test]
-fn failures_up_to_the_ratio_are_borne() {
+fn failures_up_to_the_ratio_are_tolerated() {
     for (ratio, expected) in [(0.5, UpdateState::Completed), (0.25, UpdateState::Paused)] {
         let config = UpdateConfig { max_failure_ratio: ratio, monitor: Some(secs(30)), ..UpdateConfig::default() };
         let mut world = updating(3, "v2", config);
@@ -134,7 +134,7 @@ fn failures_up_to_the_ratio_are_borne() {
 }
 
 #[test]
-fn failures_after_the_monitoring_period_are_not_the_updates() {
+fn failures_after_the_monitoring_period_do_not_count() {
     let config = UpdateConfig { delay: secs(30), monitor: Some(secs(3)), ..UpdateConfig::default() };
     let mut world = updating(2, "v2", config);
     world.pass(Duration::from_millis(3001));
@@ -144,7 +144,7 @@ fn failures_after_the_monitoring_period_are_not_the_updates() {
 }
 
 #[test]
-fn a_new_leader_goes_on_where_the_old_one_stopped() {
+fn a_new_leader_resumes_the_update() {
     let mut world = updating(4, "v2", UpdateConfig { delay: secs(10), ..UpdateConfig::default() });
     for done in 1..=4 {
         world.settle();

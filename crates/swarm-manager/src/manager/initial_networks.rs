@@ -10,7 +10,7 @@ use crate::store::StoreAction;
 ///
 /// The operator may remove and recreate `ingress`. `bridge` and `host` are placeholders for each node's networks of the
 /// same names (SwarmKit's predefined networks), so that `docker service create --network host` resolves.
-pub(super) fn first_networks(ids: &mut IdSource) -> Vec<StoreAction> {
+pub(super) fn initial_networks(ids: &mut IdSource) -> Vec<StoreAction> {
     let ingress = NetworkSpec {
         annotations: Annotations::named("ingress"),
         driver: Some(Driver::default()),

@@ -18,15 +18,15 @@ use swarm_types::*;
 use super::{Proposal, ProposalId, StoreAction};
 
 /// The number of recent templates that an action is compared with before it becomes a new template.
-const COMPARED: usize = 200;
+const MAX_COMPARED_KINDS: usize = 200;
 
 /// An encoded action: the index of its template and its own fields. Only task actions have their own fields.
 #[derive(Serialize, Deserialize)]
-struct Each<'a>(usize, Option<Own<'a>>);
+struct EncodedAction<'a>(usize, Option<OwnFields<'a>>);
 
 /// An action's own fields: task ID, slot, node ID and networks. IDs are raw bits, and unused fields are empty.
 #[derive(Serialize, Deserialize)]
-struct Own<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
+struct OwnFields<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
 
 impl Serialize for Proposal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -35,47 +35,47 @@ impl Serialize for Proposal {
         for action in &self.actions {
             let own = own(action);
             let known = match own {
-                Some(_) => kinds.iter().rev().take(COMPARED).position(|kind| is_of_kind(kind, action)),
+                Some(_) => kinds.iter().rev().take(MAX_COMPARED_KINDS).position(|kind| matches_template(kind, action)),
                 None => None,
             };
             let index = known.map_or(kinds.len(), |back| kinds.len() - 1 - back);
             if known.is_none() {
                 kinds.push(action);
             }
-            each.push(Each(index, own));
+            each.push(EncodedAction(index, own));
         }
-        let mut written = serializer.serialize_struct("Proposal", 5)?;
-        written.serialize_field("id", &self.id)?;
-        written.serialize_field("now", &self.now)?;
-        written.serialize_field("atomic", &self.atomic)?;
-        written.serialize_field("kinds", &kinds)?;
-        written.serialize_field("each", &each)?;
-        written.end()
+        let mut encoded = serializer.serialize_struct("Proposal", 5)?;
+        encoded.serialize_field("id", &self.id)?;
+        encoded.serialize_field("now", &self.now)?;
+        encoded.serialize_field("atomic", &self.atomic)?;
+        encoded.serialize_field("kinds", &kinds)?;
+        encoded.serialize_field("each", &each)?;
+        encoded.end()
     }
 }
 
 /// A proposal in either encoding: compact with `kinds` and `each`, or legacy with `actions`.
 #[derive(Deserialize)]
-pub(super) struct Written {
+pub(super) struct EncodedProposal {
     id: ProposalId,
     now: Timestamp,
     atomic: bool,
     kinds: Option<Vec<StoreAction>>,
-    each: Option<Vec<Each<'static>>>,
+    each: Option<Vec<EncodedAction<'static>>>,
     actions: Option<Vec<StoreAction>>,
 }
 
-impl TryFrom<Written> for Proposal {
+impl TryFrom<EncodedProposal> for Proposal {
     type Error = &'static str;
 
-    fn try_from(written: Written) -> Result<Self, Self::Error> {
-        let Written { id, now, atomic, kinds, each, actions } = written;
+    fn try_from(encoded: EncodedProposal) -> Result<Self, Self::Error> {
+        let EncodedProposal { id, now, atomic, kinds, each, actions } = encoded;
         let actions = match (kinds, each, actions) {
             (Some(kinds), Some(each), None) => each
                 .into_iter()
-                .map(|Each(index, own)| {
+                .map(|EncodedAction(index, own)| {
                     let kind = kinds.get(index).ok_or("an action refers to a missing entry of `kinds`")?;
-                    own.map_or_else(|| Some(kind.clone()), |own| with_own(kind, own))
+                    own.map_or_else(|| Some(kind.clone()), |own| from_template(kind, own))
                         .ok_or("an action's task fields don't match its entry in `kinds`")
                 })
                 .collect::<Result<_, _>>()?,
@@ -87,9 +87,9 @@ impl TryFrom<Written> for Proposal {
 }
 
 /// Returns the fields that a task action doesn't share with its template.
-fn own(action: &StoreAction) -> Option<Own<'_>> {
+fn own(action: &StoreAction) -> Option<OwnFields<'_>> {
     let own = |id: TaskId, slot, node: Option<NodeId>, networks| {
-        Some(Own(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks)))
+        Some(OwnFields(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks)))
     };
     match action {
         StoreAction::Create(Object::Task(task)) => own(task.id, task.slot, task.node_id, &task.networks),
@@ -103,10 +103,10 @@ fn own(action: &StoreAction) -> Option<Own<'_>> {
 }
 
 /// Returns whether two task actions differ only in their own fields.
-fn is_of_kind(kind: &StoreAction, action: &StoreAction) -> bool {
+fn matches_template(kind: &StoreAction, action: &StoreAction) -> bool {
     use StoreAction::{AllocateTask, AssignTask, Create, Remove, SetDesiredState, SetTaskStatus};
     match (kind, action) {
-        (Create(Object::Task(kind)), Create(Object::Task(task))) => alike(kind, task),
+        (Create(Object::Task(kind)), Create(Object::Task(task))) => same_shared_fields(kind, task),
         (
             AllocateTask { id: _, read: kind_read, networks: _, endpoint: kind_endpoint, status: kind_status },
             AllocateTask { id: _, read, networks: _, endpoint, status },
@@ -123,7 +123,10 @@ fn is_of_kind(kind: &StoreAction, action: &StoreAction) -> bool {
 }
 
 /// Rebuilds an action from its template and its own fields. Returns `None` if the fields don't fit the template.
-fn with_own(kind: &StoreAction, Own(own_id, own_slot, own_node, own_networks): Own<'static>) -> Option<StoreAction> {
+fn from_template(
+    kind: &StoreAction,
+    OwnFields(own_id, own_slot, own_node, own_networks): OwnFields<'static>,
+) -> Option<StoreAction> {
     let mut action = kind.clone();
     let own_id = TaskId::from_bits(own_id);
     match &mut action {
@@ -144,9 +147,9 @@ fn with_own(kind: &StoreAction, Own(own_id, own_slot, own_node, own_networks): O
     Some(action)
 }
 
-/// Returns whether two tasks differ only in the fields that [`Own`] holds. The exhaustive pattern ensures that a new
+/// Returns whether two tasks differ only in the fields that [`OwnFields`] holds. The exhaustive pattern ensures that a new
 /// field isn't overlooked.
-fn alike(kind: &Task, task: &Task) -> bool {
+fn same_shared_fields(kind: &Task, task: &Task) -> bool {
     let Task {
         id: _,
         meta,

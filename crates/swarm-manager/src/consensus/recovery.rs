@@ -13,7 +13,7 @@ use crate::store::{Proposal, StoreSnapshot};
 
 /// The decoded Raft state from a member's disk.
 #[derive(Debug)]
-pub struct Remains {
+pub struct RecoveredState {
     /// The objects as of the snapshot.
     pub store: StoreSnapshot,
     /// The proposals after the snapshot, with their log indexes.
@@ -24,7 +24,7 @@ pub struct Remains {
     term: u64,
 }
 
-impl Remains {
+impl RecoveredState {
     /// Decodes a member's persisted state. Fails if the member never received a snapshot, because there is nothing to
     /// recover.
     pub fn read(state: &PersistedState) -> Result<Self, ConsensusError> {
@@ -33,7 +33,7 @@ impl Remains {
         };
         let snapshot = parse::<Snapshot>("snapshot", persisted.index, &persisted.bytes)?;
         let data: SnapshotData = decode("snapshot", persisted.index, &snapshot.data)?;
-        let mut remains = Self {
+        let mut recovered = Self {
             store: data.store,
             proposals: Vec::new(),
             members: data.members.into_keys().chain(data.left_behind).collect(),
@@ -45,15 +45,17 @@ impl Remains {
             match entry.get_entry_type() {
                 EntryType::EntryNormal if entry.data.is_empty() => {}
                 EntryType::EntryNormal => {
-                    remains.proposals.push((entry.index, decode("entry", entry.index, &entry.data)?));
+                    recovered.proposals.push((entry.index, decode("entry", entry.index, &entry.data)?));
                 }
                 EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
-                    remains.members.insert(parse::<ConfChange>("membership change", entry.index, &entry.data)?.node_id);
+                    recovered
+                        .members
+                        .insert(parse::<ConfChange>("membership change", entry.index, &entry.data)?.node_id);
                 }
             }
-            (remains.last, remains.term) = (entry.index, remains.term.max(entry.term));
+            (recovered.last, recovered.term) = (entry.index, recovered.term.max(entry.term));
         }
-        Ok(remains)
+        Ok(recovered)
     }
 
     /// Returns the log index at which the new group starts.

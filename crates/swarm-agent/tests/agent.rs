@@ -47,8 +47,8 @@ impl Node {
         let config =
             Config { description: NodeDescription::default(), managers: vec![manager(1), manager(2)], seed: 3 };
         let mut node = Self { agent: Agent::new(config), now: Timestamp::from_secs(1_000) };
-        let said = node.feed(Input::Restored(stored));
-        (node, said)
+        let outputs = node.feed(Input::Restored(stored));
+        (node, outputs)
     }
 
     /// Creates a node with an open session.
@@ -75,28 +75,28 @@ impl Node {
 
     fn feed(&mut self, input: Input) -> Vec<String> {
         self.agent.handle(self.now, input);
-        self.said()
+        self.outputs()
     }
 
     fn after(&mut self, seconds: u64) -> Vec<String> {
         let end = self.now.plus(Duration::from_secs(seconds));
-        let mut said = Vec::new();
+        let mut outputs = Vec::new();
         while let Some(at) = self.agent.poll_timeout().filter(|at| *at <= end) {
             self.now = self.now.max(at);
             self.agent.tick(self.now);
-            said.extend(self.said());
+            outputs.extend(self.outputs());
         }
         self.now = end;
-        said
+        outputs
     }
 
     /// Drains and summarizes the outputs, omitting disk writes.
-    fn said(&mut self) -> Vec<String> {
-        let mut said = Vec::new();
+    fn outputs(&mut self) -> Vec<String> {
+        let mut outputs = Vec::new();
         while let Some(output) = self.agent.poll_output() {
-            said.extend(brief(&output));
+            outputs.extend(summarize(&output));
         }
-        said
+        outputs
     }
 
     fn assign(&mut self, kind: AssignmentsKind, results_in: u64, tasks: Vec<Task>) -> Vec<String> {
@@ -119,7 +119,7 @@ impl Node {
     }
 }
 
-fn brief(output: &Output) -> Vec<String> {
+fn summarize(output: &Output) -> Vec<String> {
     match output {
         Output::Connect(peer) => vec![format!("connect {}", peer.addr)],
         Output::Send(AgentMessage::Session { session, .. }) => vec![format!("send session {}", session.is_some())],
@@ -177,7 +177,7 @@ fn network(bits: u128) -> AssignmentChange {
 }
 
 #[test]
-fn the_networks_are_told_before_what_needs_them_and_only_when_they_change() {
+fn networks_are_emitted_before_their_tasks_and_only_on_change() {
     let mut node = Node::new();
     let mut attached = task(1);
     let attachment = |bits| NetworkAttachment {
@@ -190,8 +190,8 @@ fn the_networks_are_told_before_what_needs_them_and_only_when_they_change() {
     let mut set = |kind, results_in, changes| {
         node.feed(Input::Message(DispatcherMessage::Assignments(Assignments { kind, results_in, changes })))
     };
-    let said = set(AssignmentsKind::Complete, 1, changes);
-    assert_eq!(said, ["networks 8 9", "prepare 1 with 0 secrets", "1 preparing [preparing]"]);
+    let outputs = set(AssignmentsKind::Complete, 1, changes);
+    assert_eq!(outputs, ["networks 8 9", "prepare 1 with 0 secrets", "1 preparing [preparing]"]);
     assert_eq!(
         set(AssignmentsKind::Incremental { applies_to: 1 }, 2, vec![network(9)]),
         [""; 0],
@@ -218,36 +218,37 @@ fn ready_waits_until_running_is_wanted() {
 }
 
 #[test]
-fn what_cannot_be_prepared_is_rejected_and_what_cannot_start_failed() {
+fn a_prepare_failure_rejects_the_task_and_a_start_failure_fails_it() {
     let mut node = Node::new();
     node.complete(vec![task(1), task(2)]);
     let reason = "No such image: web:9".to_owned();
-    let said = node.runtime(1, RuntimeEvent::PrepareFailed { reason });
-    assert_eq!(said, ["1 rejected [preparing] No such image: web:9"]);
+    let outputs = node.runtime(1, RuntimeEvent::PrepareFailed { reason });
+    assert_eq!(outputs, ["1 rejected [preparing] No such image: web:9"]);
     node.runtime(2, prepared());
-    let said = node.runtime(2, RuntimeEvent::StartFailed { reason: "exec: no such file".to_owned(), exit_code: 127 });
-    assert_eq!(said, ["2 failed [starting] starting container failed: exec: no such file"]);
+    let outputs =
+        node.runtime(2, RuntimeEvent::StartFailed { reason: "exec: no such file".to_owned(), exit_code: 127 });
+    assert_eq!(outputs, ["2 failed [starting] starting container failed: exec: no such file"]);
 }
 
 #[test]
-fn a_health_check_holds_back_running_and_ends_the_unhealthy() {
+fn a_health_check_delays_running_and_stops_unhealthy_containers() {
     let mut node = Node::new();
     node.complete(vec![task(1)]);
     node.runtime(1, prepared());
     assert_eq!(node.runtime(1, started(true)), ["1 starting [starting]"]);
     assert_eq!(node.runtime(1, RuntimeEvent::Healthy), ["1 running [started]"]);
     assert_eq!(node.runtime(1, RuntimeEvent::Unhealthy), ["stop 1 in 10s"]);
-    let said = node.runtime(1, exited(137));
-    assert_eq!(said, ["1 failed [started] task: non-zero exit (137): dockerexec: unhealthy container"]);
+    let outputs = node.runtime(1, exited(137));
+    assert_eq!(outputs, ["1 failed [started] task: non-zero exit (137): dockerexec: unhealthy container"]);
 }
 
 #[test]
-fn a_shutdown_stops_the_container_and_keeps_it_until_the_task_goes() {
+fn a_shutdown_keeps_the_stopped_container_until_the_task_is_removed() {
     let mut node = Node::new();
     node.run(1);
     let next = AssignmentsKind::Incremental { applies_to: 1 };
-    let said = node.assign(next, 2, vec![wanted(1, DesiredState::Shutdown)]);
-    assert_eq!(said, ["stop 1 in 10s", "1 running [started]"], "a stale copy makes the agent resend its status");
+    let outputs = node.assign(next, 2, vec![wanted(1, DesiredState::Shutdown)]);
+    assert_eq!(outputs, ["stop 1 in 10s", "1 running [started]"], "a stale copy makes the agent resend its status");
     assert_eq!(node.runtime(1, exited(143)), ["1 shutdown [shutdown]"]);
     assert_eq!(node.complete(vec![]), ["remove 1"]);
     assert_eq!(node.runtime(1, RuntimeEvent::Removed), ["forget 1"]);
@@ -268,15 +269,15 @@ fn a_missing_secret_rejects_its_task() {
     let mut spec = TaskSpec::default();
     let (secret_id, secret_name) = (SecretId::from_bits(4), "key".to_owned());
     spec.container.secrets.push(SecretReference { secret_id, secret_name, target: FileTarget::default() });
-    let said = node.complete(vec![Task { spec: Arc::new(spec), ..task(1) }]);
-    assert_eq!(said, ["1 rejected [preparing] secret key not found"]);
+    let outputs = node.complete(vec![Task { spec: Arc::new(spec), ..task(1) }]);
+    assert_eq!(outputs, ["1 rejected [preparing] secret key not found"]);
 }
 
 #[test]
 fn statuses_are_repeated_until_they_are_stored() {
     let mut node = Node::new();
     node.run(1);
-    let repeated = |said: Vec<String>| said.into_iter().filter(|line| line.starts_with('1')).collect::<Vec<_>>();
+    let repeated = |outputs: Vec<String>| outputs.into_iter().filter(|line| line.starts_with('1')).collect::<Vec<_>>();
     let ack = |node: &mut Node| {
         node.feed(Input::Message(DispatcherMessage::HeartbeatAck { heartbeat_period: Duration::from_secs(5) }))
     };
@@ -295,17 +296,17 @@ fn tasks_outlive_their_session() {
     let mut node = Node::new();
     node.run(1);
     assert_eq!(node.feed(Input::Disconnected), [""; 0]);
-    let said = node.after(1);
-    assert!(said[0].starts_with("connect 10.77.0."), "{said:?}");
+    let outputs = node.after(1);
+    assert!(outputs[0].starts_with("connect 10.77.0."), "{outputs:?}");
     assert_eq!(node.feed(Input::Connected), ["send session true"]);
     assert_eq!(node.open(), ["1 running [started]"], "a new session resends all statuses");
     assert_eq!(node.complete(vec![task(1)]), ["1 running [started]"], "a stale copy makes the agent resend its status");
 }
 
 #[test]
-fn a_refusal_leads_to_the_leader() {
-    let (mut node, said) = Node::restored(Vec::new());
-    assert_eq!(said.len(), 1);
+fn a_rejected_session_redirects_to_the_leader() {
+    let (mut node, outputs) = Node::restored(Vec::new());
+    assert_eq!(outputs.len(), 1);
     node.feed(Input::Connected);
     let leader = Some(manager(9));
     let refusal = DispatcherMessage::SessionInvalid { reason: "not the leader".to_owned(), leader };
@@ -314,34 +315,34 @@ fn a_refusal_leads_to_the_leader() {
 }
 
 #[test]
-fn one_living_manager_among_dead_ones_is_asked_in_every_round() {
+fn every_manager_is_tried_in_every_round() {
     for seed in 0..50 {
         let managers = (1..=5).map(manager).collect();
         let mut node = Node {
             agent: Agent::new(Config { description: NodeDescription::default(), managers, seed }),
             now: Timestamp::from_secs(1_000),
         };
-        let mut said = node.feed(Input::Restored(Vec::new()));
+        let mut outputs = node.feed(Input::Restored(Vec::new()));
         // No manager opens a session, so the agent keeps cycling through all of them.
-        said.extend(node.after(600));
-        let asked: Vec<&String> = said.iter().filter(|line| line.starts_with("connect")).collect();
-        assert!(asked.len() > 50, "{asked:?}");
-        let in_vain = asked.split(|line| line.ends_with(".4:2377")).map(<[_]>::len).max().unwrap();
-        assert!(in_vain <= 8, "seed {seed}: {asked:?}");
+        outputs.extend(node.after(600));
+        let attempts: Vec<&String> = outputs.iter().filter(|line| line.starts_with("connect")).collect();
+        assert!(attempts.len() > 50, "{attempts:?}");
+        let longest_gap = attempts.split(|line| line.ends_with(".4:2377")).map(<[_]>::len).max().unwrap();
+        assert!(longest_gap <= 8, "seed {seed}: {attempts:?}");
     }
 }
 
 #[test]
 fn heartbeats_come_within_their_period_and_silence_ends_the_session() {
     let mut node = Node::new();
-    let said = node.after(14);
-    let beats = said.iter().filter(|line| *line == "send heartbeat").count();
-    assert!((2..=5).contains(&beats), "{said:?}");
+    let outputs = node.after(14);
+    let beats = outputs.iter().filter(|line| *line == "send heartbeat").count();
+    assert!((2..=5).contains(&beats), "{outputs:?}");
     assert!(node.after(2).contains(&"disconnect".to_owned()));
 }
 
 #[test]
-fn an_increment_on_another_set_begins_anew() {
+fn an_out_of_sequence_increment_opens_a_new_session() {
     let mut node = Node::new();
     node.run(1);
     let gap = AssignmentsKind::Incremental { applies_to: 7 };
@@ -356,17 +357,17 @@ fn a_restarted_daemon_finds_its_tasks_again() {
         let status = TaskStatus { state, ..TaskStatus::default() };
         StoredTask { task: Task { status, ..task(bits) }, assigned: true }
     };
-    let (mut node, said) = Node::restored(vec![
+    let (mut node, outputs) = Node::restored(vec![
         stored(1, TaskState::Running),
         stored(2, TaskState::Running),
         stored(3, TaskState::Preparing),
     ]);
-    assert_eq!(said[..3], ["recover 1", "recover 2", "recover 3"]);
+    assert_eq!(outputs[..3], ["recover 1", "recover 2", "recover 3"]);
     node.runtime(1, started(false));
     node.runtime(2, exited(1));
     assert_eq!(node.runtime(3, RuntimeEvent::Removed), ["prepare 3 with 0 secrets"]);
-    let said = node.open();
-    assert_eq!(said, ["1 running [started]", "2 failed [] task: non-zero exit (1)", "3 preparing [preparing]"]);
+    let outputs = node.open();
+    assert_eq!(outputs, ["1 running [started]", "2 failed [] task: non-zero exit (1)", "3 preparing [preparing]"]);
 }
 
 #[test]
@@ -380,11 +381,11 @@ fn a_node_that_leaves_stops_everything_first() {
 }
 
 #[test]
-fn an_endless_reason_is_cut() {
+fn a_long_error_is_truncated() {
     let mut node = Node::new();
     node.complete(vec![task(1)]);
-    let said = node.runtime(1, RuntimeEvent::PrepareFailed { reason: "é".repeat(1 << 20) });
-    assert!(said[0].len() <= MAX_ERR_BYTES + 64);
+    let outputs = node.runtime(1, RuntimeEvent::PrepareFailed { reason: "é".repeat(1 << 20) });
+    assert!(outputs[0].len() <= MAX_ERR_BYTES + 64);
 }
 
 fn any_event() -> impl Strategy<Value = RuntimeEvent> {
