@@ -4,7 +4,7 @@
 //! The store is the only source of truth. The allocator keeps an index of it, which `start` rebuilds, so nothing can
 //! leak. Allocations in an in-flight proposal are tentative until the next call to `poll_actions`.
 //!
-//! Each node has an address on the ingress network and on every network that its tasks use ([`nodes`]). Networks always
+//! Each node has an address on the ingress network and on every network that its tasks use (`nodes`). Networks always
 //! have IPv4 addresses. If the spec also enables IPv6, then tasks, nodes and services get one address of each family.
 
 mod ipam;

@@ -3,8 +3,8 @@
 //! There are three components, and each decides from the store alone:
 //!
 //! - [`ServiceOrchestrator`] creates, replaces and stops tasks. It reconciles each dirty service slot by slot, where a
-//!   slot is a replica number or, for global services, a node. It handles scaling ([`replicated`], [`global`],
-//!   [`jobs`]), terminated tasks and lost nodes ([`restart`]), and outdated specs ([`update`]). These form one
+//!   slot is a replica number or, for global services, a node. It handles scaling (`replicated`, `global`,
+//!   `jobs`), terminated tasks and lost nodes (`restart`), and outdated specs (`update`). These form one
 //!   component so that a single proposal holds all decisions about a service, and no two of them conflict over a slot.
 //! - [`TaskReaper`] deletes tasks that exceed the history limit, or that are marked for removal and have stopped.
 //! - [`ConstraintEnforcer`] rejects tasks on nodes that no longer meet their constraints or have their resources.

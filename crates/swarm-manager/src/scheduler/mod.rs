@@ -1,6 +1,6 @@
 //! Assigns tasks to nodes, moving them from `PENDING` to `ASSIGNED`.
 //!
-//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place`]). Each
+//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place()`]). Each
 //! decision immediately reserves resources on its node (a *booking*), and decisions are proposed in batches. A booking
 //! ends when the assignment appears in the store or its proposal is lost. A task that fits no node gets an explanation
 //! in its status, and is retried when nodes change or tasks terminate.
