@@ -91,7 +91,7 @@ impl Networks {
         self.tentative.retain(|(of, _)| *of != network);
     }
 
-    /// Repositions every pool's cursor. A new leader calls this after claiming all addresses; see [`Pool::reposition_cursor`].
+    /// Calls [`Pool::reposition_cursor`] on every pool. A new leader does this after claiming all addresses.
     pub fn reposition_cursor(&mut self, seed: u64) {
         self.pools.values_mut().flatten().for_each(|pool| pool.reposition_cursor(seed));
     }

@@ -6,7 +6,7 @@
 //! failure ratio. If the ratio is exceeded, the update either pauses or restores the previous spec and rolls back using
 //! the same logic. The update is complete when no slot is dirty and the monitoring period is over.
 //!
-//! A [`UpdateProgress`] tracks an update's progress. A new leader reconstructs it from the tasks' versions and timestamps.
+//! [`UpdateProgress`] tracks each update. A new leader reconstructs it from the tasks' versions and timestamps.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

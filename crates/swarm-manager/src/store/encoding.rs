@@ -147,8 +147,8 @@ fn from_template(
     Some(action)
 }
 
-/// Returns whether two tasks differ only in the fields that [`OwnFields`] holds. The exhaustive pattern ensures that a new
-/// field isn't overlooked.
+/// Returns whether two tasks differ only in their [`OwnFields`]. The exhaustive pattern ensures that a new field isn't
+/// overlooked.
 fn same_shared_fields(kind: &Task, task: &Task) -> bool {
     let Task {
         id: _,
