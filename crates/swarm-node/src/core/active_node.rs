@@ -16,8 +16,7 @@ use tracing::{error, info, warn};
 use super::handle::Reply;
 use super::identity::Identity;
 use super::managing::{Event, Managing};
-use super::raft_group::GroupJoin;
-use super::renewal::Renewal;
+use super::renewal_schedule::Renewal;
 use super::{Context, Mail, NodeError, NodeErrorKind, messages, seed};
 use crate::agent_io::{Lanes, Link, LinkEvent, TaskFiles};
 use crate::ca::Credentials;
@@ -65,6 +64,18 @@ pub(super) struct ActiveNode {
     keep: bool,
     /// Tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
+}
+
+/// The state of a manager's attempt to join the Raft group.
+#[derive(Debug, Default)]
+pub(super) struct GroupJoin {
+    /// When to send the next request.
+    pub at: Option<Timestamp>,
+    pub asking: bool,
+    /// The address of a manager that has forced a new cluster. If set, the request goes there.
+    pub elsewhere: Option<String>,
+    /// Whether the new cluster failed to add this manager, so that the next attempt returns to the old group.
+    pub go_back: bool,
 }
 
 /// The agent's connection to a manager.

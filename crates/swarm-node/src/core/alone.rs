@@ -6,11 +6,10 @@
 use swarm_types::{ClusterSpec, ManagerPeer, NodeId, Timestamp};
 use tracing::{info, warn};
 
-use super::active_node::ActiveNode;
+use super::active_node::{ActiveNode, GroupJoin};
 use super::handle::Reply;
 use super::joining::Addresses;
 use super::managing::Managing;
-use super::raft_group::GroupJoin;
 use super::{Core, InitOptions, JOIN_PATIENCE, NodeError, NodeErrorKind, messages};
 use crate::transport::Loss;
 

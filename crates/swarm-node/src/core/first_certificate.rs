@@ -3,7 +3,7 @@
 use swarm_types::{NodeAvailability, SecretString};
 
 use super::forwarding::unreachable;
-use super::joining::internal;
+use super::messages::internal;
 use super::{NodeError, NodeErrorKind};
 use crate::ca::{joiner_config, root_digest};
 use crate::transport::dial;

@@ -66,7 +66,7 @@ impl ActiveNode {
             && self.managing.is_some()
             && (*rotate != Rotate::default() || spec.auto_lock_managers)
         {
-            *fresh = Some(super::joining::fresh_secrets()?);
+            *fresh = Some(super::secrets::fresh_secrets()?);
         }
         Ok(())
     }

@@ -2,13 +2,12 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use ring::rand::{SecureRandom, SystemRandom};
 use swarm_manager::address_pools;
-use swarm_manager::ca::{JoinToken, format_token, token_digest, token_secret};
-use swarm_manager::control_api::{FreshSecrets, check_first_spec};
+use swarm_manager::ca::{JoinToken, format_token, token_digest};
+use swarm_manager::control_api::check_first_spec;
 use swarm_manager::manager::{Manager, ManagerConfig, first_network_keys};
 use swarm_types::{
-    Cluster, ClusterId, EncryptionKey, JoinTokens, ManagerPeer, NodeCertificate, NodeId, NodeRole, RootCa, SecretBytes,
+    Cluster, ClusterId, EncryptionKey, JoinTokens, ManagerPeer, NodeCertificate, NodeId, NodeRole, RootCa,
     SecretString, Timestamp,
 };
 use tokio::task::AbortHandle;
@@ -21,6 +20,8 @@ use super::handle::Reply;
 use super::identity::Identity;
 use super::issuing::new_node;
 use super::managing::{Managing, role_text};
+use super::messages::internal;
+use super::secrets::{draw, fresh_secrets, no_random};
 use super::{
     Context, Core, InitOptions, JOIN_PATIENCE, JoinOptions, Mail, NodeError, NodeErrorKind, messages, random_id, seed,
 };
@@ -332,35 +333,10 @@ fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Clus
     })
 }
 
-/// Returns cryptographically secure random bytes, or `None` if the system's generator fails.
-pub(super) fn draw<const N: usize>() -> Option<[u8; N]> {
-    let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).is_ok().then_some(bytes)
-}
-
-/// Generates new join token secrets and a new unlock key.
-pub(super) fn fresh_secrets() -> Result<FreshSecrets, NodeError> {
-    let unlock: [u8; 32] = draw().ok_or_else(no_random)?;
-    Ok(FreshSecrets {
-        worker_token: token_secret(draw().ok_or_else(no_random)?),
-        manager_token: token_secret(draw().ok_or_else(no_random)?),
-        unlock_key: SecretBytes(unlock.to_vec()),
-        root: None,
-    })
-}
-
-fn no_random() -> NodeError {
-    NodeError::new(NodeErrorKind::Internal, "the system's random number generator failed")
-}
-
 /// Fails if the port is in use, so that init stops before it creates any state.
 fn check_port_free(addr: SocketAddr) -> Result<(), NodeError> {
     match std::net::TcpListener::bind(addr) {
         Ok(_) => Ok(()),
         Err(error) => Err(internal(messages::cannot_listen(addr, &error))),
     }
-}
-
-pub(super) fn internal(error: impl std::fmt::Display) -> NodeError {
-    NodeError::new(NodeErrorKind::Internal, error.to_string())
 }

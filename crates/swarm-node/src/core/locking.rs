@@ -25,7 +25,7 @@ impl Core {
         let key = parse_unlock_key(&key.0).ok_or_else(messages::no_unlock_key)?;
         let identity = locked.unlocked(key).ok_or_else(messages::wrong_unlock_key)?;
         self.context.epoch += 1;
-        let active = ActiveNode::restore(self.context.clone(), identity).map_err(super::joining::internal)?;
+        let active = ActiveNode::restore(self.context.clone(), identity).map_err(messages::internal)?;
         info!("node {} was unlocked and is rejoining its swarm", active.identity.node);
         self.locked = None;
         self.active = Some(Box::new(active));

@@ -16,7 +16,7 @@ use tracing::{debug, info, warn};
 
 use super::handle::Reply;
 use super::identity::Identity;
-use super::logs::LogBroker;
+use super::log_broker::{CONNECT_PATIENCE, LogBroker};
 use super::{Context, Mail, NodeErrorKind, SwarmEvent, messages, seed};
 use crate::ca::{Credentials, Peer};
 use crate::storage::{RaftLog, RaftWriter, SealKey};
@@ -233,7 +233,7 @@ impl Managing {
             Output::Removed => return Some(Event::Removed),
             Output::RotateNetworkKeys => {
                 info!("rotating the swarm's network keys");
-                if let Err(error) = self.manager.rotate_network_keys(context.now(), super::joining::draw) {
+                if let Err(error) = self.manager.rotate_network_keys(context.now(), super::secrets::draw) {
                     warn!("failed to rotate the network keys: {error}");
                 }
             }
@@ -325,7 +325,7 @@ impl Managing {
         if self.has_session(node) {
             self.send_agent(node, frame);
             context.spawn(async move {
-                tokio::time::sleep(super::logs::CONNECT_PATIENCE).await;
+                tokio::time::sleep(CONNECT_PATIENCE).await;
                 Mail::LogExpired(stream)
             });
         } else {

@@ -176,3 +176,8 @@ pub fn leaving_manager(counts: Option<(usize, usize)>) -> NodeError {
                 `--force-new-cluster`. Use `--force` to suppress this message.";
     NodeError::new(NodeErrorKind::Unavailable, message)
 }
+
+/// Wraps an unexpected failure as an internal error.
+pub(super) fn internal(error: impl std::fmt::Display) -> NodeError {
+    NodeError::new(NodeErrorKind::Internal, error.to_string())
+}

@@ -28,12 +28,15 @@ mod info;
 mod issuing;
 mod joining;
 pub mod locking;
+mod log_broker;
 mod logs;
 mod managing;
 pub mod messages;
 mod new_root;
 mod raft_group;
 mod renewal;
+mod renewal_schedule;
+mod secrets;
 mod serving;
 #[cfg(test)]
 mod tests;

@@ -10,7 +10,8 @@ use tracing::warn;
 use super::active_node::ActiveNode;
 use super::forwarding::Unheard;
 use super::issuing::{authorities, present_root};
-use super::joining::{fresh_secrets, internal};
+use super::messages::internal;
+use super::secrets::fresh_secrets;
 use super::{Mail, NodeError, NodeErrorKind};
 use crate::ca::{Credentials, Root, external, read_root, root_digest};
 

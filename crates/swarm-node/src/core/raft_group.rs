@@ -21,18 +21,6 @@ const GROUP_RETRY: Duration = Duration::from_secs(2);
 /// list is stale.
 const GROUP_RECHECK: Duration = Duration::from_secs(5);
 
-/// The state of a manager's attempt to join the Raft group.
-#[derive(Debug, Default)]
-pub(super) struct GroupJoin {
-    /// When to send the next request.
-    pub at: Option<Timestamp>,
-    asking: bool,
-    /// The address of a manager that has forced a new cluster. If set, the request goes there.
-    pub elsewhere: Option<String>,
-    /// Whether the new cluster failed to add this manager, so that the next attempt returns to the old group.
-    go_back: bool,
-}
-
 /// The leader's response to a join request.
 pub(crate) struct GroupJoined(Joined);
 

@@ -1,56 +1,24 @@
 //! Renews the node's certificate before it expires and when the node's role changes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use swarm_types::{IdSource, NodeRole, SecretString, Timestamp};
+use swarm_types::{NodeRole, SecretString, Timestamp};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
 use super::active_node::ActiveNode;
 use super::forwarding::{Route, ask_any};
 use super::identity::Identity;
-use super::{Mail, NodeError, NodeErrorKind, messages, seed};
-use crate::ca::{CertificateFacts, NewKey};
+use super::renewal_schedule::{LONGEST_RETRY, Renewal};
+use super::{Mail, NodeError, NodeErrorKind, messages};
+use crate::ca::NewKey;
 use crate::transport::wire::{IssueRequest, Issued, Request};
 use swarm_agent::Input;
-
-/// The initial retry delay. It doubles after each failure, up to `LONGEST_RETRY`.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-const LONGEST_RETRY: Duration = Duration::from_secs(60);
-
-/// The schedule for renewing the certificate.
-#[derive(Debug)]
-pub(super) struct Renewal {
-    at: Timestamp,
-    retry: Duration,
-    running: bool,
-}
 
 /// A new certificate with its key.
 pub(crate) struct Renewed {
     issued: Issued,
     key: SecretString,
-}
-
-impl Renewal {
-    /// Schedules renewal at a random point between 50% and 80% of the certificate's lifetime. This spreads out nodes
-    /// that joined together and leaves time to retry.
-    pub fn plan(facts: &CertificateFacts) -> Self {
-        let life = facts.not_after.since(facts.not_before);
-        let percent = 50 + IdSource::from_seed(seed()).below(31);
-        let after = life / 100 * u32::try_from(percent).unwrap_or(50);
-        Self { at: facts.not_before.plus(after), retry: FIRST_RETRY, running: false }
-    }
-
-    /// Reschedules after a clock jump, because a certificate's validity period is in absolute time.
-    pub fn clock_set(&mut self, facts: &CertificateFacts) {
-        *self = Self { running: self.running, ..Self::plan(facts) };
-    }
-
-    pub fn deadline(&self) -> Option<Timestamp> {
-        (!self.running).then_some(self.at)
-    }
 }
 
 impl ActiveNode {

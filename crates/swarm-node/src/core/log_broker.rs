@@ -1,0 +1,138 @@
+//! The leader's log broker, which opens a stream for each task that a reader asks for and merges their lines.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use swarm_manager::store::{Event, Store};
+use swarm_types::{NodeId, Object, Task, TaskId, TaskState};
+use tokio::sync::mpsc;
+use tracing::debug;
+
+use super::{Context, LogRequest};
+use crate::runner::{LogMessage, TaskLogRequest};
+use crate::transport::Connection;
+use crate::transport::wire::ManagerFrame;
+
+/// How long a node has to connect after it was asked for a log.
+pub(super) const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The number of lines buffered for a slow reader before the senders block.
+pub(super) const QUEUE: usize = 256;
+
+/// Tracks log readers and the streams that feed them.
+#[derive(Default)]
+pub(super) struct LogBroker {
+    next: u64,
+    readers: BTreeMap<u64, Reader>,
+    /// Requested streams whose node hasn't connected yet.
+    expected: BTreeMap<u64, (NodeId, mpsc::Sender<LogMessage>)>,
+    changed: bool,
+}
+
+struct Reader {
+    request: LogRequest,
+    lines: mpsc::Sender<LogMessage>,
+    opened: BTreeSet<TaskId>,
+}
+
+impl LogBroker {
+    /// Adds a reader. Call `open_streams` to open its logs.
+    pub fn add(&mut self, request: LogRequest) -> mpsc::Receiver<LogMessage> {
+        let (lines, receiver) = mpsc::channel(QUEUE);
+        self.next += 1;
+        self.readers.insert(self.next, Reader { request, lines, opened: BTreeSet::new() });
+        self.changed = true;
+        receiver
+    }
+
+    /// Records whether a store event may affect a reader.
+    pub fn applied(&mut self, event: &Event) {
+        self.changed |= !self.readers.is_empty() && matches!(event.object(), Object::Task(_));
+    }
+
+    /// Opens the logs of tasks that have started since the last call. Local logs are opened directly. For remote tasks,
+    /// returns the requests to send to their nodes.
+    pub fn open_streams(&mut self, context: &Context, store: &Store, this: NodeId) -> Vec<(NodeId, ManagerFrame)> {
+        if !std::mem::take(&mut self.changed) {
+            return Vec::new();
+        }
+        self.readers.retain(|_, reader| !reader.lines.is_closed());
+        let mut frames = Vec::new();
+        for reader in self.readers.values_mut() {
+            let named = reader.request.tasks.iter().filter_map(|id| store.tasks().get(*id));
+            let of_services = reader.request.services.iter().flat_map(|id| store.service_tasks(*id));
+            let tasks: Vec<_> = named.chain(of_services).filter(|task| has_output(task)).cloned().collect();
+            for task in tasks {
+                let (Some(node), Some(service)) = (task.node_id, task.service_id) else { continue };
+                if !reader.opened.insert(task.id) {
+                    continue;
+                }
+                let options = reader.request.options.clone();
+                let request = TaskLogRequest { task: task.id, service, options };
+                if node == this {
+                    let mut log = context.options.runner.logs(&request, node);
+                    let lines = reader.lines.clone();
+                    tokio::spawn(async move {
+                        while let Some(line) = until_closed(&lines, log.next()).await.flatten() {
+                            if lines.send(line).await.is_err() {
+                                return;
+                            }
+                        }
+                    });
+                } else {
+                    self.next += 1;
+                    self.expected.insert(self.next, (node, reader.lines.clone()));
+                    frames.push((node, ManagerFrame::LogOpen { stream: self.next, request }));
+                }
+            }
+        }
+        // Drop readers that don't follow, so that their channel closes when the last stream ends.
+        self.readers.retain(|_, reader| reader.request.options.follow);
+        frames
+    }
+
+    /// Accepts the connection on which a node sends a requested log.
+    pub fn connected(&mut self, node: NodeId, stream: u64, connection: Connection) {
+        match self.expected.remove(&stream) {
+            Some((expected, lines)) if expected == node => drop(tokio::spawn(pass_on(connection, lines))),
+            Some(entry) => drop(self.expected.insert(stream, entry)),
+            None => {}
+        }
+    }
+
+    /// Cancels a stream whose node never connected.
+    pub fn expire(&mut self, stream: u64) {
+        self.expected.remove(&stream);
+    }
+}
+
+/// Returns whether the task has, or had, a container.
+fn has_output(task: &Task) -> bool {
+    task.node_id.is_some() && task.status.state >= TaskState::Starting && task.status.state != TaskState::Rejected
+}
+
+/// Copies log lines from `connection` to `lines` until either is closed.
+pub(super) async fn pass_on(mut connection: Connection, lines: mpsc::Sender<LogMessage>) {
+    loop {
+        match until_closed(&lines, connection.receive::<Vec<LogMessage>>()).await {
+            Some(Ok(messages)) => {
+                for message in messages {
+                    if lines.send(message).await.is_err() {
+                        return;
+                    }
+                }
+            }
+            Some(Err(reason)) => return debug!("log stream ended: {reason}"),
+            None => return,
+        }
+    }
+}
+
+/// Runs `work`, or returns `None` if the reader goes away first.
+async fn until_closed<T>(lines: &mpsc::Sender<LogMessage>, work: impl Future<Output = T>) -> Option<T> {
+    tokio::select! {
+        result = work => Some(result),
+        () = lines.closed() => None,
+    }
+}
