@@ -20,12 +20,12 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use common::report::{Figure, Goal, RUNS, side_by_side};
-use common::{Cluster, Outcome, SWARMLAB, node_memory, shim_memory, work_of};
+use common::{BenchResult, Cluster, SWARMLAB, cpu_time, node_memory, shim_memory};
 
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 /// Creates a service and returns the time until all of its tasks are running.
-fn tasks(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
+fn tasks(cluster: &Cluster, name: &str, replicas: usize) -> BenchResult<Duration> {
     let began = Instant::now();
     let count = replicas.to_string();
     let image = "swarmlab/tools:1.0";
@@ -36,7 +36,7 @@ fn tasks(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
 }
 
 /// Returns the time to replace all tasks of a service, ten at a time with no delay.
-fn update(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
+fn update(cluster: &Cluster, name: &str, replicas: usize) -> BenchResult<Duration> {
     let began = Instant::now();
     let pace = ["--update-parallelism", "10", "--update-delay", "0s", "--update-monitor", "100ms"];
     cluster.docker(&[&["service", "update", "-d"][..], &pace, &["--env-add", "VERSION=2", name]].concat())?;
@@ -48,7 +48,7 @@ fn update(cluster: &Cluster, name: &str, replicas: usize) -> Outcome<Duration> {
 }
 
 /// Deploys a stack and returns the time until all of its services are running.
-fn stack(cluster: &Cluster, services: usize) -> Outcome<Duration> {
+fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
     let one = |n: usize| {
         format!("  part{n}:\n    image: swarmlab/tools:1.0\n    command: sleep infinity\n    stop_grace_period: 0s\n")
     };
@@ -63,15 +63,15 @@ fn stack(cluster: &Cluster, services: usize) -> Outcome<Duration> {
 }
 
 /// Returns the CPU usage of a console, in percent of one CPU, while a page shows an idle cluster.
-fn console(cluster: &Cluster) -> Outcome<f64> {
-    const CALM: Duration = Duration::from_secs(10);
-    const LONG: Duration = Duration::from_secs(20);
+fn console(cluster: &Cluster) -> BenchResult<f64> {
+    const WARM_UP: Duration = Duration::from_secs(10);
+    const MEASUREMENT: Duration = Duration::from_secs(20);
     let mut console = Command::new(SWARMLAB)
         .args(["console", &cluster.name, "--port", "0"])
         .env_remove("DOCKER_HOST")
         .stdout(Stdio::piped())
         .spawn()?;
-    let measured = (|| -> Outcome<f64> {
+    let measured = (|| -> BenchResult<f64> {
         let said = BufReader::new(console.stdout.take().ok_or("no output")?).lines();
         let address = said.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
         let address = address.ok_or("the console tells no address")?;
@@ -79,24 +79,24 @@ fn console(cluster: &Cluster) -> Outcome<f64> {
         let mut page = TcpStream::connect(host)?;
         write!(page, "GET /{path}live HTTP/1.1\r\nHost: {host}\r\n\r\n")?;
         std::thread::spawn(move || while page.read(&mut [0; 1 << 16]).is_ok_and(|count| count > 0) {});
-        let work = || work_of(format!("/proc/{}", console.id()).into()).ok_or("the console has ended");
-        std::thread::sleep(CALM);
+        let work = || cpu_time(format!("/proc/{}", console.id()).into()).ok_or("the console has ended");
+        std::thread::sleep(WARM_UP);
         let before = work()?;
-        std::thread::sleep(LONG);
-        Ok((work()? - before) / LONG.as_secs_f64() * 100.0)
+        std::thread::sleep(MEASUREMENT);
+        Ok((work()? - before) / MEASUREMENT.as_secs_f64() * 100.0)
     })();
     console.kill()?;
     console.wait()?;
     measured
 }
 
-fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
+fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut boot = Figure::new("five nodes booted and joined", "s", Vec::new());
     let mut ten = Figure::new("10 tasks running", "s", Vec::new());
     let mut fifty = Figure::new("50 more tasks running", "s", Vec::new());
     let mut rolling = Figure::new("50 tasks replaced, 10 at a time", "s", Vec::new());
     let mut application = Figure::new("a stack of 20 services running", "s", Vec::new());
-    let mut calm = Figure::new("a console's work while nothing changes", "%", Vec::new()).goal(Goal::Most(1.0));
+    let mut calm = Figure::new("a console's work while nothing changes", "%", Vec::new()).goal(Goal::AtMost(1.0));
     let mut node = Figure::new("memory of an idle node", "MiB", Vec::new());
     let mut shim = Figure::new("memory of a container's shim", "MiB", Vec::new());
     Cluster::pack_images(engine)?;
@@ -119,6 +119,6 @@ fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
     Ok(vec![boot, ten, fifty, rolling, application, calm, node, shim])
 }
 
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     side_by_side("cluster.json", measure)
 }

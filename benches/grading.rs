@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use common::book::{chosen_chapters, exercises};
-use common::report::{Figure, Goal, is_asked_for, report};
-use common::{Outcome, SWARMLAB};
+use common::report::{Figure, Goal, is_bench_run, report};
+use common::{BenchResult, SWARMLAB};
 use lab::{Example, ExampleKind};
 
 const STUDENTS: usize = 120;
@@ -27,7 +27,7 @@ const STUDENTS: usize = 120;
 const TOKEN: &str = "SWMTKN-1-3k2j5h7g9f1d4s6a8q0w2e4r6t8y1u3i5o7p9l2k4j6h8g0f1d-7z5x3c1v9b8n6m4k2j0h8g6f4";
 const ID: &str = "x6m2rkqz1c7dnvg0t8wlbe4fy";
 
-fn swarmlab(folder: &Path, args: &[&str]) -> Outcome<()> {
+fn swarmlab(folder: &Path, args: &[&str]) -> BenchResult<()> {
     let done = Command::new(SWARMLAB)
         .args(args)
         .current_dir(folder)
@@ -52,7 +52,7 @@ fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
 }
 
 /// Formats an answer as a block in a sheet. An extra final command makes it unique to the student.
-fn block(answer: &Example, student: usize) -> Outcome<String> {
+fn block(answer: &Example, student: usize) -> BenchResult<String> {
     let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
     for command in &answer.commands {
         let line =
@@ -77,7 +77,7 @@ fn available() -> u64 {
 }
 
 /// Grades a chapter. Returns the time taken and the memory per concurrent answer in MiB.
-fn grade(chapter: &str) -> Outcome<(Duration, f64)> {
+fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
@@ -134,17 +134,17 @@ fn grade(chapter: &str) -> Outcome<(Duration, f64)> {
     if misjudged.is_empty() { Ok((took, each)) } else { Err(format!("chapter {chapter}: wrong verdicts").into()) }
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let (mut figures, mut memory) = (Vec::new(), 0.0_f64);
     for chapter in chosen_chapters() {
         let (took, each) = grade(&chapter)?;
         let minutes = vec![took.as_secs_f64() / 60.0];
-        figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(Goal::Most(10.0)));
+        figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(Goal::AtMost(10.0)));
         memory = memory.max(each);
     }
-    figures.push(Figure::new("memory of an answer in flight", "MiB", vec![memory]).goal(Goal::Most(200.0)));
+    figures.push(Figure::new("memory of an answer in flight", "MiB", vec![memory]).goal(Goal::AtMost(200.0)));
     report("120 sheets", "grading.json", &figures, &[])
 }

@@ -11,8 +11,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::report::{Figure, Goal, RUNS, is_asked_for, side_by_side};
-use common::{Cluster, Outcome};
+use common::report::{Figure, Goal, RUNS, is_bench_run, side_by_side};
+use common::{BenchResult, Cluster};
 
 const LAYERS: [&str; 3] = ["system", "packages", "program"];
 /// The number of files and total bytes in each layer.
@@ -21,7 +21,7 @@ const BYTES: usize = 100 << 20;
 const IMAGE: &str = "localhost:5000/bench:1";
 
 /// Fills a directory with data that compresses like executables do. The same seed gives the same data.
-fn fill(folder: &Path, seed: u64) -> Outcome<()> {
+fn fill(folder: &Path, seed: u64) -> BenchResult<()> {
     let mut random = seed;
     let mut next = move || {
         // xorshift64 (Marsaglia, 2003)
@@ -50,8 +50,8 @@ fn fill(folder: &Path, seed: u64) -> Outcome<()> {
 }
 
 /// Returns the time that `tar -x` takes to extract the layers sequentially.
-fn unpacked(context: &Path) -> Outcome<Duration> {
-    let run = |command: &mut Command| -> Outcome<()> {
+fn unpacked(context: &Path) -> BenchResult<Duration> {
+    let run = |command: &mut Command| -> BenchResult<()> {
         let status = command.status()?;
         if status.success() { Ok(()) } else { Err(format!("{command:?}: {status}").into()) }
     };
@@ -71,7 +71,7 @@ fn unpacked(context: &Path) -> Outcome<Duration> {
     Ok(took)
 }
 
-fn measure(engine: &'static str, context: &Path) -> Outcome<Vec<Figure>> {
+fn measure(engine: &'static str, context: &Path) -> BenchResult<Vec<Figure>> {
     Cluster::pack_images(engine)?;
     let (cluster, _) = Cluster::up(engine, false)?;
     cluster.load_images()?;
@@ -82,7 +82,7 @@ fn measure(engine: &'static str, context: &Path) -> Outcome<Vec<Figure>> {
     let mut pull = Figure::new("pulled and unpacked, 300 MB in 3 layers", "s", Vec::new());
     let mut speed = Figure::new("as fast as tar -x of the layers", "times", Vec::new());
     if engine == "embedded" {
-        speed = speed.goal(Goal::Least(0.7));
+        speed = speed.goal(Goal::AtLeast(0.7));
     }
     for _ in 0..RUNS {
         cluster.docker(&["rmi", IMAGE])?;
@@ -96,8 +96,8 @@ fn measure(engine: &'static str, context: &Path) -> Outcome<Vec<Figure>> {
     Ok(vec![pull, speed])
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let context = tempfile::tempdir()?;

@@ -11,11 +11,11 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use common::book::{chosen_chapters, exercises};
-use common::report::{Figure, Goal, is_asked_for, report};
-use common::{Outcome, SWARMLAB};
+use common::report::{Figure, Goal, is_bench_run, report};
+use common::{BenchResult, SWARMLAB};
 
 /// Runs `swarmlab ARGS` with this home directory and returns the elapsed seconds.
-fn swarmlab(home: &Path, args: &[&str]) -> Outcome<f64> {
+fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     let mut command = Command::new(SWARMLAB);
     command.args(args).current_dir(home).stdin(Stdio::null()).env("HOME", home).env("XDG_RUNTIME_DIR", home);
     let began = Instant::now();
@@ -28,7 +28,7 @@ fn swarmlab(home: &Path, args: &[&str]) -> Outcome<f64> {
 }
 
 /// Returns the durations of the second start and the passing check, in seconds.
-fn measure(home: &Path, chapter: &str, step: &lab::Step) -> Outcome<(f64, Option<f64>)> {
+fn measure(home: &Path, chapter: &str, step: &lab::Step) -> BenchResult<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;
     let started = swarmlab(home, &start)?;
@@ -40,8 +40,8 @@ fn measure(home: &Path, chapter: &str, step: &lab::Step) -> Outcome<(f64, Option
     Ok((started, Some(swarmlab(home, &["check", &step.id])?)))
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let (mut starts, mut checks) = (Vec::new(), Vec::new());
@@ -58,9 +58,9 @@ fn main() -> Outcome<()> {
     }
     let slowest = |times: &[f64]| vec![times.iter().copied().fold(0.0, f64::max)];
     let figures = [
-        Figure::new("start --at, the slowest", "s", slowest(&starts)).goal(Goal::Most(5.0)),
+        Figure::new("start --at, the slowest", "s", slowest(&starts)).goal(Goal::AtMost(5.0)),
         Figure::new("start --at, the median", "s", starts),
-        Figure::new("a passing check, the slowest", "s", slowest(&checks)).goal(Goal::Most(0.3)),
+        Figure::new("a passing check, the slowest", "s", slowest(&checks)).goal(Goal::AtMost(0.3)),
         Figure::new("a passing check, the median", "s", checks),
     ];
     report("the book's exercises", "lesson.json", &figures, &[])

@@ -11,13 +11,13 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use common::report::{Figure, Goal, RUNS, side_by_side};
-use common::{Cluster, Outcome, PATIENCE, SWARMLAB, socket, write_to};
+use common::{BenchResult, Cluster, SWARMLAB, TIMEOUT, socket, write_to};
 
 /// The number of writes per measurement, and the number of clients in the concurrent one.
 const WRITES: usize = 200;
 const CLIENTS: usize = 20;
 
-fn one(socket: &str, name: &str) -> Outcome<Duration> {
+fn one(socket: &str, name: &str) -> BenchResult<Duration> {
     let began = Instant::now();
     let done = write_to(&mut UnixStream::connect(socket)?, name)?;
     if done { Ok(began.elapsed()) } else { Err(format!("{name} was refused").into()) }
@@ -25,14 +25,14 @@ fn one(socket: &str, name: &str) -> Outcome<Duration> {
 
 /// Runs writes from `clients` concurrent clients. Returns the sorted latencies in milliseconds and the writes per
 /// second.
-fn writes(socket: &str, clients: usize) -> Outcome<(Vec<f64>, f64)> {
+fn writes(socket: &str, clients: usize) -> BenchResult<(Vec<f64>, f64)> {
     let began = Instant::now();
-    let client = |client: usize| -> Outcome<Vec<Duration>> {
+    let client = |client: usize| -> BenchResult<Vec<Duration>> {
         (0..WRITES / clients).map(|n| one(socket, &format!("{client}-of-{clients}-{n}"))).collect()
     };
     let times: Vec<Vec<Duration>> = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..clients).map(|number| scope.spawn(move || client(number))).collect();
-        clients.into_iter().map(|client| client.join().map_err(|_| "a client panicked")?).collect::<Outcome<_>>()
+        clients.into_iter().map(|client| client.join().map_err(|_| "a client panicked")?).collect::<BenchResult<_>>()
     })?;
     let rate = WRITES as f64 / began.elapsed().as_secs_f64();
     let mut times: Vec<f64> = times.concat().iter().map(|took| took.as_secs_f64() * 1e3).collect();
@@ -41,7 +41,7 @@ fn writes(socket: &str, clients: usize) -> Outcome<(Vec<f64>, f64)> {
 }
 
 /// Returns the time from cutting the leader's power to the next acknowledged write.
-fn without_leader(cluster: &Cluster) -> Outcome<Duration> {
+fn without_leader(cluster: &Cluster) -> BenchResult<Duration> {
     let cut = Command::new(SWARMLAB).args(["fault", "kill", "manager1", "--cluster", &cluster.name]).output()?;
     if !cut.status.success() {
         return Err(String::from_utf8_lossy(&cut.stderr).into_owned().into());
@@ -51,7 +51,7 @@ fn without_leader(cluster: &Cluster) -> Outcome<Duration> {
         if cluster.write("manager2", &format!("after-{attempt}")).unwrap_or(false) {
             break;
         }
-        if began.elapsed() > PATIENCE {
+        if began.elapsed() > TIMEOUT {
             return Err("nobody leads".into());
         }
         std::thread::sleep(Duration::from_millis(20));
@@ -59,14 +59,14 @@ fn without_leader(cluster: &Cluster) -> Outcome<Duration> {
     Ok(began.elapsed())
 }
 
-fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
+fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut half = Figure::new("a write, half of them", "ms", Vec::new());
     let mut most = Figure::new("a write, 99 of 100", "ms", Vec::new());
     let mut many = Figure::new("writes in a second by 20 clients", "", Vec::new());
     let mut half_of_many = Figure::new("one of these, half of them", "ms", Vec::new());
     let mut most_of_many = Figure::new("one of these, 99 of 100", "ms", Vec::new());
     let mut next = Figure::new("from the leader's death to the next write", "s", Vec::new());
-    let mut soon = Figure::new("the same in a lab's cluster", "s", Vec::new()).goal(Goal::Most(1.0));
+    let mut soon = Figure::new("the same in a lab's cluster", "s", Vec::new()).goal(Goal::AtMost(1.0));
     for _ in 0..RUNS {
         let (cluster, _) = Cluster::of(engine, false, 3, 0)?;
         let manager = socket(&cluster.name, "manager1")?;
@@ -80,12 +80,12 @@ fn measure(engine: &'static str) -> Outcome<Vec<Figure>> {
         next.values.push(without_leader(&cluster)?.as_secs_f64());
         drop(cluster);
         if engine == "embedded" {
-            soon.values.push(without_leader(&Cluster::of_quick_managers(engine)?.0)?.as_secs_f64());
+            soon.values.push(without_leader(&Cluster::with_fast_elections(engine)?.0)?.as_secs_f64());
         }
     }
     Ok(vec![half, most, many, half_of_many, most_of_many, next, soon])
 }
 
-fn main() -> Outcome<()> {
+fn main() -> BenchResult<()> {
     side_by_side("managers.json", measure)
 }

@@ -3,7 +3,7 @@
 //!
 //! It boots five-node clusters and generates traffic from its own threads (see `traffic`). Paths that are compared are
 //! measured alternately. It prints a table and one line of JSON per figure, and writes the figures to
-//! `target/bench/network.json`. `benches/README.md` explains each figure.
+//! `target/bench/network.json`. `docs/performance.md` explains each figure.
 //!
 //! Arguments select parts, as in `cargo bench --bench network -- connections`. The parts are `throughput`, `mesh`,
 //! `connections`, `answers`, `endpoints` and `memory`.
@@ -25,10 +25,10 @@ mod traffic;
 use std::net::{IpAddr, SocketAddr};
 
 use bare::Bare;
-use common::report::{Figure, Goal, is_asked_for, report};
-use common::{Cluster, Outcome};
+use common::report::{Figure, Goal, is_bench_run, report};
+use common::{BenchResult, Cluster};
 use containers::{Node, Task, virtual_ip};
-use traffic::{Compared, Rate, Way};
+use traffic::{Comparison, Rate, Route};
 
 /// The number of pairs of measurements. The median is reported.
 const ROUNDS: usize = 11;
@@ -43,11 +43,11 @@ const SERVER: &str = "worker1";
 const CLIENT: &str = "worker2";
 
 fn clock(rate: &Rate) -> f64 {
-    rate.by_clock
+    rate.per_wall_second
 }
 
 fn work(rate: &Rate) -> f64 {
-    rate.by_work
+    rate.per_cpu_second
 }
 
 fn giga(values: Vec<f64>) -> Vec<f64> {
@@ -55,14 +55,14 @@ fn giga(values: Vec<f64>) -> Vec<f64> {
 }
 
 /// A cluster with a server and a client on different nodes of one overlay network.
-struct Stage {
+struct Testbed {
     cluster: Cluster,
     server: Task,
     client: Task,
 }
 
-impl Stage {
-    fn set(engine: &'static str) -> Outcome<Self> {
+impl Testbed {
+    fn set(engine: &'static str) -> BenchResult<Self> {
         Cluster::pack_images(engine)?;
         let (cluster, _) = Cluster::up(engine, false)?;
         cluster.load_images()?;
@@ -83,46 +83,46 @@ impl Stage {
     }
 
     /// Returns the path from the client to the server task's own address.
-    fn direct(&self) -> Way<'_> {
-        Way::new(&self.server.place, &self.client.place, self.server.address, PORT)
+    fn direct(&self) -> Route<'_> {
+        Route::new(&self.server.netns, &self.client.netns, self.server.address, PORT)
     }
 }
 
 /// Measures throughput between containers on different nodes.
-fn throughput(stage: &Stage, bare: &Bare) -> Outcome<Vec<Figure>> {
-    let plain = Way::new(&bare.other, &bare.one, bare.address, PORT);
-    let compared = Compared::rounds(ROUNDS, || stage.direct().stream(), || plain.stream())?;
+fn throughput(testbed: &Testbed, bare: &Bare) -> BenchResult<Vec<Figure>> {
+    let plain = Route::new(&bare.other, &bare.one, bare.address, PORT);
+    let compared = Comparison::rounds(ROUNDS, || testbed.direct().stream(), || plain.stream())?;
     Ok(vec![
         Figure::new("bare VXLAN", "Gbit/s", giga(compared.others(clock))),
         Figure::new("overlay", "Gbit/s", giga(compared.ones(clock))),
-        Figure::new("overlay to bare VXLAN, by clock", "", compared.ratios(clock)).goal(Goal::Least(0.9)),
-        Figure::new("overlay to bare VXLAN, by work", "", compared.ratios(work)).goal(Goal::Least(0.9)),
+        Figure::new("overlay to bare VXLAN, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.9)),
+        Figure::new("overlay to bare VXLAN, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.9)),
     ])
 }
 
 /// Compares throughput via the routing mesh, on a node without a task, with throughput to the task's own address.
-fn mesh(stage: &Stage) -> Outcome<Vec<Figure>> {
-    let node = Node::find(&stage.cluster, CLIENT)?.place()?;
+fn mesh(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
+    let node = Node::find(&testbed.cluster, CLIENT)?.netns()?;
     let to = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), PUBLISHED);
-    let mesh = Way { server: &stage.server.place, port: PORT, client: &node, to };
-    let compared = Compared::rounds(ROUNDS, || mesh.stream(), || stage.direct().stream())?;
+    let mesh = Route { server: &testbed.server.netns, port: PORT, client: &node, to };
+    let compared = Comparison::rounds(ROUNDS, || mesh.stream(), || testbed.direct().stream())?;
     Ok(vec![
         Figure::new("mesh", "Gbit/s", giga(compared.ones(clock))),
-        Figure::new("mesh to the task's address, by clock", "", compared.ratios(clock)).goal(Goal::Least(0.8)),
-        Figure::new("mesh to the task's address, by work", "", compared.ratios(work)).goal(Goal::Least(0.8)),
+        Figure::new("mesh to the task's address, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.8)),
+        Figure::new("mesh to the task's address, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.8)),
     ])
 }
 
 /// Compares the connection rate to a service's virtual IP with the rate to its only task's address.
-fn connections(stage: &Stage) -> Outcome<Vec<Figure>> {
-    let to = virtual_ip(&stage.cluster, "server", NETWORK)?;
-    let virtually = Way::new(&stage.server.place, &stage.client.place, to, PORT);
-    let compared = Compared::rounds(ROUNDS, || virtually.connections(), || stage.direct().connections())?;
+fn connections(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
+    let to = virtual_ip(&testbed.cluster, "server", NETWORK)?;
+    let virtually = Route::new(&testbed.server.netns, &testbed.client.netns, to, PORT);
+    let compared = Comparison::rounds(ROUNDS, || virtually.connections(), || testbed.direct().connections())?;
     Ok(vec![
         Figure::new("connections to a task", "/s", compared.others(clock)),
         Figure::new("connections to a virtual address", "/s", compared.ones(clock)),
-        Figure::new("virtual address to task, by clock", "", compared.ratios(clock)).goal(Goal::Least(0.8)),
-        Figure::new("virtual address to task, by work", "", compared.ratios(work)).goal(Goal::Least(0.8)),
+        Figure::new("virtual address to task, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.8)),
+        Figure::new("virtual address to task, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.8)),
     ])
 }
 
@@ -131,33 +131,33 @@ fn wants(wanted: &[String], part: &str) -> bool {
     wanted.is_empty() || wanted.iter().any(|wanted| wanted == part)
 }
 
-async fn measure(engine: &'static str, bare: &Bare, wanted: &[String]) -> Outcome<Vec<Figure>> {
+async fn measure(engine: &'static str, bare: &Bare, wanted: &[String]) -> BenchResult<Vec<Figure>> {
     let wants = |part| wants(wanted, part);
-    let stage = Stage::set(engine)?;
+    let testbed = Testbed::set(engine)?;
     let mut figures = Vec::new();
     if wants("throughput") {
-        figures.extend(throughput(&stage, bare)?);
+        figures.extend(throughput(&testbed, bare)?);
     }
     if wants("mesh") && engine == "embedded" {
-        figures.extend(mesh(&stage)?);
+        figures.extend(mesh(&testbed)?);
     }
     if wants("connections") && engine == "embedded" {
-        figures.extend(connections(&stage)?);
+        figures.extend(connections(&testbed)?);
     }
     if wants("answers") && engine == "embedded" {
-        figures.push(answers::measure(&stage.cluster, &stage.client, NETWORK)?);
+        figures.push(answers::measure(&testbed.cluster, &testbed.client, NETWORK)?);
     }
     if wants("endpoints") && engine == "embedded" {
-        figures.extend(endpoints::measure(&stage.cluster).await?);
+        figures.extend(endpoints::measure(&testbed.cluster).await?);
     }
     if wants("memory") {
-        figures.extend(memory::measure(&stage.cluster)?);
+        figures.extend(memory::measure(&testbed.cluster)?);
     }
     Ok(figures)
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -165,13 +165,13 @@ fn main() -> Outcome<()> {
     let wanted: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     let ours = runtime.block_on(measure("embedded", &bare, &wanted))?;
     let alike = ["throughput", "memory"].iter().any(|part| wants(&wanted, part));
-    let genuine = if alike { runtime.block_on(measure("dockerd", &bare, &wanted)) } else { Ok(Vec::new()) };
-    match &genuine {
+    let docker_engine = if alike { runtime.block_on(measure("dockerd", &bare, &wanted)) } else { Ok(Vec::new()) };
+    match &docker_engine {
         Err(error) => println!("genuine Docker was not measured: {error}"),
         Ok(_) => println!(
             "genuine Docker: no virtual addresses and no mesh, which need ip_vs of this machine's kernel; and its \
              gossip takes no members beside its nodes"
         ),
     }
-    report("median", "network.json", &ours, &genuine.unwrap_or_default())
+    report("median", "network.json", &ours, &docker_engine.unwrap_or_default())
 }

@@ -6,12 +6,12 @@ mod common;
 use std::process::Command;
 use std::time::Instant;
 
-use common::report::{Figure, Goal, is_asked_for, report};
-use common::{Cluster, NODES, Outcome};
+use common::report::{Figure, Goal, is_bench_run, report};
+use common::{BenchResult, Cluster, NODES};
 
 const ROUNDS: usize = 7;
 
-fn docker(words: &[&str]) -> Outcome<String> {
+fn docker(words: &[&str]) -> BenchResult<String> {
     let done = Command::new("docker").args(words).output()?;
     if !done.status.success() {
         return Err(format!("docker {}: {}", words.join(" "), String::from_utf8_lossy(&done.stderr)).into());
@@ -21,7 +21,7 @@ fn docker(words: &[&str]) -> Outcome<String> {
 
 /// Returns the seconds taken to start five containers concurrently. The node image has no programs, so the host's
 /// `/usr` is mounted.
-fn bare(image: &str) -> Outcome<f64> {
+fn bare(image: &str) -> BenchResult<f64> {
     let run = || docker(&["run", "--detach", "--rm", "--volume", "/usr:/usr:ro", image, "sleep", "60"]);
     let began = Instant::now();
     let started = std::thread::scope(|scope| NODES.map(|_| scope.spawn(run)).map(|thread| thread.join()));
@@ -32,8 +32,8 @@ fn bare(image: &str) -> Outcome<f64> {
     Ok(took)
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let (mut nodes, mut containers) = (Vec::new(), Vec::new());
@@ -46,7 +46,7 @@ fn main() -> Outcome<()> {
     let figures = [
         Figure::new("five nodes booted and joined", "s", nodes),
         Figure::new("five containers started", "s", containers),
-        Figure::new("the one by the other", "times", ratios).goal(Goal::Most(2.0)),
+        Figure::new("the one by the other", "times", ratios).goal(Goal::AtMost(2.0)),
     ];
     report("--engine docker", "own_docker.json", &figures, &[])
 }

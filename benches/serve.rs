@@ -9,15 +9,15 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::report::{Figure, Goal, is_asked_for, report};
-use common::{Outcome, PATIENCE, SWARMLAB, work_of};
+use common::report::{Figure, Goal, is_bench_run, report};
+use common::{BenchResult, SWARMLAB, TIMEOUT, cpu_time};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{Message, WebSocket, client};
 
 const CLICKS: usize = 21;
 /// The pause between clicks.
-const READING: Duration = Duration::from_millis(300);
+const CLICK_INTERVAL: Duration = Duration::from_millis(300);
 /// The delay before idle CPU usage is measured, and the length of that measurement.
 const IDLE: Duration = Duration::from_secs(20);
 
@@ -25,23 +25,23 @@ struct Page(WebSocket<TcpStream>);
 
 impl Page {
     /// Connects to the book at `HOST/KEY/PAGE`.
-    fn open(address: &str) -> Outcome<Self> {
+    fn open(address: &str) -> BenchResult<Self> {
         let (book, _) = address.rsplit_once('/').ok_or("an address without a page")?;
         let (host, _) = book.split_once('/').ok_or("an address without a key")?;
         let mut request = format!("ws://{book}/live/socket").into_client_request()?;
         request.headers_mut().insert("Origin", format!("http://{host}").parse()?);
         let stream = TcpStream::connect(host)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         Ok(Self(client(request, stream)?.0))
     }
 
-    fn say(&mut self, word: &Value) -> Outcome<()> {
+    fn say(&mut self, word: &Value) -> BenchResult<()> {
         Ok(self.0.send(Message::text(word.to_string()))?)
     }
 
     /// Runs a command to completion and returns the milliseconds until its first output.
-    fn click(&mut self, step: &str, command: usize) -> Outcome<f64> {
+    fn click(&mut self, step: &str, command: usize) -> BenchResult<f64> {
         let (began, mut first) = (Instant::now(), None);
         self.say(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
         loop {
@@ -57,7 +57,7 @@ impl Page {
     }
 }
 
-fn measure(serve: &mut Child) -> Outcome<[Figure; 2]> {
+fn measure(serve: &mut Child) -> BenchResult<[Figure; 2]> {
     let said = BufReader::new(serve.stdout.as_mut().ok_or("no output")?).lines();
     let address = said.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
     let mut page = Page::open(&address.ok_or("the book tells no address")?)?;
@@ -67,22 +67,22 @@ fn measure(serve: &mut Child) -> Outcome<[Figure; 2]> {
     page.say(&json!({ "do": "look", "chapter": "chapter-2", "step": "join-fourth" }))?;
     let mut clicks = Vec::new();
     for _ in 0..CLICKS {
-        std::thread::sleep(READING);
+        std::thread::sleep(CLICK_INTERVAL);
         clicks.push(page.click("token-worker", 0)?);
     }
-    let work = || work_of(format!("/proc/{}", serve.id()).into()).ok_or("the book has closed");
+    let work = || cpu_time(format!("/proc/{}", serve.id()).into()).ok_or("the book has closed");
     std::thread::sleep(IDLE);
     let before = work()?;
     std::thread::sleep(IDLE);
     let idle = (work()? - before) / IDLE.as_secs_f64() * 100.0;
     Ok([
-        Figure::new("from a click to its output", "ms", clicks).goal(Goal::Most(50.0)),
-        Figure::new("work while its reader reads", "%", vec![idle]).goal(Goal::Most(1.0)),
+        Figure::new("from a click to its output", "ms", clicks).goal(Goal::AtMost(50.0)),
+        Figure::new("work while its reader reads", "%", vec![idle]).goal(Goal::AtMost(1.0)),
     ])
 }
 
-fn main() -> Outcome<()> {
-    if !is_asked_for() {
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     // Use a temporary home, so that the developer's own progress and running lab are untouched.

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use lab::{Example, Source, Step, StepKind};
 
-use super::Outcome;
+use super::BenchResult;
 
 /// Returns the chapter numbers given on the command line, or all chapters by default.
 pub fn chosen_chapters() -> Vec<String> {
@@ -14,7 +14,7 @@ pub fn chosen_chapters() -> Vec<String> {
 }
 
 /// Returns a chapter's exercises, each with its solution, wrong answers and alternatives.
-pub fn exercises(chapter: &str) -> Outcome<Vec<(Step, Vec<Example>)>> {
+pub fn exercises(chapter: &str) -> BenchResult<Vec<(Step, Vec<Example>)>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let id = format!("chapter-{chapter}");
     let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));

@@ -15,14 +15,14 @@ use std::time::{Duration, Instant};
 /// The program under test.
 pub const SWARMLAB: &str = env!("CARGO_BIN_EXE_swarmlab");
 /// The timeout for any cluster operation.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 /// The number of attempts to boot a cluster.
-const TRIES: usize = 3;
+const BOOT_ATTEMPTS: usize = 3;
 /// The nodes of the default cluster: one manager and four workers.
 pub const NODES: [&str; 5] = ["manager1", "worker1", "worker2", "worker3", "worker4"];
 
 /// The result type of the benchmarks.
-pub type Outcome<T> = Result<T, Box<dyn Error + Send + Sync>>;
+pub type BenchResult<T> = Result<T, Box<dyn Error + Send + Sync>>;
 
 /// A running cluster that is taken down when dropped.
 pub struct Cluster {
@@ -37,17 +37,17 @@ pub struct Cluster {
 impl Cluster {
     /// Boots a five-node cluster and returns it with the boot time. If `images` is false, the lab images are not loaded
     /// into Docker Engine.
-    pub fn up(engine: &'static str, images: bool) -> Outcome<(Self, Duration)> {
+    pub fn up(engine: &'static str, images: bool) -> BenchResult<(Self, Duration)> {
         Self::of(engine, images, 1, 4)
     }
 
     /// Boots three managers with a shorter election timeout than Docker's.
-    pub fn of_quick_managers(engine: &'static str) -> Outcome<(Self, Duration)> {
+    pub fn with_fast_elections(engine: &'static str) -> BenchResult<(Self, Duration)> {
         Self::with(engine, false, 3, 0, &["--election-timeout", "700ms"])
     }
 
     /// Like [`Cluster::up`], but with the given numbers of managers and workers.
-    pub fn of(engine: &'static str, images: bool, managers: usize, workers: usize) -> Outcome<(Self, Duration)> {
+    pub fn of(engine: &'static str, images: bool, managers: usize, workers: usize) -> BenchResult<(Self, Duration)> {
         Self::with(engine, images, managers, workers, &[])
     }
 
@@ -57,7 +57,7 @@ impl Cluster {
         managers: usize,
         workers: usize,
         more: &[&str],
-    ) -> Outcome<(Self, Duration)> {
+    ) -> BenchResult<(Self, Duration)> {
         let name = format!("bench-{engine}");
         let mut command = Command::new(SWARMLAB);
         command.args(["cluster", "up", &name, "--engine", engine]);
@@ -67,7 +67,7 @@ impl Cluster {
             command.env("SWARMLAB_BENCH_WITHOUT_IMAGES", "1");
         }
         command.stdout(Stdio::null());
-        let mut tries = TRIES;
+        let mut tries = BOOT_ATTEMPTS;
         let took = loop {
             // Remove any cluster that a killed run left behind, or that is still shutting down on a busy machine.
             let _ = Command::new(SWARMLAB).args(["cluster", "down", &name]).output();
@@ -86,12 +86,12 @@ impl Cluster {
     }
 
     /// Packs the lab images for Docker Engine by booting an unmeasured cluster.
-    pub fn pack_images(engine: &'static str) -> Outcome<()> {
+    pub fn pack_images(engine: &'static str) -> BenchResult<()> {
         if engine == "embedded" { Ok(()) } else { Self::up(engine, true).map(drop) }
     }
 
     /// Loads the lab images that [`Cluster::up`] skipped.
-    pub fn load_images(&self) -> Outcome<()> {
+    pub fn load_images(&self) -> BenchResult<()> {
         if self.engine == "embedded" {
             return Ok(());
         }
@@ -108,7 +108,7 @@ impl Cluster {
     }
 
     /// Sends a GET request to the manager's API and parses the response.
-    pub fn get(&self, path: &str) -> Outcome<serde_json::Value> {
+    pub fn get(&self, path: &str) -> BenchResult<serde_json::Value> {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
         write!(stream, "GET {path} HTTP/1.0\r\nHost: docker\r\n\r\n")?;
@@ -121,18 +121,18 @@ impl Cluster {
     }
 
     /// Creates a tiny config through the given manager. Returns whether the write succeeded.
-    pub fn write(&self, manager: &str, name: &str) -> Outcome<bool> {
+    pub fn write(&self, manager: &str, name: &str) -> BenchResult<bool> {
         let mut stream = UnixStream::connect(socket(&self.name, manager)?)?;
         write_to(&mut stream, name)
     }
 
     /// Runs `docker ARGS` against the manager.
-    pub fn docker(&self, args: &[&str]) -> Outcome<()> {
+    pub fn docker(&self, args: &[&str]) -> BenchResult<()> {
         docker(&self.socket, args)
     }
 
     /// Returns a service's running tasks.
-    pub fn running(&self, service: &str) -> Outcome<Vec<serde_json::Value>> {
+    pub fn running(&self, service: &str) -> BenchResult<Vec<serde_json::Value>> {
         let path = format!("/tasks?filters=%7B%22service%22%3A%5B%22{service}%22%5D%7D");
         let tasks = self.get(&path)?;
         let runs = |task: &&serde_json::Value| task["Status"]["State"] == "running";
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// Waits until a service has `replicas` running tasks, and returns them.
-    pub fn until_running(&self, service: &str, replicas: usize) -> Outcome<Vec<serde_json::Value>> {
+    pub fn until_running(&self, service: &str, replicas: usize) -> BenchResult<Vec<serde_json::Value>> {
         self.until(service, replicas, |_| true)
     }
 
@@ -150,16 +150,16 @@ impl Cluster {
         service: &str,
         replicas: usize,
         wanted: impl Fn(&serde_json::Value) -> bool,
-    ) -> Outcome<Vec<serde_json::Value>> {
+    ) -> BenchResult<Vec<serde_json::Value>> {
         let began = Instant::now();
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < TIMEOUT {
             let running: Vec<_> = self.running(service)?.into_iter().filter(&wanted).collect();
             if running.len() >= replicas {
                 return Ok(running);
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        Err(format!("{replicas} tasks of {service} do not run within {PATIENCE:?}").into())
+        Err(format!("{replicas} tasks of {service} do not run within {TIMEOUT:?}").into())
     }
 }
 
@@ -170,8 +170,8 @@ impl Drop for Cluster {
 }
 
 /// Creates a config over a connection to a manager's API. Returns whether it succeeded.
-pub fn write_to(stream: &mut UnixStream, name: &str) -> Outcome<bool> {
-    stream.set_read_timeout(Some(PATIENCE))?;
+pub fn write_to(stream: &mut UnixStream, name: &str) -> BenchResult<bool> {
+    stream.set_read_timeout(Some(TIMEOUT))?;
     let body = format!("{{\"Name\":\"{name}\",\"Data\":\"eA==\"}}");
     let head = "POST /configs/create HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json";
     write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
@@ -181,7 +181,7 @@ pub fn write_to(stream: &mut UnixStream, name: &str) -> Outcome<bool> {
 }
 
 /// Returns the path of a node's Docker API socket.
-pub fn socket(cluster: &str, node: &str) -> Outcome<String> {
+pub fn socket(cluster: &str, node: &str) -> BenchResult<String> {
     let env = Command::new(SWARMLAB).args(["cluster", "env", cluster, node]).output()?;
     let text = String::from_utf8(env.stdout)?;
     let socket = text.split("unix://").nth(1).ok_or("cluster env prints no socket")?;
@@ -189,7 +189,7 @@ pub fn socket(cluster: &str, node: &str) -> Outcome<String> {
     Ok(socket.to_owned())
 }
 
-fn docker(socket: &str, args: &[&str]) -> Outcome<()> {
+fn docker(socket: &str, args: &[&str]) -> BenchResult<()> {
     let host = format!("unix://{socket}");
     let done = Command::new(SWARMLAB).args(["docker", "-H", &host]).args(args).output()?;
     if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).into_owned().into()) }
@@ -235,15 +235,17 @@ pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
 }
 
 /// Returns all descendants of a process.
-pub fn below(top: u32, all: &[Process]) -> Vec<&Process> {
+pub fn descendants(top: u32, all: &[Process]) -> Vec<&Process> {
     let children = all.iter().filter(|process| process.parent == top);
-    children.flat_map(|child| std::iter::once(child).chain(below(child.id, all))).collect()
+    children.flat_map(|child| std::iter::once(child).chain(descendants(child.id, all))).collect()
 }
 
 /// Returns the private memory of each node in MiB, summed over all of its processes including init.
 pub fn node_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
-    let of_node = |init: u32| rollup(init) + below(init, &all).into_iter().map(|one| rollup(one.id)).sum::<f64>();
+    let of_node = |init: u32| {
+        private_memory(init) + descendants(init, &all).into_iter().map(|one| private_memory(one.id)).sum::<f64>()
+    };
     node_inits(cluster, &all).into_iter().map(of_node).collect()
 }
 
@@ -255,30 +257,30 @@ fn is_shim(process: &Process) -> bool {
 pub fn shim_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
     let nodes = node_inits(cluster, &all);
-    let inside = nodes.into_iter().flat_map(|init| below(init, &all));
-    inside.filter(|one| is_shim(one)).map(|one| rollup(one.id)).collect()
+    let inside = nodes.into_iter().flat_map(|init| descendants(init, &all));
+    inside.filter(|one| is_shim(one)).map(|one| private_memory(one.id)).collect()
 }
 
 /// Returns the private memory of each node's daemons in MiB, excluding shims and containers.
 pub fn daemon_memory(cluster: &str) -> Vec<f64> {
-    of_daemons(cluster, rollup)
+    of_daemons(cluster, private_memory)
 }
 
 /// Returns the total CPU time of each node's daemons, in seconds.
-pub fn daemon_work(cluster: &str) -> Vec<f64> {
-    of_daemons(cluster, |process| work_of(Path::new("/proc").join(process.to_string())).unwrap_or_default())
+pub fn daemon_cpu_time(cluster: &str) -> Vec<f64> {
+    of_daemons(cluster, |process| cpu_time(Path::new("/proc").join(process.to_string())).unwrap_or_default())
 }
 
 fn of_daemons(cluster: &str, of: impl Fn(u32) -> f64) -> Vec<f64> {
     let all = processes();
     let names = ["node-daemon", "dockerd", "containerd"];
     let is_daemon = |one: &&Process| !is_shim(one) && names.iter().any(|name| one.command.contains(name));
-    let of_node = |init: u32| below(init, &all).into_iter().filter(is_daemon).map(|one| of(one.id)).sum();
+    let of_node = |init: u32| descendants(init, &all).into_iter().filter(is_daemon).map(|one| of(one.id)).sum();
     node_inits(cluster, &all).into_iter().map(of_node).collect()
 }
 
 /// Returns the CPU time of a process or thread in seconds, given its directory in `/proc`.
-pub fn work_of(process: PathBuf) -> Option<f64> {
+pub fn cpu_time(process: PathBuf) -> Option<f64> {
     /// Clock ticks per second in `/proc`, which is the same on all current Linux systems.
     const TICKS: f64 = 100.0;
     let stat = std::fs::read_to_string(process.join("stat")).ok()?;
@@ -286,7 +288,7 @@ pub fn work_of(process: PathBuf) -> Option<f64> {
     Some((fields.next()?.parse::<f64>().ok()? + fields.next()?.parse::<f64>().ok()?) / TICKS)
 }
 
-fn rollup(process: u32) -> f64 {
+fn private_memory(process: u32) -> f64 {
     let text = std::fs::read_to_string(format!("/proc/{process}/smaps_rollup")).unwrap_or_default();
     let kib = |field: &str| -> f64 {
         let line = text.lines().find(|line| line.starts_with(field));

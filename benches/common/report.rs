@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::Outcome;
+use super::BenchResult;
 
 /// The number of runs per engine.
 pub const RUNS: usize = 3;
@@ -13,9 +13,9 @@ pub enum Goal {
     /// There is no target.
     None,
     /// The figure should be at least this value.
-    Least(f64),
+    AtLeast(f64),
     /// The figure should be at most this value.
-    Most(f64),
+    AtMost(f64),
 }
 
 /// One measured quantity for one engine.
@@ -59,8 +59,8 @@ impl Goal {
     fn met(self, value: f64) -> Option<bool> {
         match self {
             Self::None => None,
-            Self::Least(least) => Some(value >= least),
-            Self::Most(most) => Some(value <= most),
+            Self::AtLeast(least) => Some(value >= least),
+            Self::AtMost(most) => Some(value <= most),
         }
     }
 
@@ -68,37 +68,37 @@ impl Goal {
         let verdict = if self.met(value) == Some(true) { "met" } else { "missed" };
         match self {
             Self::None => String::new(),
-            Self::Least(goal) => format!("at least {goal}: {verdict}"),
-            Self::Most(goal) => format!("at most {goal}: {verdict}"),
+            Self::AtLeast(goal) => format!("at least {goal}: {verdict}"),
+            Self::AtMost(goal) => format!("at most {goal}: {verdict}"),
         }
     }
 }
 
 /// Returns whether this is a real benchmark run. `cargo test --benches` also runs benchmarks, but in debug mode.
-pub fn is_asked_for() -> bool {
+pub fn is_bench_run() -> bool {
     std::env::args().any(|arg| arg == "--bench")
 }
 
 /// Measures our engine and Docker Engine, and reports the medians of [`RUNS`] runs side by side.
-pub fn side_by_side(file: &str, measure: impl Fn(&'static str) -> Outcome<Vec<Figure>>) -> Outcome<()> {
-    if !is_asked_for() {
+pub fn side_by_side(file: &str, measure: impl Fn(&'static str) -> BenchResult<Vec<Figure>>) -> BenchResult<()> {
+    if !is_bench_run() {
         return Ok(());
     }
     let ours = measure("embedded")?;
-    let genuine = measure("dockerd");
-    if let Err(error) = &genuine {
+    let docker_engine = measure("dockerd");
+    if let Err(error) = &docker_engine {
         println!("genuine Docker was not measured: {error}");
     }
-    report(&format!("median of {RUNS} runs"), file, &ours, &genuine.unwrap_or_default())
+    report(&format!("median of {RUNS} runs"), file, &ours, &docker_engine.unwrap_or_default())
 }
 
 /// Prints the figures and writes them to `target/bench/FILE`. Docker Engine's figures are matched to ours by label.
-pub fn report(head: &str, file: &str, ours: &[Figure], genuine: &[Figure]) -> Outcome<()> {
+pub fn report(head: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]) -> BenchResult<()> {
     let width = ours.iter().map(|figure| figure.what.len()).max().unwrap_or(0).max(head.len()) + 2;
     let mut lines = Vec::new();
     println!("{head:<width$}{:>16}{:>16}{:>8}  goal", "swarmlab", "docker", "ratio");
     for figure in ours {
-        let other = genuine.iter().find(|other| other.what == figure.what && !other.values.is_empty());
+        let other = docker_engine.iter().find(|other| other.what == figure.what && !other.values.is_empty());
         let text = |value: f64| format!("{value:.2} {}", figure.unit).trim_end().to_owned();
         let median = figure.median();
         let others = other.map_or("-".to_owned(), |other| text(other.median()));
@@ -108,7 +108,7 @@ pub fn report(head: &str, file: &str, ours: &[Figure], genuine: &[Figure]) -> Ou
         println!("{}", line.trim_end());
         let goal = match figure.goal {
             Goal::None => None,
-            Goal::Least(goal) | Goal::Most(goal) => Some(goal),
+            Goal::AtLeast(goal) | Goal::AtMost(goal) => Some(goal),
         };
         lines.push(serde_json::json!({
             "what": figure.what, "unit": figure.unit, "swarmlab": median, "docker": other.map(Figure::median),

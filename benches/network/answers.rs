@@ -12,41 +12,41 @@ use jiff::Timestamp;
 
 use super::containers::{Task, virtual_ip};
 use crate::common::report::{Figure, Goal};
-use crate::common::{Cluster, Outcome};
+use crate::common::{BenchResult, Cluster};
 
 /// How many times the service is scaled from one task to two and back.
 const ADDED: usize = 8;
 const SERVICE: &str = "web";
 const PORT: u16 = 80;
 /// The timeout for one request.
-const LIMIT: Duration = Duration::from_millis(500);
+const IO_TIMEOUT: Duration = Duration::from_millis(500);
 /// The pause between requests. Without it, the client would starve the servers of CPU time.
 const PAUSE: Duration = Duration::from_millis(1);
-const ENOUGH: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time of the first response from each hostname.
 type Answers = Mutex<BTreeMap<String, Timestamp>>;
 
 /// Returns a figure with one value per new task.
-pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> Outcome<Figure> {
+pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<Figure> {
     let image = "swarmlab/web:1.0";
     cluster.docker(&["service", "create", "-d", "--name", SERVICE, "--network", network, "--replicas", "1", image])?;
     cluster.until_running(SERVICE, 1)?;
     let to = SocketAddr::new(virtual_ip(cluster, SERVICE, network)?, PORT);
     let (answers, ended) = (Answers::default(), AtomicBool::new(false));
     let values = std::thread::scope(|scope| {
-        let asking = scope.spawn(|| client.place.run(|| ask(to, &answers, &ended)));
+        let asking = scope.spawn(|| client.netns.run(|| ask(to, &answers, &ended)));
         let values = add(cluster, &answers);
         ended.store(true, Ordering::Relaxed);
         asking.join().map_err(|_| "a thread panicked")??;
         values
     })?;
     cluster.docker(&["service", "rm", SERVICE])?;
-    Ok(Figure::new("a new task's first answer after RUNNING", "ms", values).goal(Goal::Most(100.0)))
+    Ok(Figure::new("a new task's first answer after RUNNING", "ms", values).goal(Goal::AtMost(100.0)))
 }
 
 /// Adds tasks one at a time and returns each one's time to first response in milliseconds.
-fn add(cluster: &Cluster, answers: &Answers) -> Outcome<Vec<f64>> {
+fn add(cluster: &Cluster, answers: &Answers) -> BenchResult<Vec<f64>> {
     let scale = |replicas: usize| cluster.docker(&["service", "scale", "-d", &format!("{SERVICE}={replicas}")]);
     let mut values = Vec::new();
     for _ in 0..ADDED {
@@ -61,8 +61,8 @@ fn add(cluster: &Cluster, answers: &Answers) -> Outcome<Vec<f64>> {
         scale(1)?;
         let began = Instant::now();
         while cluster.running(SERVICE)?.len() > 1 {
-            if began.elapsed() > ENOUGH {
-                return Err(format!("a task that is not wanted any more runs after {ENOUGH:?}").into());
+            if began.elapsed() > TIMEOUT {
+                return Err(format!("a task that is not wanted any more runs after {TIMEOUT:?}").into());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -76,15 +76,15 @@ fn host(task: &serde_json::Value) -> Option<String> {
     Some(id.chars().take(12).collect())
 }
 
-fn first(answers: &Answers, host: &str) -> Outcome<Timestamp> {
+fn first(answers: &Answers, host: &str) -> BenchResult<Timestamp> {
     let began = Instant::now();
-    while began.elapsed() < ENOUGH {
+    while began.elapsed() < TIMEOUT {
         if let Some(answered) = answers.lock().unwrap_or_else(PoisonError::into_inner).get(host) {
             return Ok(*answered);
         }
         std::thread::sleep(Duration::from_millis(5));
     }
-    Err(format!("{host} runs and does not answer within {ENOUGH:?}").into())
+    Err(format!("{host} runs and does not answer within {TIMEOUT:?}").into())
 }
 
 fn ask(to: SocketAddr, answers: &Answers, ended: &AtomicBool) {
@@ -101,8 +101,8 @@ fn ask(to: SocketAddr, answers: &Answers, ended: &AtomicBool) {
 }
 
 fn page(to: SocketAddr) -> io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&to, LIMIT)?;
-    stream.set_read_timeout(Some(LIMIT))?;
+    let mut stream = TcpStream::connect_timeout(&to, IO_TIMEOUT)?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
     stream.write_all(b"GET / HTTP/1.0\r\nHost: web\r\n\r\n")?;
     let mut page = String::new();
     stream.take(1 << 16).read_to_string(&mut page)?;

@@ -12,18 +12,18 @@ use overlay_network::plan::{
 };
 use swarm_types::Cidr;
 
-use super::traffic::Place;
-use crate::common::Outcome;
+use super::traffic::NetNs;
+use crate::common::BenchResult;
 
 /// A plain VXLAN tunnel between two namespaces.
 pub struct Bare {
     /// The namespace at the client's end.
-    pub one: Place,
+    pub one: NetNs,
     /// The namespace at the server's end.
-    pub other: Place,
+    pub other: NetNs,
     /// The server's address inside the tunnel.
     pub address: IpAddr,
-    _middle: Place,
+    _middle: NetNs,
 }
 
 fn underlay(end: u8) -> IpAddr {
@@ -34,8 +34,8 @@ fn overlay(end: u8) -> IpAddr {
     Ipv4Addr::new(10, 98, 0, end).into()
 }
 
-fn file(place: &Place) -> PathBuf {
-    PathBuf::from(format!("/proc/self/fd/{}", place.file().as_raw_fd()))
+fn file(netns: &NetNs) -> PathBuf {
+    PathBuf::from(format!("/proc/self/fd/{}", netns.file().as_raw_fd()))
 }
 
 fn cidr(address: IpAddr) -> Cidr {
@@ -44,20 +44,20 @@ fn cidr(address: IpAddr) -> Cidr {
 
 impl Bare {
     /// Creates the namespaces and the tunnel. Must be called within a tokio runtime.
-    pub async fn new() -> Outcome<Self> {
-        let (middle, one, other) = (Place::new()?, Place::new()?, Place::new()?);
+    pub async fn new() -> BenchResult<Self> {
+        let (middle, one, other) = (NetNs::new()?, NetNs::new()?, NetNs::new()?);
         let ends = [(1, 2, &one), (2, 1, &other)];
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];
-        for (number, _, place) in ends {
-            let peer_namespace = Namespace::Path(file(place));
+        for (number, _, netns) in ends {
+            let peer_namespace = Namespace::Path(file(netns));
             let kind = LinkKind::Veth { peer: "eth0".into(), peer_mac: None, peer_namespace };
-            let mut cable = LinkPlan::new(format!("port{number}"), kind);
-            cable.master = Some("lab0".into());
-            links.push(cable);
+            let mut veth = LinkPlan::new(format!("port{number}"), kind);
+            veth.master = Some("lab0".into());
+            links.push(veth);
         }
         let inside = NetNamespace::at(&file(&middle))?;
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await?;
-        for (own, far, place) in ends {
+        for (own, far, netns) in ends {
             let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
             eth0.addresses.push(cidr(underlay(own)));
             let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(own) });
@@ -74,7 +74,7 @@ impl Bare {
                 )]),
                 ..NetPlan::default()
             };
-            NetNamespace::at(&file(place))?.apply(&plan).await?;
+            NetNamespace::at(&file(netns))?.apply(&plan).await?;
         }
         Ok(Self { one, other, address: overlay(2), _middle: middle })
     }

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use serde_json::Value;
 
-use super::traffic::Place;
-use crate::common::{Cluster, Outcome, below, node_inits, processes};
+use super::traffic::NetNs;
+use crate::common::{BenchResult, Cluster, descendants, node_inits, processes};
 
 /// A node, identified by its init process.
 pub struct Node {
@@ -16,7 +16,7 @@ pub struct Node {
 
 impl Node {
     /// Finds a node by hostname.
-    pub fn find(cluster: &Cluster, name: &str) -> Outcome<Self> {
+    pub fn find(cluster: &Cluster, name: &str) -> BenchResult<Self> {
         let is = |init: &u32| {
             let host = std::fs::read_to_string(format!("/proc/{init}/root/etc/hostname"));
             host.is_ok_and(|host| host.trim() == name)
@@ -38,16 +38,16 @@ impl Node {
     }
 
     /// Opens the node's own network namespace.
-    pub fn place(&self) -> Outcome<Place> {
-        Place::of(self.init)
+    pub fn netns(&self) -> BenchResult<NetNs> {
+        NetNs::of(self.init)
     }
 
     /// Translates a PID inside the node to a PID in our namespace.
-    fn process(&self, inside: u64) -> Outcome<u32> {
+    fn process(&self, inside: u64) -> BenchResult<u32> {
         let depth = numbers(self.init).len();
         let all = processes();
         let is = |id: u32| numbers(id).get(depth - 1) == Some(&inside);
-        let found = below(self.init, &all).into_iter().find(|process| is(process.id));
+        let found = descendants(self.init, &all).into_iter().find(|process| is(process.id));
         Ok(found.ok_or_else(|| format!("process {inside} of the node is not seen"))?.id)
     }
 }
@@ -62,19 +62,19 @@ fn numbers(process: u32) -> Vec<u64> {
 /// A running task.
 pub struct Task {
     /// Its container's network namespace.
-    pub place: Place,
+    pub netns: NetNs,
     /// The task's address on the requested network.
     pub address: IpAddr,
 }
 
 impl Task {
     /// Finds the only task of a service, which must run on `node` and be attached to `network`.
-    pub fn of(cluster: &Cluster, service: &str, node: &str, network: &str) -> Outcome<Self> {
+    pub fn of(cluster: &Cluster, service: &str, node: &str, network: &str) -> BenchResult<Self> {
         let tasks = cluster.until_running(service, 1)?;
         let task = tasks.first().ok_or("no task")?;
         let process = task["Status"]["ContainerStatus"]["PID"].as_u64().ok_or("a task without a process")?;
         let address = address(task, network).ok_or_else(|| format!("task of {service} has no address on {network}"))?;
-        Ok(Self { place: Place::of(Node::find(cluster, node)?.process(process)?)?, address })
+        Ok(Self { netns: NetNs::of(Node::find(cluster, node)?.process(process)?)?, address })
     }
 }
 
@@ -85,7 +85,7 @@ fn address(task: &Value, network: &str) -> Option<IpAddr> {
 }
 
 /// Returns a service's virtual IP on a network.
-pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> Outcome<IpAddr> {
+pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> BenchResult<IpAddr> {
     let network = network_id(cluster, network)?;
     let service = cluster.get(&format!("/services/{service}"))?;
     let all = service["Endpoint"]["VirtualIPs"].as_array();
@@ -95,7 +95,7 @@ pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> Outcome<Ip
 }
 
 /// Returns a network's ID.
-pub fn network_id(cluster: &Cluster, network: &str) -> Outcome<String> {
+pub fn network_id(cluster: &Cluster, network: &str) -> BenchResult<String> {
     let network = cluster.get(&format!("/networks/{network}"))?;
     Ok(network["Id"].as_str().ok_or("a network without an id")?.to_owned())
 }

@@ -31,9 +31,9 @@ use swarm_types::{EndpointKind, EndpointRecord, NetworkId, NetworkPeer, NodeId, 
 use tokio::sync::{mpsc, watch};
 
 use super::containers::{Node, network_id};
-use super::traffic::Place;
+use super::traffic::NetNs;
 use crate::common::report::{Figure, Goal};
-use crate::common::{Cluster, NODES, Outcome, daemon_memory, daemon_work};
+use crate::common::{BenchResult, Cluster, NODES, daemon_cpu_time, daemon_memory};
 
 const NETWORK: &str = "many";
 const SERVICES: u16 = 10;
@@ -43,22 +43,22 @@ const TASKS: u16 = 100;
 const EACH: u16 = SERVICES * TASKS / 5;
 /// The gossip port of the extra members. The nodes use 7946.
 const PORT: u16 = 7950;
-const ENOUGH: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The netlink group for changes to neighbour and forwarding entries (`RTMGRP_NEIGH`).
 const NEIGHBOURS: u32 = 1 << 2;
 /// The netlink group for nftables changes (`NFNLGRP_NFTABLES`).
 const RULES: u32 = 1 << 6;
 
 /// Measures the time until the last node has all endpoints, and each node's CPU and memory cost.
-pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
+pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     cluster.docker(&["network", "create", "-d", "overlay", "--subnet", "10.60.0.0/16", NETWORK])?;
     let service = ["service", "create", "-d", "--name", "everywhere", "--network", NETWORK, "--mode", "global"];
     cluster.docker(&[&service[..], &["swarmlab/tools:1.0", "sleep", "infinity"]].concat())?;
     cluster.until_running("everywhere", NODES.len())?;
     let network = network_id(cluster, NETWORK)?;
-    let nodes: Vec<Node> = NODES.iter().map(|name| Node::find(cluster, name)).collect::<Outcome<_>>()?;
+    let nodes: Vec<Node> = NODES.iter().map(|name| Node::find(cluster, name)).collect::<BenchResult<_>>()?;
     let namespaces: Vec<NetNamespace> =
-        nodes.iter().map(|node| Ok(NetNamespace::at(&node.overlay(&network))?)).collect::<Outcome<_>>()?;
+        nodes.iter().map(|node| Ok(NetNamespace::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
 
     let (go, started) = watch::channel(false);
     let (ready, mut readies) = mpsc::unbounded_channel();
@@ -69,13 +69,13 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
         members.push(std::thread::spawn(move || member.run(&ready, started)));
     }
     for _ in &members {
-        let member = tokio::time::timeout(ENOUGH, readies.recv()).await;
+        let member = tokio::time::timeout(TIMEOUT, readies.recv()).await;
         member.map_err(|_| "the gossip's members do not find each other")?.ok_or("no members")??;
     }
     let before = (daemon_memory(&cluster.name), kernel_memory());
-    let worked = daemon_work(&cluster.name);
+    let worked = daemon_cpu_time(&cluster.name);
     let watches: Vec<Watch> =
-        nodes.iter().map(|node| Watch::start(&Place::at(&node.overlay(&network))?)).collect::<Outcome<_>>()?;
+        nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
     let began = Instant::now();
     go.send(true)?;
     let mut last = Duration::ZERO;
@@ -84,14 +84,14 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
         while let Some(missing) =
             namespace.look().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
         {
-            if began.elapsed() > ENOUGH {
-                return Err(format!("after {ENOUGH:?} a node has not all: {missing}").into());
+            if began.elapsed() > TIMEOUT {
+                return Err(format!("after {TIMEOUT:?} a node has not all: {missing}").into());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         last = last.max(watch.last().duration_since(began));
     }
-    let work = worked.iter().zip(daemon_work(&cluster.name)).map(|(before, after)| after - before).collect();
+    let work = worked.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
     let after = (daemon_memory(&cluster.name), kernel_memory());
     go.send(false)?;
     for member in members {
@@ -101,7 +101,7 @@ pub async fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
     let each = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
     let kernel = (after.1 - before.1) / (count * nodes.len() as f64);
     Ok(vec![
-        Figure::new("1,000 endpoints in five kernels", "s", vec![last.as_secs_f64()]).goal(Goal::Most(2.0)),
+        Figure::new("1,000 endpoints in five kernels", "s", vec![last.as_secs_f64()]).goal(Goal::AtMost(2.0)),
         Figure::new("1,000 endpoints: processor time of a node", "s", work),
         Figure::new("memory of an endpoint: a node's daemon", "KiB", each),
         Figure::new("memory of an endpoint: a node's kernel", "KiB", vec![kernel]),
@@ -134,16 +134,16 @@ fn missing(view: &View) -> Option<String> {
 /// An extra gossip member that runs next to a node.
 struct Gossiper {
     number: u16,
-    place: Place,
+    netns: NetNs,
     facts: NetworkFacts,
     network: NetworkId,
 }
 
 impl Gossiper {
-    fn beside(node: &Node, number: u16, network: NetworkId) -> Outcome<Self> {
+    fn beside(node: &Node, number: u16, network: NetworkId) -> BenchResult<Self> {
         let file = CheckedFile::new(node.path("/var/lib/swarmlab/swarm-networks"));
         let bytes = file.read()?.0.ok_or("a node that knows no networks")?;
-        Ok(Self { number, place: node.place()?, facts: rmp_serde::from_slice(&bytes)?, network })
+        Ok(Self { number, netns: node.netns()?, facts: rmp_serde::from_slice(&bytes)?, network })
     }
 
     fn record(&self, at: u16) -> EndpointRecord {
@@ -168,8 +168,8 @@ impl Gossiper {
     }
 
     /// Publishes the records when `started` becomes true, and leaves when it becomes false.
-    fn run(self, ready: &mpsc::UnboundedSender<Outcome<()>>, started: watch::Receiver<bool>) {
-        let inside = setns(self.place.file(), CloneFlags::CLONE_NEWNET).map_err(Into::into);
+    fn run(self, ready: &mpsc::UnboundedSender<BenchResult<()>>, started: watch::Receiver<bool>) {
+        let inside = setns(self.netns.file(), CloneFlags::CLONE_NEWNET).map_err(Into::into);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Into::into);
         let run = |runtime: tokio::runtime::Runtime| runtime.block_on(self.gossip(ready, started));
         if let Err(error) = inside.and(runtime).and_then(run) {
@@ -180,9 +180,9 @@ impl Gossiper {
 
     async fn gossip(
         &self,
-        ready: &mpsc::UnboundedSender<Outcome<()>>,
+        ready: &mpsc::UnboundedSender<BenchResult<()>>,
         mut started: watch::Receiver<bool>,
-    ) -> Outcome<()> {
+    ) -> BenchResult<()> {
         let me = NetworkPeer {
             id: NodeId::from_bits(u128::from(self.number) + 1),
             name: format!("member{}", self.number),
@@ -219,7 +219,7 @@ struct Watch {
 }
 
 impl Watch {
-    fn start(place: &Place) -> Outcome<Self> {
+    fn start(netns: &NetNs) -> BenchResult<Self> {
         let (last, ended) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
         let open = |protocol, groups| -> nix::Result<_> {
             let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
@@ -229,7 +229,7 @@ impl Watch {
             Ok(socket)
         };
         let (routes, filter) = (SockProtocol::NetlinkRoute, SockProtocol::NetlinkNetFilter);
-        let sockets = place.run(|| Ok::<_, nix::Error>([open(routes, NEIGHBOURS)?, open(filter, RULES)?]))??;
+        let sockets = netns.run(|| Ok::<_, nix::Error>([open(routes, NEIGHBOURS)?, open(filter, RULES)?]))??;
         let watch = Self { last: Arc::clone(&last), ended: Arc::clone(&ended) };
         std::thread::spawn(move || {
             use std::os::fd::{AsFd, AsRawFd};

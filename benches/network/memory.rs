@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::endpoints::kernel_memory;
 use crate::common::report::Figure;
-use crate::common::{Cluster, NODES, Outcome, daemon_memory};
+use crate::common::{BenchResult, Cluster, NODES, daemon_memory};
 
 /// The number of networks to create, all for one service.
 const COUNT: usize = 10;
@@ -12,7 +12,7 @@ const COUNT: usize = 10;
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 /// Measures the private memory of each node's daemons, and the machine's kernel memory divided by the number of nodes.
-pub fn measure(cluster: &Cluster) -> Outcome<Vec<Figure>> {
+pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let before = (daemon_memory(&cluster.name), kernel_memory());
     let names: Vec<String> = (0..COUNT).map(|number| format!("memory{number}")).collect();

@@ -16,10 +16,10 @@ use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeVal;
 use nix::unistd::Pid;
 
-use crate::common::{Outcome, work_of};
+use crate::common::{BenchResult, cpu_time};
 
 /// The timeout for socket operations.
-const LIMIT: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of each read and write on a stream.
 const BLOCK: usize = 256 * 1024;
 /// The duration of a stream measurement.
@@ -32,21 +32,21 @@ const REQUEST: &[u8] = b"GET / HTTP/1.0\r\nHost: task\r\nUser-Agent: bench\r\n\r
 /// The size of a response in bytes, including headers.
 const ANSWER: usize = 1024;
 /// A network namespace.
-pub struct Place(File);
+pub struct NetNs(File);
 
-impl Place {
+impl NetNs {
     /// Opens the network namespace of the process with this PID.
-    pub fn of(process: u32) -> Outcome<Self> {
+    pub fn of(process: u32) -> BenchResult<Self> {
         Self::at(Path::new(&format!("/proc/{process}/ns/net")))
     }
 
     /// Opens the network namespace at a path.
-    pub fn at(file: &Path) -> Outcome<Self> {
+    pub fn at(file: &Path) -> BenchResult<Self> {
         Ok(Self(File::open(file).map_err(|error| format!("{}: {error}", file.display()))?))
     }
 
     /// Creates a namespace that exists until this value is dropped.
-    pub fn new() -> Outcome<Self> {
+    pub fn new() -> BenchResult<Self> {
         let made = std::thread::spawn(|| -> io::Result<File> {
             unshare(CloneFlags::CLONE_NEWNET)?;
             File::open("/proc/thread-self/ns/net")
@@ -60,7 +60,7 @@ impl Place {
     }
 
     /// Runs `f` on a new thread inside the namespace. Sockets that it creates stay in that namespace.
-    pub fn run<T: Send>(&self, f: impl FnOnce() -> T + Send) -> Outcome<T> {
+    pub fn run<T: Send>(&self, f: impl FnOnce() -> T + Send) -> BenchResult<T> {
         std::thread::scope(|scope| {
             let inside = scope.spawn(|| -> nix::Result<T> {
                 setns(&self.0, CloneFlags::CLONE_NEWNET)?;
@@ -70,7 +70,7 @@ impl Place {
         })
     }
 
-    fn listen(&self, port: u16) -> Outcome<TcpListener> {
+    fn listen(&self, port: u16) -> BenchResult<TcpListener> {
         let listener = self.run(|| TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))?;
         Ok(listener.map_err(|error| format!("listen on port {port}: {error}"))?)
     }
@@ -80,15 +80,15 @@ impl Place {
 #[derive(Debug, Clone, Copy)]
 pub struct Rate {
     /// The rate per second of wall-clock time.
-    pub by_clock: f64,
+    pub per_wall_second: f64,
     /// The rate per second of CPU time, counting both ends and the kernel path between them. This stays meaningful on a
     /// busy machine.
-    pub by_work: f64,
+    pub per_cpu_second: f64,
 }
 
 impl Rate {
     fn of(count: f64, began: Instant, before: f64) -> Self {
-        Self { by_clock: count / began.elapsed().as_secs_f64(), by_work: count / (work() - before) }
+        Self { per_wall_second: count / began.elapsed().as_secs_f64(), per_cpu_second: count / (work() - before) }
     }
 }
 
@@ -108,11 +108,11 @@ fn kernel_threads() -> f64 {
         std::fs::read(entry.path().join("comm")).is_ok_and(|name| name.starts_with(b"ksoftirqd/"))
     };
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    all.filter(low).filter(ours).filter_map(|entry| work_of(entry.path())).sum()
+    all.filter(low).filter(ours).filter_map(|entry| cpu_time(entry.path())).sum()
 }
 
 /// Pins the calling thread to one CPU, so that both compared paths use the same CPUs.
-fn on_processor(number: usize) {
+fn pin_to_cpu(number: usize) {
     let mut set = CpuSet::new();
     if set.set(number).is_ok() {
         // This fails harmlessly if only one CPU is available.
@@ -121,46 +121,46 @@ fn on_processor(number: usize) {
 }
 
 fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
-    let timeout = PollTimeout::try_from(LIMIT).unwrap_or(PollTimeout::ZERO);
+    let timeout = PollTimeout::try_from(IO_TIMEOUT).unwrap_or(PollTimeout::ZERO);
     if poll(&mut [PollFd::new(listener.as_fd(), PollFlags::POLLIN)], timeout)? == 0 {
         return Err(io::Error::new(io::ErrorKind::TimedOut, "nobody connects"));
     }
     let (stream, _) = listener.accept()?;
-    stream.set_read_timeout(Some(LIMIT))?;
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
     Ok(stream)
 }
 
 /// A path from a client in one namespace to a server in another.
-pub struct Way<'a> {
+pub struct Route<'a> {
     /// The server's namespace.
-    pub server: &'a Place,
+    pub server: &'a NetNs,
     /// The port that the server listens on.
     pub port: u16,
     /// The client's namespace.
-    pub client: &'a Place,
+    pub client: &'a NetNs,
     /// The address that the client connects to.
     pub to: SocketAddr,
 }
 
-impl<'a> Way<'a> {
+impl<'a> Route<'a> {
     /// Creates a path on which the client connects to the same port that the server listens on.
-    pub fn new(server: &'a Place, client: &'a Place, to: IpAddr, port: u16) -> Self {
+    pub fn new(server: &'a NetNs, client: &'a NetNs, to: IpAddr, port: u16) -> Self {
         Self { server, port, client, to: SocketAddr::new(to, port) }
     }
 
-    fn connect(&self) -> Outcome<TcpStream> {
-        let stream = self.client.run(|| TcpStream::connect_timeout(&self.to, LIMIT))?;
+    fn connect(&self) -> BenchResult<TcpStream> {
+        let stream = self.client.run(|| TcpStream::connect_timeout(&self.to, IO_TIMEOUT))?;
         let stream = stream.map_err(|error| format!("connect to {}: {error}", self.to))?;
-        stream.set_write_timeout(Some(LIMIT))?;
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
         Ok(stream)
     }
 
     /// Measures the throughput of one stream in bits per second.
-    pub fn stream(&self) -> Outcome<Rate> {
+    pub fn stream(&self) -> BenchResult<Rate> {
         let listener = self.server.listen(self.port)?;
         std::thread::scope(|scope| {
             let reading = scope.spawn(|| -> io::Result<Rate> {
-                on_processor(1);
+                pin_to_cpu(1);
                 let mut stream = accept(&listener)?;
                 let mut buffer = vec![0; BLOCK];
                 let mut total = 0;
@@ -172,7 +172,7 @@ impl<'a> Way<'a> {
             });
             let mut stream = self.connect()?;
             let writing = scope.spawn(move || -> io::Result<()> {
-                on_processor(0);
+                pin_to_cpu(0);
                 let block = vec![0; BLOCK];
                 let began = Instant::now();
                 while began.elapsed() < STREAM {
@@ -187,7 +187,7 @@ impl<'a> Way<'a> {
 
     /// Measures short HTTP connections per second. Each one connects, sends a request, reads the whole response and
     /// closes.
-    pub fn connections(&self) -> Outcome<Rate> {
+    pub fn connections(&self) -> BenchResult<Rate> {
         let listener = Arc::new(self.server.listen(self.port)?);
         listener.set_nonblocking(true)?;
         let ended = Arc::new(AtomicBool::new(false));
@@ -198,8 +198,8 @@ impl<'a> Way<'a> {
             })
             .collect();
         let (began, before) = (Instant::now(), work());
-        let clients: Outcome<Vec<()>> = std::thread::scope(|scope| {
-            let ask = || -> Outcome<()> { self.client.run_here(|| ask(self.to, CONNECTIONS)) };
+        let clients: BenchResult<Vec<()>> = std::thread::scope(|scope| {
+            let ask = || -> BenchResult<()> { self.client.run_here(|| ask(self.to, CONNECTIONS)) };
             let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(ask)).collect();
             clients.into_iter().map(|client| client.join().map_err(|_| "a thread panicked")?).collect()
         });
@@ -212,9 +212,9 @@ impl<'a> Way<'a> {
     }
 }
 
-impl Place {
+impl NetNs {
     /// Moves the calling thread into the namespace permanently and runs `f`.
-    fn run_here<T>(&self, f: impl FnOnce() -> io::Result<T>) -> Outcome<T> {
+    fn run_here<T>(&self, f: impl FnOnce() -> io::Result<T>) -> BenchResult<T> {
         setns(&self.0, CloneFlags::CLONE_NEWNET)?;
         Ok(f()?)
     }
@@ -223,8 +223,8 @@ impl Place {
 fn ask(to: SocketAddr, times: usize) -> io::Result<()> {
     let mut buffer = [0; 2 * ANSWER];
     for _ in 0..times {
-        let mut stream = TcpStream::connect_timeout(&to, LIMIT)?;
-        stream.set_read_timeout(Some(LIMIT))?;
+        let mut stream = TcpStream::connect_timeout(&to, IO_TIMEOUT)?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
         stream.write_all(REQUEST)?;
         let mut size = 0;
         while let more @ 1.. = stream.read(&mut buffer)? {
@@ -250,7 +250,7 @@ fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
             Err(error) => return Err(error),
         };
         stream.set_nonblocking(false)?;
-        stream.set_read_timeout(Some(LIMIT))?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
         let mut request = [0; REQUEST.len()];
         stream.read_exact(&mut request)?;
         stream.write_all(&page)?;
@@ -259,14 +259,18 @@ fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
 }
 
 /// Measurements of two paths, taken alternately so that background load affects both equally.
-pub struct Compared {
+pub struct Comparison {
     one: Vec<Rate>,
     other: Vec<Rate>,
 }
 
-impl Compared {
+impl Comparison {
     /// Measures `count` rounds after one warm-up round.
-    pub fn rounds(count: usize, one: impl Fn() -> Outcome<Rate>, other: impl Fn() -> Outcome<Rate>) -> Outcome<Self> {
+    pub fn rounds(
+        count: usize,
+        one: impl Fn() -> BenchResult<Rate>,
+        other: impl Fn() -> BenchResult<Rate>,
+    ) -> BenchResult<Self> {
         one()?;
         other()?;
         let mut compared = Self { one: Vec::new(), other: Vec::new() };
