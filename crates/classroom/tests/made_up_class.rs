@@ -18,7 +18,7 @@ fn every_student_gets_the_expected_grade() {
     let students = forty::students();
     assert_eq!((found, roster.students.len()), (vec![], 40));
     let any = assignment.edition_of("").unwrap();
-    let uploads = students.iter().filter_map(|student| forty::upload(student, &assignment));
+    let uploads = students.iter().filter_map(|student| forty::parcel(student, &assignment));
     let submissions = collect(&assignment, &any, &roster, uploads);
     let variants = assignment.variants(&roster);
     let grades = submissions.iter().filter(|one| one.counts).map(|submission| {

@@ -104,7 +104,7 @@ pub fn folder() -> Files {
 }
 
 /// Returns the student's submission, or `None` if they submit nothing.
-pub fn upload(student: &Student, assignment: &Assignment) -> Option<RawSubmission> {
+pub fn parcel(student: &Student, assignment: &Assignment) -> Option<RawSubmission> {
     let edition = assignment.edition_of(&student.id).unwrap();
     let values = assignment.values(student.of.as_ref().unwrap_or(&student.id));
     let typed = |lines: &Option<String>| {
