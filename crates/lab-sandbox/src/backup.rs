@@ -1,10 +1,10 @@
-//! A node's folder `swarm` as a tar archive, and back: what `tar` does on a real manager whose daemon is stopped.
+//! Backs up and restores a node's `swarm` directory, as `tar` does on a real manager whose daemon is stopped.
 //!
-//! sandbox-init does it, for a node that is switched off. The folder holds the swarm's keys and is out of reach of whoever is root
-//! on the node; so is the archive, which is stored beside the lab's disks. What is in the files is the engine's business.
+//! sandbox-init does this while the node is powered off. The directory holds the swarm's keys, so root on the node can
+//! reach neither it nor the archive, which is stored next to the lab's disks. This module doesn't interpret the files.
 //!
-//! The archive starts with a manifest that holds the format version and each file's digest, because tar only has checksums for
-//! its headers. Backups from release 0.1.0 have no manifest and count as version 1.
+//! The archive starts with a manifest that holds the format version and each file's digest, because tar only has
+//! checksums for its headers. Backups from release 0.1.0 have no manifest and count as version 1.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -29,15 +29,15 @@ struct Manifest {
     files: BTreeMap<String, String>,
 }
 
-/// Below a daemon's data, with Docker as here.
+/// The name of the swarm directory in a daemon's data directory, as in Docker.
 const SWARM: &str = "swarm";
-/// Beside it, while an archive is unpacked.
+/// The temporary directory that an archive is unpacked into.
 const UNPACKING: &str = "swarm.restoring";
 
-/// Writes the folder of a node whose daemon keeps its data at `data`. Links are written as links.
+/// Archives the `swarm` directory in the daemon's data directory `data`. Symlinks are not followed.
 ///
 /// # Errors
-/// [`SandboxError::Refused`] where the node has no raft log: it is no manager.
+/// [`SandboxError::Refused`] if the node has no Raft log, which means that it isn't a manager.
 pub fn pack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> {
     let swarm = data.join(SWARM);
     let has_log = fs::read_dir(swarm.join("raft")).is_ok_and(|mut files| files.next().is_some());
@@ -139,7 +139,7 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
     }
 }
 
-/// Puts what [`pack`] wrote in place of a node's folder. Where it cannot be unpacked, the node keeps the one that it has.
+/// Replaces a node's `swarm` directory with an archive from [`pack`]. If unpacking fails, the directory is unchanged.
 pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> {
     let (swarm, unpacking) = (data.join(SWARM), data.join(UNPACKING));
     let replace = || -> io::Result<()> {
@@ -162,7 +162,7 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    /// A daemon's data with a raft log of this content.
+    /// Creates a data directory whose Raft log contains `log`.
     fn manager(log: &str) -> tempfile::TempDir {
         let data = tempfile::tempdir().unwrap();
         fs::create_dir_all(data.path().join("swarm/raft")).unwrap();

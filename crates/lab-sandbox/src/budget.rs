@@ -1,8 +1,8 @@
-//! What one sandbox may take of the machine, so that a lab that runs wild is its own trouble only.
+//! Resource limits that keep a runaway lab from affecting the rest of the machine.
 //!
-//! The machine's root enforces it by control groups, whose limits the lab cannot change. Without, only the number of processes
-//! and of inotify instances is bounded, by limits that nobody in a user namespace can raise; and when memory runs out, the kernel
-//! ends a lab's processes before others.
+//! When swarmlab runs as root, cgroups enforce the limits and the lab can't change them. Otherwise only processes and
+//! inotify instances are limited, in a way that can't be raised from inside a user namespace, and the OOM killer
+//! prefers the lab's processes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,37 +12,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::{SandboxError, io_error};
 
-/// How soon the kernel ends a lab's processes when memory runs out: those of the machine have 0, the first to go 1000.
+/// The `oom_score_adj` of a lab's processes. The default is 0, and processes with 1000 are killed first.
 const FIRST_TO_GO: &str = "500";
 
-/// An upper bound of everything that a sandbox can use up.
+/// The resource limits of a sandbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Budget {
-    /// Processes and threads.
+    /// The maximum number of processes and threads.
     pub processes: u64,
-    /// Bytes of memory, what lies in temporary file systems included.
+    /// The memory limit in bytes, including the contents of tmpfs mounts.
     pub memory: u64,
-    /// Of the nodes' disks together. They are in memory then, and gone with the sandbox. Without it they are folders of the state
-    /// folder, as large as its disk.
+    /// The combined size of the nodes' disks. If set, the disks are in memory and disappear with the sandbox. Otherwise
+    /// they are plain directories with no limit of their own.
     pub disk: Option<Disk>,
 }
 
-/// Size of the nodes' disks.
+/// The size limit of the nodes' disks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Disk {
-    /// Bytes.
+    /// The capacity in bytes.
     pub bytes: u64,
-    /// Files and folders.
+    /// The maximum number of files and directories.
     pub files: u64,
 }
 
 impl Budget {
-    /// For strangers' commands: enough for any lab of the book, and little enough for several at a time.
+    /// Limits for untrusted commands: enough for every lab in the book, and small enough to run several at once.
     pub const STRICT: Self =
         Self { processes: 4096, memory: 2 << 30, disk: Some(Disk { bytes: 1 << 30, files: 200_000 }) };
 
-    /// Generous, since honest labs never come near: half of the processes that the machine has numbers for, three quarters of
-    /// its memory. To be asked for outside of the sandbox: a pid namespace has a `pid_max` of its own.
+    /// Returns generous limits that normal labs never approach: half of the machine's PIDs and three quarters of its
+    /// memory. Call this outside the sandbox, because a PID namespace has its own `pid_max`.
     pub fn of_machine() -> Self {
         let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim().parse::<u64>().ok();
         let numbers = read("pid_max").zip(read("threads-max")).map(|(one, two)| one.min(two) / 2);
@@ -53,16 +53,16 @@ impl Budget {
         Self { processes: numbers.unwrap_or(u64::MAX), memory: memory.unwrap_or(u64::MAX), disk: None }
     }
 
-    /// Holds the sandbox's groups to it, as far as there are groups: by the files of either version of control groups.
+    /// Applies the limits to the sandbox's cgroups, which may be v1 or v2.
     ///
     /// # Errors
-    /// The first limit that cannot be set: who must rely on them is to know.
+    /// Returns the error for the first limit that can't be set.
     pub fn limit_groups(&self, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let limits = [
             ("processes", self.processes, ["pids.max", "pids.max"]),
             ("memory", self.memory, ["memory.limit_in_bytes", "memory.max"]),
         ];
-        // each by itself: one that cannot be set must not leave the others without a bound
+        // Try every limit, so that one failure doesn't leave the other resources unlimited.
         let results = limits.map(|(what, limit, files)| {
             let there = groups.iter().flat_map(|group| files.map(|file| group.join(file))).find(|file| file.exists());
             let Some(file) = there else {
@@ -81,12 +81,12 @@ impl Budget {
         results.into_iter().collect()
     }
 
-    /// In the sandbox's fresh user namespace: has the kernel hold its users to it, as far as it does without control groups.
+    /// Applies the limits that don't need cgroups. Call this in the sandbox's new user namespace.
     pub fn limit_users(&self) -> Result<(), SandboxError> {
         let (_, hard) = getrlimit(Resource::RLIMIT_NPROC).map_err(io_error("read the limit of processes"))?;
         let limit = self.processes.min(hard);
         setrlimit(Resource::RLIMIT_NPROC, limit, limit).map_err(io_error("limit the number of processes"))?;
-        // one lab must not use up those of its user's desktop
+        // Leave inotify instances for the user's desktop.
         let instances = fs::read_to_string("/proc/sys/fs/inotify/max_user_instances").unwrap_or_default();
         if let Ok(instances) = instances.trim().parse::<u64>() {
             let _ = fs::write("/proc/sys/user/max_inotify_instances", (instances / 2).to_string());
@@ -96,12 +96,12 @@ impl Budget {
     }
 }
 
-/// Options of a temporary file system that is so large, for `mount`.
+/// Returns the mount options for a tmpfs of this size.
 pub fn size(disk: &Disk) -> String {
     format!("mode=755,size={},nr_inodes={}", disk.bytes, disk.files)
 }
 
-/// Where a sandbox's sized disks are, below its state folder.
+/// Returns the mount point of the size-limited disks in the state directory `dir`.
 pub fn disks(dir: &Path) -> PathBuf {
     dir.join("disks")
 }

@@ -1,8 +1,8 @@
-//! Control groups of a sandbox, as root only: one subtree per sandbox in every hierarchy, one group per node in it.
+//! The cgroups of a sandbox: one subtree per sandbox in every hierarchy, with one group per node.
 //!
-//! Works with version 1 (one hierarchy per controller), version 2, and both side by side. Without root nothing is
-//! made: limits are then accepted and not enforced, which the node daemon says as Docker does. The folders made
-//! outside are recorded in the state folder before they exist, so that a crash leaves nothing unfindable.
+//! This works with cgroup v1, v2 and hybrid setups, but only as root. Without root, limits are accepted but not
+//! enforced, and the node daemon warns about that as Docker does. Each cgroup is recorded in the state directory before
+//! it is created, so that it can be found after a crash.
 
 use std::fs;
 use std::io;
@@ -11,20 +11,20 @@ use std::path::{Path, PathBuf};
 
 use crate::{SandboxError, io_error};
 
-/// Marks our folders; nothing without it in its name is ever removed.
+/// The name prefix of swarmlab's cgroups. Recorded paths without it are never removed.
 const PREFIX: &str = "swarmlab-";
 const RECORD: &str = "cgroups.json";
 
 /// One mounted hierarchy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hierarchy {
-    /// Folder name below /sys/fs/cgroup: `memory`, `cpu,cpuacct`, `systemd`; empty for version 2 as the only one.
+    /// The directory name in `/sys/fs/cgroup`, such as `memory` or `cpu,cpuacct`. Empty on a pure v2 system.
     pub folder: String,
-    /// Mount options: `memory`, `name=systemd`; empty for version 2.
+    /// The mount options, such as `memory` or `name=systemd`. Empty for v2.
     pub options: String,
-    /// Where the hierarchy is mounted here.
+    /// The mount point.
     mount: PathBuf,
-    /// This process's group in it.
+    /// This process's cgroup in the hierarchy.
     own: PathBuf,
 }
 
@@ -35,16 +35,16 @@ impl Hierarchy {
 
     fn base(&self, id: &str) -> PathBuf {
         if self.is_v2() {
-            // a group with processes of its own cannot have children with controllers, so ours goes to the top
+            // In v2, a cgroup that contains processes can't have children with controllers, so start at the root.
             self.mount.join(format!("{PREFIX}{id}"))
         } else {
-            // below our own group, so that limits set on us hold for the sandbox too
+            // Nest below this process's cgroup, so that its limits also apply to the sandbox.
             self.own.join(format!("{PREFIX}{id}"))
         }
     }
 }
 
-/// The hierarchies that are mounted here.
+/// Returns the mounted cgroup hierarchies.
 pub fn hierarchies() -> Vec<Hierarchy> {
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
@@ -73,7 +73,7 @@ fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
             let (_, controllers, path) = (parts.next()?, parts.next()?, parts.next()?);
             let same = match *kind {
                 "cgroup2" => controllers.is_empty(),
-                // `name=systemd` stands in both as it is; controllers stand among other mount options
+                // The mount options list the controllers (or `name=systemd`) among unrelated options.
                 _ => {
                     !controllers.is_empty()
                         && controllers.split(',').all(|c| super_options.split(',').any(|option| option == c))
@@ -102,7 +102,7 @@ fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
     found
 }
 
-/// Makes the sandbox's subtrees and records them in its state folder.
+/// Creates the sandbox's subtrees and records them in its state directory.
 pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
     let wanted: Vec<(Hierarchy, PathBuf)> = hierarchies()
         .into_iter()
@@ -120,9 +120,10 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         if hierarchy.is_v2() {
             enable_controllers(&hierarchy.mount);
         }
-        // A sandbox that was killed and then lost its state folder left this group unrecorded, and a used group can't be entered.
+        // A sandbox that was killed and lost its state directory may have left this group, and a used group can't be
+        // entered.
         let _ = remove_group(&path);
-        // a read-only or masked hierarchy is left out: limits of its controllers are then not enforced
+        // Skip a read-only or masked hierarchy. Its controllers' limits are then not enforced.
         match make_group(&path) {
             Ok(()) => made.push(path),
             Err(error) => {
@@ -133,13 +134,13 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
     Ok(made)
 }
 
-/// Makes one group, usable at once.
+/// Creates a cgroup that processes can join immediately.
 pub fn make_group(path: &Path) -> io::Result<()> {
     match fs::create_dir(path) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }
-    // version 1 cpusets start empty, and no process may enter an empty one
+    // A v1 cpuset starts empty, and no process can join an empty cpuset.
     for file in ["cpuset.cpus", "cpuset.mems"] {
         if let (Some(parent), true) = (path.parent(), path.join("cgroup.procs").exists())
             && let Ok(value) = fs::read_to_string(parent.join(file))
@@ -151,7 +152,7 @@ pub fn make_group(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Hands all controllers of a version 2 group on to its children, as far as the kernel lets us.
+/// Enables as many controllers as the kernel allows for the children of a v2 cgroup.
 pub fn enable_controllers(group: &Path) {
     let Ok(all) = fs::read_to_string(group.join("cgroup.controllers")) else {
         return;
@@ -170,7 +171,7 @@ pub fn enter(groups: &[PathBuf], pid: i32) -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// Removes the recorded subtrees of a dead sandbox; quiet where there are none.
+/// Removes the recorded cgroups of a sandbox that has exited, if there are any.
 pub fn remove_recorded(dir: &Path) {
     let Ok(text) = fs::read(dir.join(RECORD)) else {
         return;
@@ -184,7 +185,7 @@ pub fn remove_recorded(dir: &Path) {
     }
 }
 
-/// Removes a group and those below it; fine when it is not there.
+/// Removes a cgroup and its descendants. Succeeds if it doesn't exist.
 pub fn remove_group(path: &Path) -> io::Result<()> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -195,8 +196,8 @@ pub fn remove_group(path: &Path) -> io::Result<()> {
             remove_group(&entry.path())?;
         }
     }
-    // files of a group are not real: only rmdir works. A process that is just being reaped keeps the group busy
-    // for a moment, and no event tells its end: hence the few short waits.
+    // A cgroup's files can't be deleted, so only rmdir works. Retry briefly: a process that is being reaped keeps the
+    // cgroup busy, and there is no event to wait for.
     let mut result = fs::remove_dir(path);
     for _ in 0..50 {
         match &result {
@@ -210,28 +211,29 @@ pub fn remove_group(path: &Path) -> io::Result<()> {
     result
 }
 
-/// What another user must own to make groups below these and to move processes there. Limits stay with who set them.
+/// Returns the paths that another user must own to create child cgroups and move processes into them. The limit files
+/// aren't included.
 pub fn delegated(groups: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
     let files = ["", "cgroup.procs", "cgroup.threads", "cgroup.subtree_control", "tasks"];
     groups.iter().flat_map(move |group| files.map(|file| group.join(file))).filter(|path| path.exists())
 }
 
-/// A name for the subtree that no other sandbox of this machine has: of name and state folder.
+/// Returns a machine-wide unique ID for a sandbox, made from the name and path of its state directory.
 pub fn id_of(dir: &Path) -> String {
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned());
     format!("{}-{:08x}", name.unwrap_or_default(), number_of(dir))
 }
 
-/// A number that tells state folders apart.
+/// Returns a stable hash of a state directory's path.
 pub fn number_of(dir: &Path) -> u32 {
-    let mut hash: u32 = 0x811c_9dc5; // FNV-1a: short, stable, and no secret
+    let mut hash: u32 = 0x811c_9dc5; // FNV-1a: short and stable, not cryptographic
     for byte in dir.as_os_str().as_bytes() {
         hash = (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
     }
     hash
 }
 
-/// The sandbox root's node folder in each hierarchy, as mounted inside at `mount_root`.
+/// Returns a node's cgroup in each hierarchy, as mounted at `mount_root` inside the sandbox.
 pub fn node_groups(mount_root: &Path, hierarchies: &[Hierarchy], node: &str) -> Vec<PathBuf> {
     hierarchies.iter().map(|hierarchy| mount_root.join(&hierarchy.folder).join(node)).collect()
 }

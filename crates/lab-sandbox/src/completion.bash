@@ -1,4 +1,4 @@
-# `docker` answers itself what could come next: `docker __complete WORDS...`, one on a line, as its own completion does.
+# Completes `docker` like Docker does: `docker __complete WORDS...` prints the candidates, one per line.
 _docker() {
   local word line
   COMPREPLY=()

@@ -1,5 +1,5 @@
-//! A lasting connection to sandbox-init, for the forwarder: sockets from inside come over it, and its end is the end of
-//! the lab.
+//! The port forwarder's persistent connection to sandbox-init. It delivers sockets from the lab's network and closes
+//! when the lab exits.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
@@ -10,32 +10,32 @@ use crate::forwarded::Forwards;
 use crate::protocol::{self, Reply, Request};
 use crate::{SandboxError, io_error};
 
-/// Longest wait for an answer. While a node is being started sandbox-init does nothing else.
+/// How long to wait for a reply. sandbox-init handles no requests while it starts a node.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The connection.
+/// A persistent connection to sandbox-init.
 pub struct Courier(OwnedFd);
 
 impl Courier {
-    /// Connects to the sandbox with this state folder.
+    /// Connects to the sandbox whose state directory is `dir`.
     pub fn connect(dir: &Path) -> Result<Self, SandboxError> {
         protocol::connect(&dir.join("init.sock")).map(Self).map_err(io_error("reach sandbox-init"))
     }
 
-    /// A socket of the lab's network, connected to nothing yet. It does not block.
+    /// Returns an unconnected, non-blocking socket in the lab's network.
     pub fn socket(&self, protocol: Protocol) -> Result<OwnedFd, SandboxError> {
         let (_, files) = self.request(&Request::Socket { protocol })?;
         files.into_iter().next().ok_or_else(|| SandboxError::Remote("sandbox-init gave no socket".into()))
     }
 
-    /// Tells where the published ports are reachable. What was told is forgotten with this connection.
+    /// Reports where the published ports are reachable. sandbox-init forgets this when the connection closes.
     pub fn tell(&self, forwards: &Forwards) -> Result<(), SandboxError> {
         self.request(&Request::SetForwards { forwards: forwards.clone() }).map(drop)
     }
 
-    /// Returns when the sandbox has ended.
+    /// Blocks until the sandbox exits.
     pub fn wait_for_end(&self) {
-        // sandbox-init says nothing of its own accord
+        // sandbox-init never sends unsolicited messages, so this returns at end of file.
         let _ = protocol::recv::<Reply>(self.0.as_fd());
     }
 

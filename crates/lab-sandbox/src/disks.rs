@@ -66,7 +66,7 @@ impl DiskStore {
         if unmoved.join(KEPT).exists() { unmoved } else { self.persistent.join(name) }
     }
 
-    /// The same, unless it is the sandbox's state directory: the value for [`SandboxSpec::disks`](super::SandboxSpec::disks).
+    /// Returns the value for [`SandboxSpec::disks`]: the disk directory, unless it is the sandbox's state directory.
     pub fn separate_dir_of(&self, name: &str) -> Option<PathBuf> {
         Some(self.dir_of(name)).filter(|dir| *dir != self.runtime.join(name))
     }
@@ -188,7 +188,8 @@ pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
     Ok(lock)
 }
 
-/// The state directory has a lock too, but sessions with different runtime directories share the disks.
+/// Locks a disk directory. The state directory's lock isn't enough, because sessions with different runtime directories
+/// share the disks.
 fn lock(dir: &Path) -> Result<File, SandboxError> {
     let open = File::options().create(true).truncate(false).write(true).open(dir.join("lock"));
     let file = open.map_err(io_error(format!("open {}/lock", dir.display())))?;

@@ -1,12 +1,12 @@
-//! What of the machine's /etc programs in a lab need: how to find libraries, certificates and names of protocols, and nothing that
-//! says who uses the machine or what for.
+//! Copies the parts of the machine's `/etc` that programs in a lab need, such as library paths, certificates and
+//! protocol names. Nothing that identifies the machine's users or purpose is copied.
 
 use std::fs;
 use std::io;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-/// Files, links and folders, where the machine has them.
+/// The entries of `/etc` to copy, if they exist.
 const NEEDED: [&str; 37] = [
     "alternatives",
     "bash.bashrc",
@@ -46,13 +46,13 @@ const NEEDED: [&str; 37] = [
     "timezone",
     "vim",
 ];
-/// The first number of people's accounts, and that of who is nobody.
+/// The lowest ID of a regular user account.
 const PEOPLE: u32 = 1000;
 const NOBODY: u32 = 65534;
-/// Folders in folders; real ones have three or four.
+/// The maximum directory depth to copy. Real trees have three or four levels.
 const DEEPEST: usize = 8;
 
-/// Copies it: an overlay, which the nodes put over it, would not show what is only mounted there.
+/// Copies the needed entries. Bind mounts wouldn't work, because the nodes' overlay on `/etc` doesn't show submounts.
 pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     for name in NEEDED {
         copy_entry(&from.join(name), &to.join(name), 0)?;
@@ -64,7 +64,7 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What is not there, or not for us to read, is left out.
+/// Copies one entry recursively, skipping anything that is missing or unreadable.
 fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     let Ok(kind) = fs::symlink_metadata(from).map(|found| found.file_type()) else { return Ok(()) };
     if kind.is_symlink() {
@@ -82,7 +82,7 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     }
 }
 
-/// The accounts and groups that programs need, from lines `name:password:number:...`.
+/// Keeps only the system accounts or groups among lines of the form `name:password:id:...`.
 fn without_people(text: &str) -> String {
     let stays = |line: &&str| {
         let number = line.split(':').nth(2).and_then(|number| number.parse::<u32>().ok());

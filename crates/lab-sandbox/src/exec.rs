@@ -1,4 +1,4 @@
-//! The client's side of running a program in a node.
+//! The client side of running a program in a node.
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::path::{Path, PathBuf};
@@ -9,29 +9,29 @@ use nix::sys::socket::{Shutdown, shutdown};
 use crate::protocol::{Reply, Request, Who};
 use crate::{SandboxError, io_error, protocol};
 
-/// Longest time for a node init to start a program; a paused or overloaded node does not answer at all.
+/// How long a node's init may take to start a program. A paused or overloaded node doesn't reply at all.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What to run.
+/// A program to run in a node.
 #[derive(Debug)]
 pub struct SpawnSpec<'a> {
-    /// Program (looked up in PATH) and arguments.
+    /// The program, which is looked up in `PATH`, and its arguments.
     pub argv: Vec<String>,
-    /// Added to the node's environment.
+    /// Variables to add to the node's environment.
     pub env: Vec<(String, String)>,
-    /// Folder to start in.
+    /// The working directory.
     pub cwd: PathBuf,
-    /// What it is to the node.
+    /// The program's role, which determines its namespaces.
     pub who: Who,
-    /// A terminal of (rows, columns) instead of files.
+    /// The rows and columns of a new terminal to use instead of `files`.
     pub tty: Option<(u16, u16)>,
-    /// Let it live on when the [`Running`] is dropped.
+    /// Whether the program keeps running after the [`Running`] is dropped.
     pub keep: bool,
-    /// Its descriptors 0, 1, 2 and further; unused with a terminal.
+    /// The program's file descriptors 0, 1, 2 and so on. Ignored if `tty` is set.
     pub files: Vec<BorrowedFd<'a>>,
 }
 
-/// A started program. Dropping it kills the program's session, unless it was started to be kept.
+/// A running program. Dropping this kills the program's session, unless [`SpawnSpec::keep`] was set.
 #[derive(Debug)]
 pub struct Running {
     socket: OwnedFd,
@@ -67,12 +67,12 @@ impl Running {
         }
     }
 
-    /// The master side of its terminal, once.
+    /// Takes the master side of the program's terminal. Later calls return `None`.
     pub fn take_terminal(&mut self) -> Option<OwnedFd> {
         self.terminal.take()
     }
 
-    /// Becomes readable when the program has ended: then call [`finish`](Self::finish).
+    /// Returns a descriptor that becomes readable when the program exits. Then call [`finish`](Self::finish).
     pub fn ended(&self) -> BorrowedFd<'_> {
         self.socket.as_fd()
     }
@@ -82,25 +82,26 @@ impl Running {
         protocol::send(self.socket.as_fd(), &Request::Signal { signal }, &[])
     }
 
-    /// Kills the program's session as dropping does, and ends another thread's wait for it at once, also where the node is frozen.
+    /// Kills the program's session, as dropping does, and immediately wakes any thread that waits for it, even if the
+    /// node is paused.
     pub fn abandon(&self) {
-        // fails only where the node has gone already
+        // This fails only if the node is already gone.
         let _ = shutdown(self.socket.as_raw_fd(), Shutdown::Both);
     }
 
-    /// Waits for the end: the exit code, or 128 + signal.
+    /// Waits for the program to exit and returns its exit code, or 128 plus the signal number.
     pub fn finish(&self) -> Result<i32, SandboxError> {
         match protocol::recv::<Reply>(self.socket.as_fd())? {
             Some((Reply::Exited { code }, _)) => Ok(code),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
             Some(_) => Err(SandboxError::Remote("unexpected answer".into())),
-            // the node was killed, and the program with it
+            // The node was killed, and the program with it.
             None => Ok(128 + nix::libc::SIGKILL),
         }
     }
 }
 
-/// A pipe for a program's input or output: (read, write).
+/// Creates a pipe for a program's input or output and returns its read and write ends.
 pub fn pipe() -> Result<(OwnedFd, OwnedFd), SandboxError> {
     nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))
 }

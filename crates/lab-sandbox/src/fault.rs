@@ -1,7 +1,7 @@
-//! Faults of the lab's network: what is broken between its nodes, and what that means for each of them.
+//! Network faults between a lab's nodes, and the rules that they translate to on each node.
 //!
-//! Pure. sandbox-init keeps the one list of all faults and applies them in the nodes' own network namespaces, whatever
-//! engine runs there; so they vanish with the lab, and a node that is started again finds them as they were.
+//! This module does no I/O. sandbox-init owns the list of faults and applies them in the nodes' network namespaces,
+//! whichever engine runs there. Faults therefore survive a node's restart and disappear with the lab.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -15,66 +15,67 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeSpec;
 
-/// Most faults at a time: far more than anybody can keep apart.
+/// The maximum number of simultaneous faults, far more than a lab needs.
 const MOST: usize = 64;
 
-/// Something that is broken. Nodes are named as in the lab.
+/// A network fault. Nodes are identified by their names in the lab.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "lowercase")]
 pub enum Fault {
-    /// Packets from or to these ports of either end are lost at a node.
+    /// Drops a node's packets whose source or destination port matches.
     Block {
         /// The node.
         node: String,
-        /// The ports; never empty.
+        /// The blocked ports. Never empty.
         ports: Vec<Port>,
-        /// Only between the node and this one.
+        /// Limits the fault to traffic with this other node.
         peer: Option<String>,
-        /// Which way.
+        /// The direction of the blocked traffic.
         direction: Direction,
-        /// A riddle: these are named in place of the ports, and whoever is to find out is told no more.
+        /// For a riddle, the candidate ports. They are displayed instead of `ports`, so the learner has to find the
+        /// blocked one.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<Port>,
     },
-    /// Nothing goes between the two sets of nodes.
+    /// Drops all traffic between two sets of nodes.
     Partition {
-        /// One side.
+        /// The nodes on one side.
         nodes: Vec<String>,
-        /// The other.
+        /// The nodes on the other side.
         from: Vec<String>,
     },
-    /// Some of the packets that a node sends and receives are lost.
+    /// Drops a fraction of the packets that a node sends and receives.
     Loss {
         /// The node.
         node: String,
-        /// How many of a hundred.
+        /// The percentage of packets to drop.
         percent: f64,
-        /// Only between the node and this one.
+        /// Limits the fault to traffic with this other node.
         peer: Option<String>,
     },
-    /// What a node sends arrives later.
+    /// Delays a node's outgoing packets.
     Delay {
         /// The node.
         node: String,
-        /// How much later, in milliseconds.
+        /// The mean delay in milliseconds.
         ms: u32,
-        /// How much more or less.
+        /// The variation of the delay in milliseconds.
         jitter: u32,
-        /// A riddle, as in [`Fault::Block`]: it is one of these nodes.
+        /// For a riddle, the candidate nodes. They are displayed instead of `node`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<String>,
     },
 }
 
-/// Which way packets go, seen from the node of the fault.
+/// The direction of traffic, relative to the faulty node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Direction {
-    /// What comes to it.
+    /// Incoming traffic.
     In,
-    /// What leaves it.
+    /// Outgoing traffic.
     Out,
-    /// Either.
+    /// Both directions.
     #[default]
     Both,
 }
@@ -90,7 +91,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// `tcp`, `udp`
+    /// Returns `tcp` or `udp`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Tcp => "tcp",
@@ -99,12 +100,12 @@ impl Protocol {
     }
 }
 
-/// `4789/udp`; without a protocol both.
+/// A port with an optional protocol, such as `4789/udp` or `7946`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Port {
-    /// The number.
+    /// The port number.
     pub number: u16,
-    /// The protocol, or both.
+    /// The protocol, or `None` for both TCP and UDP.
     pub protocol: Option<Protocol>,
 }
 
@@ -134,12 +135,12 @@ impl fmt::Display for Port {
     }
 }
 
-/// What a riddle breaks: always the same of these ports or nodes for what is asked about, so that a lab repeats; another question
-/// makes another riddle.
+/// Picks the port or node that a riddle breaks. The choice depends only on the arguments, so labs are reproducible and
+/// a different `about` gives a different riddle.
 pub fn riddle<T: fmt::Display + Clone>(about: &str, among: &[T]) -> Option<T> {
     let names: Vec<String> = among.iter().map(T::to_string).collect();
     let text = format!("{about} {}", names.join(","));
-    // FNV-1a; its lowest bits hang together too much
+    // This is FNV-1a. Its lowest bits are too correlated to use.
     let hash = text
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
@@ -148,7 +149,7 @@ pub fn riddle<T: fmt::Display + Clone>(about: &str, among: &[T]) -> Option<T> {
 }
 
 impl Fault {
-    /// Without its secret.
+    /// Returns the fault with its riddle's answer revealed.
     pub fn solved(&self) -> Self {
         let mut open = self.clone();
         match &mut open {
@@ -159,7 +160,7 @@ impl Fault {
         open
     }
 
-    /// Every node that it speaks of.
+    /// Returns the nodes that the fault involves.
     pub fn nodes(&self) -> Vec<&str> {
         let (first, second): (&[String], &[String]) = match self {
             Self::Block { node, peer, .. } | Self::Loss { node, peer, .. } => {
@@ -171,7 +172,7 @@ impl Fault {
         first.iter().chain(second).map(String::as_str).collect()
     }
 
-    /// The one node in which it is done; a partition is done in all of its nodes.
+    /// Returns the node where the fault is applied, or `None` for a partition, which is applied on all its nodes.
     pub fn at(&self) -> Option<&str> {
         match self {
             Self::Block { node, .. } | Self::Loss { node, .. } | Self::Delay { node, .. } => Some(node),
@@ -179,7 +180,7 @@ impl Fault {
         }
     }
 
-    /// Whether `other` takes the place of this one rather than standing beside it.
+    /// Returns `true` if adding `other` replaces this fault.
     fn replaced_by(&self, other: &Self) -> bool {
         match (self, other) {
             (Self::Loss { node, peer, .. }, Self::Loss { node: node2, peer: peer2, .. }) => {
@@ -190,7 +191,7 @@ impl Fault {
         }
     }
 
-    /// What remains of it when this node has nothing to do with it any more.
+    /// Returns what remains of the fault after healing `node`.
     fn without(&self, node: &str) -> Option<Self> {
         match self {
             Self::Partition { nodes, from } => {
@@ -203,7 +204,7 @@ impl Fault {
     }
 }
 
-/// In words that follow nothing: `worker1: 4789/udp is blocked`.
+/// Formats the fault as a standalone line, such as `worker1: 4789/udp is blocked`.
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |names: &[String]| names.join(", ");
@@ -240,7 +241,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// The list with one more fault; the error says why that cannot be.
+/// Returns `faults` with `fault` added. Fails if there are too many faults.
 pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, String> {
     let mut all: Vec<Fault> = faults.iter().filter(|old| !old.replaced_by(&fault)).cloned().collect();
     if all.len() >= MOST {
@@ -250,21 +251,21 @@ pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, String> {
     Ok(all)
 }
 
-/// The list without all faults, or without a node's part in them.
+/// Returns the faults that remain after healing `node`, or none if no node is given.
 pub fn heal(faults: &[Fault], node: Option<&str>) -> Vec<Fault> {
     node.map_or_else(Vec::new, |node| faults.iter().filter_map(|fault| fault.without(node)).collect())
 }
 
-/// What is to be done in one node.
+/// The faults to apply on one node.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct NodeFaults {
-    /// By the packet filter.
+    /// The firewall rules.
     pub rules: Vec<FaultRule>,
-    /// At its interface.
+    /// The delay on the node's interface.
     pub delay: Option<Delay>,
 }
 
-/// What is to be done in each node that has a part in a fault.
+/// Translates faults into rules and delays for each affected node.
 pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFaults> {
     let address = |name: &str| nodes.iter().find(|node| node.name == name).map(|node| IpAddr::V4(node.address));
     let mut all: BTreeMap<String, NodeFaults> = BTreeMap::new();
@@ -287,7 +288,7 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
                 all.entry(node.clone()).or_default().rules.extend(rules);
             }
             Fault::Partition { nodes, from } => {
-                // on both sides, so that it holds while one of them is being started again
+                // Block on both sides, so that the partition holds while one side restarts.
                 for (a, b) in nodes.iter().flat_map(|a| from.iter().map(move |b| (a, b))) {
                     for (here, there) in [(a, b), (b, a)] {
                         let direction = rules::Direction::Both;
@@ -404,7 +405,7 @@ mod tests {
     #[test]
     fn a_riddle_blocks_one_port_and_names_it_only_when_solved() {
         let among: Vec<Port> = ["2377/tcp", "7946", "4789/udp"].iter().map(|text| text.parse().unwrap()).collect();
-        // what chapter 6 tells, and lets its readers practise with
+        // Chapter 6 and its exercises rely on these answers.
         let chosen = |node: &str| riddle(node, &among).unwrap().to_string();
         assert_eq!(
             ["worker1", "worker2", "worker3", "worker4"].map(chosen),

@@ -1,5 +1,5 @@
-//! Where a lab's published ports are reachable on the learner's machine: what the forwarder tells sandbox-init, and
-//! everybody else asks there. Plain data.
+//! Data types that describe where a lab's published ports are reachable on the learner's machine. The forwarder reports
+//! them to sandbox-init, where other processes query them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -20,29 +20,29 @@ pub struct Forwards {
 /// A published port and its address on the learner's machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Forward {
-    /// Who publishes it: services, or a container.
+    /// The names of the services or the container that publish the port.
     pub names: Vec<String>,
-    /// The transport.
+    /// The transport protocol.
     pub protocol: Protocol,
     /// The port in the lab.
     pub published: u16,
-    /// The node whose port it is; none for one that every node of the swarm answers at.
+    /// The node that publishes the port, or `None` if every node in the swarm does.
     pub node: Option<String>,
-    /// Where it is reachable, or why it is not.
+    /// The local address, or the reason why the port isn't reachable.
     pub at: Result<Local, String>,
 }
 
 /// An address on the learner's machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Local {
-    /// The address, other than the loopback ones, or 127.0.0.1.
+    /// The listening address. For the loopback addresses, this is 127.0.0.1.
     pub address: IpAddr,
     /// The port.
     pub port: u16,
 }
 
 impl Forward {
-    /// What to type in a browser or a client.
+    /// Returns the address to enter in a browser or other client.
     pub fn url(&self) -> Option<String> {
         let Local { address, port } = *self.at.as_ref().ok()?;
         let host = match address {
@@ -57,7 +57,7 @@ impl Forward {
     }
 }
 
-/// `web  http://localhost:8080  (published port 8080)`
+/// Formats the forward like `web  http://localhost:8080  (published port 8080)`.
 impl fmt::Display for Forward {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let names = if self.names.is_empty() { "?".to_owned() } else { self.names.join(", ") };

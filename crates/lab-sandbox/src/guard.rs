@@ -1,9 +1,9 @@
-//! The guard: the sandbox's one process outside of it. It makes the namespaces, maps the users, waits for
-//! sandbox-init's end and then removes what the kernel does not remove by itself: cgroups and files.
+//! The guard: the process that supervises a sandbox from outside. It creates the namespaces, maps the users, waits for
+//! sandbox-init to exit and then removes the cgroups and files.
 //!
-//! It runs as `swarmlab sandbox-init guard DIR`, single-threaded, with two inherited files: [`SOCKET_FD`], on which
-//! the runner sends the spec and hears whether the boot went well, and [`LOCK_FD`], the state folder's lock. The lock of a
-//! separate disk directory comes with the spec.
+//! It runs single-threaded as `swarmlab sandbox-init guard DIR` and inherits two files: [`SOCKET_FD`], on which the
+//! runner sends the spec and receives the boot's result, and [`LOCK_FD`], the state directory's lock. The lock of a
+//! separate disk directory is sent with the spec.
 
 use std::ffi::OsString;
 use std::fs;
@@ -26,16 +26,16 @@ use crate::{
     SandboxError, SandboxSpec, cgroup, disks, init, io_error, mounts, probe, protocol, share, state, tree_copy,
 };
 
-/// Inherited: the runner's socket.
+/// The inherited descriptor of the socket to the runner.
 pub const SOCKET_FD: i32 = 3;
-/// Inherited: the open, locked lock file.
+/// The inherited descriptor of the locked lock file.
 pub const LOCK_FD: i32 = 4;
 
-/// How often the guard of a lab checks that the state folder still exists. Inotify wouldn't report that: at logout the runtime
+/// How often the guard of a lab checks that the state directory still exists. Inotify wouldn't report that: at logout the runtime
 /// directory is unmounted lazily, and the sandbox keeps it alive.
 const ORPHAN_CHECK: Duration = Duration::from_secs(1);
 
-/// The mode `swarmlab sandbox-init ...`. `args` are those after `sandbox-init`.
+/// The entry point of `swarmlab sandbox-init`. `args` are the arguments after the subcommand.
 pub fn main(args: &[OsString]) -> ExitCode {
     let dir = args.get(1).map(PathBuf::from);
     match (args.first().and_then(|mode| mode.to_str()), dir) {
@@ -55,9 +55,9 @@ fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode {
     result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-/// The two inherited files; nothing where the runner is not ours. To be called once.
+/// Takes the inherited socket and lock, or returns `None` if swarmlab didn't start this process. Call it only once.
 pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
-    // SAFETY: the runner hands exactly these two descriptors over; nobody else in this process knows them.
+    // SAFETY: The runner passes exactly these two descriptors, and nothing else in this process owns them.
     let (socket, lock) = unsafe { (OwnedFd::from_raw_fd(SOCKET_FD), OwnedFd::from_raw_fd(LOCK_FD)) };
     for fd in [&socket, &lock] {
         let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
@@ -79,7 +79,7 @@ fn guard(dir: &Path) -> ExitCode {
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
         let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     });
-    // sandbox-init alone holds it now: the runner sees its end as end of file
+    // Leave sandbox-init as the only holder, so that the runner sees end of file when it exits.
     drop(socket);
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
@@ -90,7 +90,7 @@ fn guard(dir: &Path) -> ExitCode {
         }
         while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
         if orphaned {
-            // The record of the cgroups is gone, and a folder at that path would belong to another sandbox.
+            // The record of the cgroups is gone, and a directory at that path would belong to another sandbox.
             return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
         }
     }
@@ -100,7 +100,7 @@ fn guard(dir: &Path) -> ExitCode {
     code
 }
 
-/// Waits until sandbox-init exits (false) or its state folder is deleted, as at logout (true).
+/// Waits until sandbox-init exits (false) or its state directory is deleted, as at logout (true).
 fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     let identity = |file: fs::Metadata| (file.dev(), file.ino());
     let ours = lock.metadata().map(identity).ok();
@@ -112,7 +112,7 @@ fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     false
 }
 
-/// Makes sandbox-init in its namespaces. Returns it and its cgroups when it may go on.
+/// Starts sandbox-init in new namespaces and returns its PID and cgroups.
 fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
     let root = state::privileged();
     if root {
@@ -130,7 +130,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     }
     let users = Users::of(dir, &spec);
     users.own(dir, &spec, &groups)?;
-    // the lab's users cannot reach the folder by its path, but they are in it
+    // The lab's users can't resolve the state directory's path, so it becomes their working directory.
     let shown = match users {
         Users::SetAside { .. } => Some(users::Shown::to_all(dir, &mut spec)?),
         Users::Machine | Users::Caller => None,
@@ -146,20 +146,21 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         None => {
             drop(go_write);
             let mut go = [0u8; 1];
-            // end of file: the guard failed or ended before the users were mapped
+            // End of file means that the guard failed or exited before it mapped the users.
             if go_read.read(&mut go).unwrap_or(0) == 1 {
-                // genuine dockerd's containers count together with the machine's own processes
+                // In a trusted sandbox, dockerd's containers count against the same limits as the machine's own
+                // processes.
                 let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
                 if let Err(error) = users.become_root().and_then(|()| limit()) {
                     let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
-                    // SAFETY: as below.
+                    // SAFETY: Exits the forked process without running the guard's cleanup.
                     unsafe { libc::_exit(1) }
                 }
                 let with_cgroups = !groups.is_empty();
                 let dir = if shown.is_some() { Path::new(".") } else { dir };
                 init::main(dir, &spec, socket, with_cgroups);
             }
-            // SAFETY: ends this forked process without running the guard's cleanup.
+            // SAFETY: Exits the forked process without running the guard's cleanup.
             unsafe { libc::_exit(1) }
         }
         Some(child) => child,
@@ -178,22 +179,22 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     Ok((child, groups))
 }
 
-/// A pipe whose ends close on exec.
+/// Creates a pipe whose ends are closed on exec.
 pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
     let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))?;
     Ok((fs::File::from(read), write))
 }
 
-/// As fork, into new namespaces. Only for single-threaded processes, where everything stays usable in the child.
+/// Forks with the given `clone` flags and returns `None` in the child. The caller must be single-threaded.
 pub fn clone_process(flags: i32) -> nix::Result<Option<Pid>> {
     let flags = libc::c_ulong::try_from(flags | libc::SIGCHLD).unwrap_or_default();
-    // SAFETY: no new stack and no pointers: the child goes on with a copy, exactly as after fork.
+    // SAFETY: No stack or pointers are passed, so the child continues on a copy of the memory, as after `fork`.
     let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
     let pid = nix::errno::Errno::result(pid)?;
     Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
 }
 
-/// Removes a folder that may hold files of any of a sandbox's users.
+/// Removes a directory that may hold files of any of a sandbox's users.
 pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
     if state::privileged() {
         return state::remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
@@ -201,7 +202,7 @@ pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
     run_as_mapped_root("remove", &[dir])
 }
 
-/// Copies a folder that may hold files of any of a sandbox's users, and keeps their owners.
+/// Copies a directory that may hold files of any of a sandbox's users, and keeps their owners.
 pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
     if state::privileged() {
         return tree_copy::copy_tree(from, to).map_err(io_error("copy"));
@@ -209,7 +210,7 @@ pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
     run_as_mapped_root("copy", &[from, to])
 }
 
-/// Runs a mode of [`main`] in a helper process that is root of a user namespace with the same users as a sandbox.
+/// Runs `swarmlab sandbox-init MODE PATHS...` as root of a user namespace with the same ID mapping as a sandbox.
 fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
     use std::os::unix::process::CommandExt;
     let failed = |why: String| SandboxError::Remote(format!("{mode}: {why}"));
@@ -218,7 +219,7 @@ fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
     let (ready_fd, go_fd) = (std::os::fd::AsRawFd::as_raw_fd(&ready_write), std::os::fd::AsRawFd::as_raw_fd(&go_read));
     let mut command = std::process::Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear().stdin(std::process::Stdio::null());
-    // SAFETY: between fork and exec only unshare, read, write and getpid, all async-signal-safe.
+    // SAFETY: The closure only calls `unshare`, `read`, `write` and `getpid`, which are async-signal-safe.
     unsafe {
         command.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER) != 0 {
@@ -231,8 +232,8 @@ fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
             Ok(())
         });
     }
-    // `output` returns only after the child's exec, which waits for the mapping: so it waits in a thread, which
-    // also closes the child's ends if there is no child: then the read below ends
+    // `output` blocks while the child waits for its ID mapping, so it runs on another thread. That thread also closes
+    // the child's pipe ends, which unblocks the read below if the child couldn't start.
     let child = std::thread::spawn(move || {
         let result = command.output();
         drop((ready_write, go_read));

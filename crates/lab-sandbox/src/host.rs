@@ -1,6 +1,8 @@
-//! A node's host: the part of it that people are root on, with their shells and containers. It lives in user, mount and pid
-//! namespaces below those of the node's init and daemon: whoever is root there is nobody to those two, cannot see their
-//! processes and finds their mounts locked. The node's network and host name are the host's; the daemon works there as well.
+//! A node's host: the part of a node where learners are root and where their shells and containers run.
+//!
+//! Its user, mount and PID namespaces are nested below those of the node's init and daemon. Root on the host has no
+//! privileges over those two, can't see their processes and can't change their mounts. The host owns the node's network
+//! and UTS namespaces, which the daemon joins.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -18,16 +20,16 @@ use crate::node_init::{READY, open_null};
 use crate::node_root::{self, Part};
 use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, users};
 
-/// What the node's init knows of its host.
+/// The node init's handle to its host.
 pub struct Host {
-    /// Its first process, which does nothing but collect the dead.
+    /// The host's PID 1, which only reaps orphans.
     pub pid: Pid,
     handle: OwnedFd,
     ready: File,
 }
 
 impl Host {
-    /// Makes the namespaces and takes over the network and the host name of them. The file system is still being made.
+    /// Creates the host's namespaces and joins its network and UTS namespaces. Returns before its file system is ready.
     pub fn start(spec: &SandboxSpec, node: &NodeSpec) -> Result<Self, SandboxError> {
         let (go_read, go) = guard::pipe()?;
         let (ready, ready_write) = guard::pipe()?;
@@ -45,14 +47,14 @@ impl Host {
         drop((go_read, ready_write));
         users::map_the_same(pid)?;
         File::from(go).write_all(b"g").map_err(io_error("wake the node's host"))?;
-        // our child, which nobody has waited for: the number is still its own
+        // The child hasn't been reaped, so its PID can't have been reused.
         let handle = container_runtime::open_process(pid.as_raw()).map_err(io_error("open the node's host"))?;
         let both = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWUTS;
         setns(&handle, both).map_err(io_error("enter the network of the node's host"))?;
         Ok(Self { pid, handle, ready })
     }
 
-    /// Waits until its file system is there.
+    /// Waits until the host's file system is ready.
     pub fn await_ready(&mut self) -> Result<(), SandboxError> {
         let mut said = Vec::new();
         self.ready.read_to_end(&mut said).map_err(io_error("hear from the node's host"))?;
@@ -63,30 +65,31 @@ impl Host {
         }
     }
 
-    /// For [`enter`] and [`judge`].
+    /// Returns the pidfd to pass to [`enter`] or [`judge`].
     pub fn handle(&self) -> BorrowedFd<'_> {
         self.handle.as_fd()
     }
 }
 
-/// Moves a forked process to the host. Its children are there wholly, it itself keeps its number outside.
+/// Moves a forked process into the host's namespaces. Only its children are in the host's PID namespace.
 pub fn enter(handle: BorrowedFd<'_>) -> Result<(), Errno> {
-    // nobody there may look into a process that still holds our files
+    // This process still holds the init's files, so processes on the host must not be able to inspect it.
     nix::sys::prctl::set_dumpable(false)?;
     let flags =
         CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC;
     setns(handle, flags)
 }
 
-/// Makes a forked process one that looks at the host and is not on it: it has the node's own programs, cannot be seen, and may do
-/// what the host's root may. The daemon's files, at `data`, are taken away, so that no link can lead there.
+/// Prepares a forked process to inspect the host from outside. It gets the privileges of the host's root, but runs the
+/// node's own programs and is invisible to the host. The daemon's directory `data` is unmounted, so that no symlink can
+/// lead there.
 pub fn judge(handle: BorrowedFd<'_>, data: &std::path::Path) -> Result<(), Errno> {
     nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
     nix::mount::umount2(data, nix::mount::MntFlags::MNT_DETACH)?;
     setns(handle, CloneFlags::CLONE_NEWUSER)
 }
 
-/// The host's first process.
+/// Runs the host's PID 1.
 fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
     let prepare = || -> Result<(), SandboxError> {
         close_all_but(&[2, go.as_raw_fd(), ready.as_raw_fd()]);
@@ -103,17 +106,17 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
     };
     let _ = File::from(ready).write_all(&word);
     if done {
-        // the log that errors went to is a file of the machine
+        // Detach stderr, because it is a log file on the machine.
         let _ = nix::unistd::dup2_stderr(std::io::stdin());
         close_all_but(&[0, 1, 2]);
         container_runtime::memory::give_back();
         collect();
     }
-    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(1) }
 }
 
-/// Waits for processes that nobody else waits for, as long as the host is there.
+/// Reaps orphaned processes for as long as the host exists.
 fn collect() {
     let mut children = SigSet::empty();
     children.add(Signal::SIGCHLD);

@@ -1,7 +1,7 @@
-//! sandbox-init: PID 1 of the lab. Builds the sandbox from within, starts the node inits, kills, freezes and restarts
-//! them on request, and ends, and with it everything, when it is told to or when its runner has gone.
+//! sandbox-init: PID 1 of the lab. It builds the sandbox from inside, starts the node inits, and kills, pauses or
+//! restarts them on request. It exits on request or when its runner is gone, which kills everything in the sandbox.
 //!
-//! One thread and one poll loop. It must stay single-threaded: it makes processes by plain clone.
+//! It runs a single poll loop and must stay single-threaded, because it creates processes with a raw `clone`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,15 +30,16 @@ use crate::forwarded::Forwards;
 use crate::protocol::{Broken, DownNode, Reply, Request};
 use crate::{NodeSpec, SandboxError, SandboxSpec, backup, guard, io_error, node_init, protocol, root, share};
 
-/// The bridge that joins the nodes.
+/// The bridge that connects the nodes.
 const BRIDGE: &str = "lab0";
-/// Its address: the nodes' default route, where packets to nowhere get their "unreachable" at once.
+/// The bridge's address and the nodes' default gateway. It rejects unroutable packets immediately with ICMP
+/// unreachable.
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const PREFIX: u8 = 24;
-/// Longest time for one node init to report that it is ready. Takes a few milliseconds.
+/// How long a node's init may take to become ready. It normally takes a few milliseconds.
 const NODE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Never returns: this process is PID 1 and its exit ends the sandbox.
+/// Runs sandbox-init. This process is PID 1, so its exit terminates the sandbox.
 pub fn main(dir: &Path, spec: &SandboxSpec, socket: &OwnedFd, with_cgroups: bool) -> ! {
     let code = match Init::build(dir, spec, with_cgroups) {
         Ok(mut init) => {
@@ -55,7 +56,7 @@ pub fn main(dir: &Path, spec: &SandboxSpec, socket: &OwnedFd, with_cgroups: bool
             1
         }
     };
-    // SAFETY: ends this forked process without running destructors of the guard it was copied from.
+    // SAFETY: Exits the forked process without running the guard's destructors.
     unsafe { libc::_exit(code) }
 }
 
@@ -70,7 +71,7 @@ struct Node {
     spec: NodeSpec,
     pid: Pid,
     state: State,
-    /// The program that holds its packets back, where the kernel cannot.
+    /// The process that delays the node's packets, if the kernel has no netem.
     delay_line: Option<(Delay, Pid)>,
 }
 
@@ -79,14 +80,14 @@ struct Init<'a> {
     hierarchies: Option<Vec<Hierarchy>>,
     nodes: Vec<Node>,
     faults: Vec<Fault>,
-    /// What the forwarder told, and by which connection.
+    /// The forwarder's connection and its latest report.
     forwards: Option<(RawFd, Forwards)>,
     runtime: tokio::runtime::Runtime,
     listener: OwnedFd,
     signals: SignalFd,
 }
 
-/// A node init that has been started, and the pipes to tell it to go on and to hear that it is ready.
+/// A node init that is starting, with the pipes that release it and carry its progress.
 struct Starting {
     pid: Pid,
     go: OwnedFd,
@@ -97,7 +98,7 @@ impl<'a> Init<'a> {
     fn build(dir: &Path, spec: &'a SandboxSpec, with_cgroups: bool) -> Result<Self, SandboxError> {
         let mut hierarchies = with_cgroups.then(cgroup::hierarchies);
         if let Some(hierarchies) = hierarchies.as_mut().filter(|_| !spec.trusted) {
-            // only the machine's root may say who uses which device; others make none in the first place
+            // Only the machine's root can use the devices controller, and other users can't create device nodes anyway.
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
         }
         if hierarchies.is_some() {
@@ -147,17 +148,18 @@ impl<'a> Init<'a> {
         });
         let plan = NetPlan {
             links: [LinkPlan::new("lo", LinkKind::Existing), bridge].into_iter().chain(uplink).collect(),
-            // where the machine has br_netfilter loaded, its firewall rules have no say between our nodes
+            // If `br_netfilter` is loaded, keep firewall rules from applying to traffic between the nodes.
             sysctls_if_present: vec![("net/bridge/bridge-nf-call-iptables".into(), "0".into())],
-            // Only who forwards says "unreachable". By default it would do so once a second; without the bit for that
-            // message (3) in this mask, there are five at once before the routes' own limit, which no namespace sets.
+            // The kernel only sends ICMP unreachable if forwarding is on, and by default only once a second. Clearing
+            // bit 3 of the rate mask allows a burst of five before the routing limit applies, which can't be set per
+            // namespace.
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into()), ("net/ipv4/icmp_ratemask".into(), "6160".into())],
             ..NetPlan::default()
         };
         self.runtime.block_on(async { NetNamespace::current()?.apply(&plan).await }).map(drop).map_err(network_error)
     }
 
-    /// All nodes at the same time: clone all, wire all, then hear from all.
+    /// Starts all nodes in parallel: clones them, connects them, then waits for them.
     fn start_all(&mut self) -> Result<(), SandboxError> {
         let mut started = Vec::new();
         for node in self.spec.here() {
@@ -194,11 +196,11 @@ impl<'a> Init<'a> {
     fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
         let (go_read, go) = guard::pipe()?;
         let (ready, ready_write) = guard::pipe()?;
-        // outside of what the node sees: nobody there can put another in its place
+        // Create the socket outside the node's view, so that nothing in the node can replace it.
         let listener = listen(self.spec, Some(node))?;
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
         if self.spec.trusted {
-            // else they are those of the node's host
+            // In an untrusted sandbox, the node's host creates these namespaces.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
         let pid = guard::clone_process(flags).map_err(io_error(format!("create namespaces of node {}", node.name)))?;
@@ -219,7 +221,7 @@ impl<'a> Init<'a> {
         Ok(starting)
     }
 
-    /// The cable from the bridge to the node's eth0.
+    /// Connects the node's `eth0` to the bridge with a veth pair.
     fn wire(&self, index: usize, node: &NodeSpec, pid: Pid) -> Result<(), SandboxError> {
         let port = line_names(index).port;
         let address = node.address;
@@ -227,7 +229,7 @@ impl<'a> Init<'a> {
         self.runtime
             .block_on(async {
                 let here = NetNamespace::current()?;
-                // the namespace of a killed node may take a moment to go, and its cable with it
+                // A killed node's namespace, and so its veth pair, can linger for a moment.
                 here.delete_link(&port).await?;
                 let mut cable = LinkPlan::new(
                     &port,
@@ -258,7 +260,7 @@ impl<'a> Init<'a> {
             .map_err(network_error)
     }
 
-    /// Until told to end.
+    /// Serves requests until shutdown.
     fn serve(&mut self, runner: &OwnedFd) {
         let mut tied = true;
         let mut clients: Vec<OwnedFd> = Vec::new();
@@ -283,9 +285,9 @@ impl<'a> Init<'a> {
                 return;
             }
             if tied && ready[ready.len() - 1] {
-                // all that the runner says after the spec; else it has closed, or died
+                // `Detach` is the runner's only message after the spec. Anything else means that it is gone.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
-                // before it is told, so that it is not believed to hold us when it is not
+                // Detach before replying, so that the runner can exit as soon as it has the reply.
                 tied = false;
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
@@ -319,7 +321,7 @@ impl<'a> Init<'a> {
         }
     }
 
-    /// Answers one request; the error says that the client is gone.
+    /// Handles one request. An error means that the client has disconnected.
     fn serve_client(&mut self, client: &OwnedFd, request: &Request, files: Vec<OwnedFd>) -> Result<(), SandboxError> {
         let (reply, file) = match request {
             Request::Socket { protocol } => match open_socket(*protocol) {
@@ -342,7 +344,7 @@ impl<'a> Init<'a> {
         protocol::send(client.as_fd(), &reply, &files)
     }
 
-    /// Whether one of them asks us to end.
+    /// Handles pending signals and returns `true` if one of them requests shutdown.
     fn on_signals(&mut self) -> bool {
         let mut end = false;
         while let Ok(Some(info)) = self.signals.read_signal() {
@@ -366,7 +368,8 @@ impl<'a> Init<'a> {
         }
         let held_back = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
         if let Some(index) = self.nodes.iter().position(held_back) {
-            // somebody killed it, or memory ran out: the node is not cut off for that
+            // The delay line was killed, perhaps by the OOM killer. Drop the fault instead of leaving the node
+            // disconnected.
             let node = &mut self.nodes[index];
             node.delay_line = None;
             let name = &node.spec.name;
@@ -456,7 +459,7 @@ impl<'a> Init<'a> {
         self.nodes.iter().find(|node| node.spec.name == name).map(|node| node.state)
     }
 
-    /// Makes the faults these in every node that runs. Where one node refuses, those before it are mended again.
+    /// Applies `wanted` on every node that is powered on. If one node fails, the others are rolled back.
     fn set_faults(&mut self, wanted: Vec<Fault>) -> Result<Reply, SandboxError> {
         let before = fault::compile(&self.faults, &self.spec.nodes);
         let after = fault::compile(&wanted, &self.spec.nodes);
@@ -467,7 +470,8 @@ impl<'a> Init<'a> {
         for (done, index) in changed.iter().enumerate() {
             if let Err(error) = self.break_node(*index, &of(&after, *index)) {
                 for index in &changed[..=done] {
-                    // what could be done before can be done again; if not, the first error says more
+                    // The rollback should succeed because it worked before. If not, the original error is the useful
+                    // one.
                     let _ = self.break_node(*index, &of(&before, *index));
                 }
                 return Err(error);
@@ -477,12 +481,12 @@ impl<'a> Init<'a> {
         Ok(Reply::Done)
     }
 
-    /// Makes the faults of one node these, by its own network namespace.
+    /// Replaces the faults in one node's network namespace.
     fn break_node(&mut self, index: usize, faults: &NodeFaults) -> Result<(), SandboxError> {
         let pid = self.nodes[index].pid.as_raw().cast_unsigned();
         let name = self.nodes[index].spec.name.clone();
         let refused = |error: overlay_network::NetError| SandboxError::Refused(format!("{name}: {error}"));
-        // first what may be refused
+        // Set the delay first, because it is the step that may be unsupported.
         let delayed = async { NetNamespace::of_pid(pid)?.set_delay("eth0", faults.delay).await };
         let by_kernel = self.runtime.block_on(delayed).map_err(refused)?;
         self.hold_back(index, if by_kernel { None } else { faults.delay })?;
@@ -490,7 +494,7 @@ impl<'a> Init<'a> {
         self.runtime.block_on(filtered).map(drop).map_err(refused)
     }
 
-    /// Has a program hold back what the node sends, or none any more.
+    /// Starts, replaces or stops the process that delays the node's outgoing packets.
     fn hold_back(&mut self, index: usize, wanted: Option<Delay>) -> Result<(), SandboxError> {
         if self.nodes[index].delay_line.map(|(delay, _)| delay) == wanted {
             return Ok(());
@@ -522,7 +526,7 @@ impl<'a> Init<'a> {
         Ok(())
     }
 
-    /// The node's cable leads to the bridge again.
+    /// Reconnects the node's veth directly to the bridge.
     fn plug_directly(&self, index: usize) -> Result<(), SandboxError> {
         let names = line_names(index);
         self.runtime.block_on(async { NetNamespace::current()?.remove_delay_line(&names).await }).map_err(network_error)
@@ -541,7 +545,7 @@ impl<'a> Init<'a> {
             return Ok(());
         }
         let _ = kill(node.pid, Signal::SIGKILL);
-        // returns when every process of its namespace is gone
+        // This returns once every process in the node's PID namespace is gone.
         while waitpid(node.pid, None) == Err(Errno::EINTR) {}
         node.state = State::Dead;
         let name = node.spec.name.clone();
@@ -564,7 +568,7 @@ impl<'a> Init<'a> {
         self.nodes.iter().position(|node| node.spec.name == name).ok_or_else(|| unknown(name))
     }
 
-    /// A node of the lab, here or elsewhere.
+    /// Fails unless the lab has this node, in this sandbox or another.
     fn must_know(&self, name: &str) -> Result<(), SandboxError> {
         self.spec.nodes.iter().any(|node| node.name == name).then_some(()).ok_or_else(|| unknown(name))
     }
@@ -574,7 +578,7 @@ fn unknown(node: &str) -> SandboxError {
     SandboxError::Remote(format!("no node named {node:?}"))
 }
 
-/// Listens for those outside: as sandbox-init, or for a node's init. Nobody in the node gets there to put another in its place.
+/// Creates the listening socket of sandbox-init or of a node's init, at a path that the node can't reach or replace.
 fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, SandboxError> {
     let state = Path::new(root::STATE);
     if spec.share.is_none() {
@@ -587,26 +591,26 @@ fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, Sandbo
     Ok(listener)
 }
 
-/// The node's port of the bridge, and what comes between while its packets are held back.
+/// Returns the names of a node's bridge port and of the interfaces of its delay line.
 fn line_names(index: usize) -> LineNames {
     let named = |kind: &str| format!("{kind}{}", index + 1);
     let (port, between, near, far) = (named("port"), named("slow"), named("near"), named("far"));
     LineNames { port, bridge: BRIDGE.into(), between, near, far }
 }
 
-/// The program that holds packets back: a process of its own, which sandbox-init ends.
+/// Runs the process that delays packets, until sandbox-init kills it.
 fn delay_line(line: DelayLine, delay: Delay) -> ! {
     let _ = nix::sys::prctl::set_name(c"delay-line");
-    // sandbox-init's connections would otherwise stay open as long as this
+    // Close the inherited descriptors, or this process would keep sandbox-init's connections open.
     let ends = line.ends().map(|end| end.as_raw_fd());
     container_runtime::close_all_but(&ends);
     let seed = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |now| now.as_micros());
     line.run(delay, u64::try_from(seed).unwrap_or_default());
-    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(1) }
 }
 
-/// A socket of the lab's network: whoever holds it speaks there, from the bridge's address.
+/// Opens a socket in the lab's network. Its traffic comes from the bridge's address.
 fn open_socket(protocol: Protocol) -> Result<OwnedFd, SandboxError> {
     let kind = match protocol {
         Protocol::Tcp => SockType::Stream,
@@ -620,7 +624,7 @@ fn release(starting: &Starting) -> Result<(), SandboxError> {
     nix::unistd::write(&starting.go, b"g").map(drop).map_err(io_error("wake node init"))
 }
 
-/// A node init sends nothing but its two words, or its reason for failing.
+/// Waits for a node init to send the byte `word`. Anything else on the pipe is an error message.
 fn await_word(node: &NodeSpec, starting: &Starting, word: u8) -> Result<(), SandboxError> {
     let failed = |why: String| SandboxError::Remote(format!("node {}: {why}", node.name));
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
@@ -639,8 +643,8 @@ fn await_word(node: &NodeSpec, starting: &Starting, word: u8) -> Result<(), Sand
     }
 }
 
-/// Signals a process and all that descend from it. Stopping goes from the top down, in rounds, until a round finds
-/// nobody new: a process that is stopped makes no more children.
+/// Signals a process and all its descendants. Repeats until it finds no new process, because one can fork before it is
+/// stopped.
 fn signal_tree(top: Pid, signal: Signal) {
     let mut done: Vec<i32> = Vec::new();
     loop {
@@ -663,8 +667,8 @@ fn signal_tree(top: Pid, signal: Signal) {
     }
 }
 
-/// A signal is only delivered when its process next runs, and nothing tells of a stopped process that is not a child of
-/// ours: hence the looking. Bounded, because a process in the middle of disk access stops when that is over.
+/// Polls until a process has stopped. A signal is only delivered when the process next runs, and only its parent is
+/// notified. The wait is bounded because a process in disk I/O doesn't stop until the I/O completes.
 fn await_stopped(pid: i32) {
     for _ in 0..500 {
         match field(pid, "State:") {
@@ -674,7 +678,7 @@ fn await_stopped(pid: i32) {
     }
 }
 
-/// A line of /proc/PID/status, by its name.
+/// Returns a field of `/proc/PID/status`.
 fn field(pid: i32, name: &str) -> Option<String> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix(name)).map(|value| value.trim().to_owned())
@@ -682,7 +686,7 @@ fn field(pid: i32, name: &str) -> Option<String> {
 
 fn descends(pid: i32, top: i32, parents: &[(i32, i32)]) -> bool {
     let mut at = pid;
-    // no chain is longer than the number of processes
+    // The chain of ancestors can't be longer than the number of processes.
     for _ in 0..=parents.len() {
         if at == top {
             return true;
@@ -695,7 +699,7 @@ fn descends(pid: i32, top: i32, parents: &[(i32, i32)]) -> bool {
     false
 }
 
-/// (process, its parent) of everything in the sandbox.
+/// Returns the PID and parent PID of every process in the sandbox.
 fn parents() -> Vec<(i32, i32)> {
     fs::read_dir("/proc")
         .into_iter()

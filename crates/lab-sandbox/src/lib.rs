@@ -1,24 +1,24 @@
-//! The sandbox: the one tree of namespaces that a whole lab lives in.
+//! The sandbox: the tree of namespaces that contains a lab.
 //!
 //! ```text
-//! runner (outside) ── guard (outside; cleans up after everyone)
+//! runner (outside) ── guard (outside; cleans up)
 //!                       └─ sandbox-init: PID 1 of the lab's user, mount, pid, net, uts and ipc namespaces
 //!                            └─ node init, one per node: PID 1 of the node's mount, pid, net, uts and ipc namespaces
-//!                                 └─ whatever is run in the node: its daemon, shells, commands
+//!                                 └─ the node's programs: its daemon, shells and commands
 //! ```
 //!
-//! Who dies takes everything below along, because each of these is PID 1 of its namespace. Upwards:
-//! - the runner's end is seen by sandbox-init as end of file on a socket that only the runner holds, until the runner
-//!   lets go of the sandbox, which it does once all in it is up: a boot that is interrupted leaves nothing;
-//! - sandbox-init's end is seen by the guard, which removes cgroups and files;
-//! - the guard's end leaves the sandbox running; cgroups and files then wait for [`state::reap`] at the next start.
-//!   Whether a state folder is stale is told by a file lock that guard and sandbox-init share, never by a process id.
+//! Each init is PID 1 of its namespace, so its exit kills everything below it. Other exits are handled like this:
+//! - If the runner exits, sandbox-init sees end of file on their socket and exits too, so an interrupted boot leaves
+//!   nothing behind. The runner detaches once everything is up.
+//! - If sandbox-init exits, the guard removes the cgroups and files.
+//! - If the guard exits, the sandbox keeps running, and [`state::reap`] cleans up at a later start. Stale state
+//!   directories are detected by a file lock that the guard and sandbox-init share, never by PID.
 //!
-//! A second process outside, the [forwarder](lab_cluster::forward), is reached from nowhere; it ends with sandbox-init, to
-//! which it keeps a connection.
+//! The port forwarder (`lab_cluster::forward`) also runs outside. It keeps a connection to sandbox-init and exits with
+//! it.
 //!
-//! This file is the client's side: boot or find a sandbox, run programs in its nodes, end it. It knows nothing of
-//! Docker. The other side: [`guard`], [`init`], [`node_init`]; what they say to each other: [`protocol`].
+//! This file is the client API: boot or find a sandbox, run programs in its nodes and shut it down. It knows nothing
+//! about Docker. The server side is in [`guard`], `init` and `node_init`, and the messages are in `protocol`.
 
 mod backup;
 mod budget;
@@ -69,18 +69,18 @@ pub use protocol::{Broken, DownNode, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::NODE_STATE;
 
-/// Longest time from spawn to all node namespaces ready. Takes some 50 ms on an idle machine.
+/// How long a boot may take until all nodes' namespaces are ready. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest time that an orderly end may take before the guard is killed as well.
+/// How long a graceful shutdown may take before the guard is killed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Why a sandbox could not be made or used.
+/// An error from creating or using a sandbox.
 #[derive(Debug, thiserror::Error)]
 pub enum SandboxError {
     /// A system call or a file operation failed.
     #[error("{what}: {source}")]
     Io {
-        /// What was tried.
+        /// The operation that failed.
         what: String,
         /// Why it failed.
         source: io::Error,
@@ -88,20 +88,20 @@ pub enum SandboxError {
     /// The sandbox's own processes reported a failure.
     #[error("sandbox: {0}")]
     Remote(String),
-    /// Files, names or limits of this machine stand in the way; says what to do.
+    /// The request was refused because of a file, name or limit on this machine. The message says what to do.
     #[error("{0}")]
     Refused(String),
-    /// The node does not run, or does not answer.
+    /// The node isn't running or doesn't respond.
     #[error("node {node} does not answer: {why}")]
     NodeDown {
         /// Node name.
         node: String,
-        /// Killed, paused, or the error.
+        /// The reason, such as that the node was killed or is paused.
         why: String,
     },
 }
 
-/// Attaches what was being done to an I/O error.
+/// Returns a function that wraps an I/O error with the name of the failed operation.
 fn io_error<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> SandboxError {
     let what = what.into();
     move |source| SandboxError::Io { what, source: source.into() }
@@ -110,49 +110,49 @@ fn io_error<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> Sa
 /// The sandbox to boot.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SandboxSpec {
-    /// Name of its state folder; unique per user.
+    /// The name of the state directory, unique per user.
     pub name: String,
     /// Nodes in order.
     pub nodes: Vec<NodeSpec>,
-    /// Folders of the machine shown read-only in every node: (outside, inside).
+    /// Directories to bind-mount read-only in every node, as (machine path, node path).
     pub binds: Vec<(PathBuf, PathBuf)>,
-    /// Programs in the first folder of PATH: (name, file of the machine).
+    /// Programs to link into the first directory of `PATH`, as (name, target).
     pub tools: Vec<(String, PathBuf)>,
-    /// Folder in the node where its `data` folder of the state appears, such as /var/lib/swarmlab.
+    /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.
     pub data_at: PathBuf,
-    /// Whether root in the nodes is whoever starts the sandbox, the machine's root too. Else the lab has users of its own,
-    /// who are nobody outside.
+    /// Whether root in the nodes maps to the caller even if the caller is the machine's root. Otherwise the lab gets
+    /// its own users, which are unprivileged outside.
     pub trusted: bool,
-    /// Whether the nodes go on from the disks that a halted sandbox of this name left, where there is one.
+    /// Whether to reuse the disks of a stopped sandbox with this name, if there is one.
     pub resume: bool,
-    /// The [disk directory](disks), unless the disks are in the state folder.
+    /// The [disk directory](disks), unless the disks are in the state directory.
     #[serde(default)]
     pub disks: Option<PathBuf>,
-    /// What it is held to, or else refused; without one it may take most of the machine.
+    /// Limits that must be enforced, or the boot fails. Without them the sandbox may use most of the machine.
     pub budget: Option<Budget>,
-    /// Where only one of the nodes is in it.
+    /// Set if this sandbox holds only one of the lab's nodes.
     #[serde(default)]
     pub share: Option<share::Share>,
 }
 
 impl SandboxSpec {
-    /// The nodes that are in it.
+    /// Returns the nodes that run in this sandbox.
     fn here(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().filter(|node| self.share.as_ref().is_none_or(|share| share.node == node.name))
     }
 }
 
-/// Who makes the nodes, outside of the sandbox, and cleans up after everyone: a mode of this program.
+/// The subcommand of this program that creates the nodes and cleans up, from outside the sandbox.
 #[derive(Debug, Clone)]
 pub struct Keeper {
-    /// Its arguments; the state folder follows.
+    /// The arguments. The state directory is appended to them.
     pub mode: &'static [&'static str],
-    /// Its environment.
+    /// The environment variables.
     pub env: Vec<(&'static str, String)>,
 }
 
 impl Keeper {
-    /// The [`guard`], which makes one sandbox for all nodes.
+    /// The [`guard`], which puts all nodes in one sandbox.
     pub const GUARD: Self = Self { mode: &["sandbox-init", "guard"], env: Vec::new() };
 }
 
@@ -161,14 +161,14 @@ impl Keeper {
 pub struct NodeSpec {
     /// Hostname.
     pub name: String,
-    /// Address of its eth0 on the lab network, a /24.
+    /// The address of the node's `eth0` in the lab's /24 network.
     pub address: Ipv4Addr,
 }
 
-/// A running sandbox, by its boot or found again.
+/// A handle to a running sandbox.
 pub struct Sandbox {
     dir: PathBuf,
-    /// Until it is detached: the guard, and the socket whose closing ends the sandbox.
+    /// The guard and the socket that shuts the sandbox down when closed. `None` once detached.
     held: Mutex<Option<(Child, OwnedFd)>>,
 }
 
@@ -178,7 +178,8 @@ impl Sandbox {
         Self::boot_by(&Keeper::GUARD, spec, None)
     }
 
-    /// The same by another keeper than the guard, and with a copy of a [snapshot](disks::snapshot) in place of empty disks.
+    /// Like [`boot`](Self::boot), but with a custom supervisor and optionally with disks copied from a
+    /// [snapshot](disks::snapshot).
     pub fn boot_by(keeper: &Keeper, spec: &SandboxSpec, snapshot: Option<&Path>) -> Result<Self, SandboxError> {
         let base = state::base_dir()?;
         // This comes first because an earlier sandbox on these disks may still be cleaning up.
@@ -207,10 +208,10 @@ impl Sandbox {
             command.env("SWARMLAB_LOG", filter);
         }
         let (socket, lock_fd) = (theirs.as_raw_fd(), lock.as_raw_fd());
-        // SAFETY: between fork and exec only dup2, fcntl and setsid, all async-signal-safe.
+        // SAFETY: The closure only calls `fcntl`, `dup2`, `close` and `setsid`, which are async-signal-safe.
         unsafe {
             command.pre_exec(move || {
-                // move both out of the way first: either may already be 3 or 4
+                // Move both descriptors out of the way first, because either may already be 3 or 4.
                 let socket = nix::libc::fcntl(socket, nix::libc::F_DUPFD, 10);
                 let lock_fd = nix::libc::fcntl(lock_fd, nix::libc::F_DUPFD, 10);
                 nix::libc::dup2(socket, guard::SOCKET_FD);
@@ -229,13 +230,13 @@ impl Sandbox {
         Ok(sandbox)
     }
 
-    /// Lets it live on without this process.
+    /// Lets the sandbox outlive this process.
     pub fn detach(&self) -> Result<(), SandboxError> {
         let mut held = self.lock_held();
         if let Some((_, socket)) = held.as_ref() {
             ask(socket.as_fd(), &Request::Detach, &[])?;
         }
-        // the guard belongs to itself from now on
+        // The guard runs unsupervised from here on.
         held.take();
         Ok(())
     }
@@ -258,7 +259,7 @@ impl Sandbox {
         }
     }
 
-    /// A sandbox of this user that lives, by its state folder's name.
+    /// Finds one of this user's running sandboxes by name.
     pub fn find(name: &str) -> Result<Option<Self>, SandboxError> {
         let base = state::base_dir()?;
         if !state::running(&base, name) {
@@ -267,12 +268,12 @@ impl Sandbox {
         Ok(Some(Self { dir: base.join(name), held: Mutex::new(None) }))
     }
 
-    /// The state folder.
+    /// Returns the state directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// The [disk directory](disks): the one in the spec, or else the state folder.
+    /// The [disk directory](disks): the one in the spec, or else the state directory.
     pub fn disk_dir(&self) -> Result<PathBuf, SandboxError> {
         let path = self.dir.join(state::SPEC);
         let read = || -> io::Result<SandboxSpec> { Ok(serde_json::from_slice(&std::fs::read(&path)?)?) };
@@ -280,7 +281,7 @@ impl Sandbox {
         Ok(spec.disks.unwrap_or_else(|| self.dir.clone()))
     }
 
-    /// The state folder of a node: its docker.sock and logs.
+    /// Returns a node's state directory, which holds its `docker.sock` and logs.
     pub fn node_dir(&self, node: &str) -> PathBuf {
         state::node_dir(&self.dir, node)
     }
@@ -294,7 +295,7 @@ impl Sandbox {
         Running::start(&dir.join("init.sock"), node, spec)
     }
 
-    /// Power loss: every process of the node ends at once, its files stay.
+    /// Simulates a power loss: kills all of the node's processes and keeps its files.
     pub fn kill_node(&self, node: &str) -> Result<(), SandboxError> {
         self.request(&Request::KillNode { node: node.into() }).map(drop)
     }
@@ -304,7 +305,8 @@ impl Sandbox {
         self.request(&Request::PauseNode { node: node.into() }).map(drop)
     }
 
-    /// Thaws a paused node, makes a killed one anew. Whether it had been killed: then nothing runs in it yet.
+    /// Resumes a paused node or recreates a killed one. Returns `true` if it was recreated, in which case nothing runs
+    /// in it yet.
     pub fn start_node(&self, node: &str) -> Result<bool, SandboxError> {
         match self.request(&Request::StartNode { node: node.into() })? {
             Reply::Started { fresh, .. } => Ok(fresh),
@@ -312,7 +314,7 @@ impl Sandbox {
         }
     }
 
-    /// Copies the swarm from the disk of a manager that is switched off. Where that fails, the copy of before stays.
+    /// Backs up the swarm state of a manager that is powered off. On failure, the previous backup is kept.
     pub fn back_up(&self, node: &str) -> Result<(), SandboxError> {
         let dir = self.disk_dir()?;
         let path = dir.join(state::BACKUP);
@@ -323,23 +325,23 @@ impl Sandbox {
         archive.persist(path).map(drop).map_err(io_error("keep the backup"))
     }
 
-    /// Puts that copy on the disk of a node that is switched off.
+    /// Restores the backup to a node that is powered off.
     pub fn restore(&self, node: &str) -> Result<(), SandboxError> {
         let archive = backup::open(&self.disk_dir()?.join(state::BACKUP))?;
         self.request_with(&Request::Restore { node: node.into() }, &[archive.as_fd()]).map(drop)
     }
 
-    /// Breaks something of the network. Where that fails nothing is changed.
+    /// Injects a network fault. On failure, nothing changes.
     pub fn fault(&self, fault: &Fault) -> Result<(), SandboxError> {
         self.request(&Request::Fault { fault: fault.clone() }).map(drop)
     }
 
-    /// Ends all faults of the network, or a node's part in them.
+    /// Removes the network faults that involve `node`, or all of them.
     pub fn heal(&self, node: Option<&str>) -> Result<(), SandboxError> {
         self.request(&Request::Heal { node: node.map(str::to_owned) }).map(drop)
     }
 
-    /// What is broken.
+    /// Returns the active faults and the nodes that are down.
     pub fn broken(&self) -> Result<Broken, SandboxError> {
         match self.request(&Request::Faults)? {
             Reply::Faults(broken) => Ok(broken),
@@ -347,7 +349,7 @@ impl Sandbox {
         }
     }
 
-    /// Where published ports are reachable; none while no forwarder runs.
+    /// Returns the forwarded ports, or `None` if no forwarder is running.
     pub fn forwards(&self) -> Result<Option<Forwards>, SandboxError> {
         match self.request(&Request::Forwards)? {
             Reply::Forwards(forwards) => Ok(forwards),
@@ -365,7 +367,7 @@ impl Sandbox {
         ask(socket.as_fd(), request, files)
     }
 
-    /// Ends every process and removes every trace, including the disks. Idempotent.
+    /// Kills every process and removes all state, including the disks. Idempotent.
     pub fn destroy(&self) -> Result<(), SandboxError> {
         // A sandbox that has already been removed has no spec to read.
         let Ok(dir) = self.disk_dir() else { return self.shutdown() };
@@ -375,7 +377,7 @@ impl Sandbox {
         }
     }
 
-    /// Ends every process and removes every trace, except for disks that have the file [`state::KEPT`]; returns when that is
+    /// Kills every process and removes all state, except for disks marked with [`state::KEPT`]. Blocks until that is
     /// done. Idempotent.
     pub fn shutdown(&self) -> Result<(), SandboxError> {
         match self.lock_held().take() {
@@ -384,7 +386,7 @@ impl Sandbox {
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
                 let pid = nix::unistd::Pid::from_raw(guard.id().cast_signed());
                 if !state::wait_for_exit(pid, deadline) {
-                    // its children die with the namespaces; what stays is reaped at the next start
+                    // Its children die with the namespaces, and the next start removes anything left over.
                     let _ = guard.kill();
                 }
                 let _ = guard.wait();
@@ -394,7 +396,7 @@ impl Sandbox {
                     return Ok(());
                 };
                 match self.request(&Request::Shutdown) {
-                    // gone already: only its traces are left
+                    // The sandbox may have exited already, leaving only its files.
                     Ok(_) | Err(SandboxError::Io { .. } | SandboxError::Remote(_)) => {}
                     Err(error) => return Err(error),
                 }
@@ -402,7 +404,7 @@ impl Sandbox {
             }
         }
         if let Some(lock) = state::open_lock(&self.dir)? {
-            // the guard was killed: sandbox-init may still be ending, and its traces are ours to remove
+            // The guard was killed, so wait for sandbox-init to exit and clean up here.
             state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT)?;
             state::bury(&self.dir)?;
         }
@@ -414,7 +416,7 @@ impl Sandbox {
     }
 }
 
-/// Sends a request to sandbox-init and takes its answer.
+/// Sends a request to sandbox-init and returns its reply.
 fn ask(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
     protocol::send(socket, request, files)?;
     match protocol::recv_timeout::<Reply>(socket, BOOT_TIMEOUT)? {

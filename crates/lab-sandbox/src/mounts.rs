@@ -1,4 +1,4 @@
-//! Mounting, with errors that say what was being mounted.
+//! Mount helpers whose errors name the paths involved.
 
 use std::fs;
 use std::io;
@@ -9,16 +9,16 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::{SandboxError, io_error};
 
-/// Makes the mount at `root` this process's `/` and lets go of the old one.
+/// Makes the mount at `root` this process's `/` and detaches the old root.
 pub fn pivot(root: &Path) -> Result<(), SandboxError> {
     nix::unistd::chdir(root).map_err(io_error("enter new root"))?;
-    // the old root is put over the new one and taken off again: no folder for it is needed
+    // This stacks the old root on the new one, so it can be unmounted without a temporary directory.
     nix::unistd::pivot_root(".", ".").map_err(io_error("change root"))?;
     umount2(".", MntFlags::MNT_DETACH).map_err(io_error("leave old root"))?;
     nix::unistd::chdir("/").map_err(io_error("enter new root"))
 }
 
-/// Changes how a mount passes on what is mounted below it.
+/// Changes a mount's propagation type.
 pub fn change_mount(path: &Path, flags: MsFlags) -> Result<(), SandboxError> {
     mount(None::<&str>, path, None::<&str>, flags, None::<&str>)
         .map_err(io_error(format!("change mount {}", path.display())))
@@ -34,13 +34,13 @@ pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
         .map_err(io_error(format!("mount {kind} at {}", path.display())))
 }
 
-/// Makes /sys writable where this is the root of a container, whose runtime made it read-only: no user namespace in it could have
-/// one of its own otherwise. Who is root there can write to it no more than before.
+/// Remounts `/sys` writable if a container runtime made it read-only. Otherwise a nested user namespace can't mount its
+/// own sysfs. This gives the container's root no new privileges.
 pub fn open_sys() {
     use nix::sys::statvfs::{FsFlags, statvfs};
     let sys = Path::new("/sys");
     if statvfs(sys).is_ok_and(|sys| sys.flags().contains(FsFlags::ST_RDONLY)) {
-        // a sandbox that misses it says so itself
+        // If this fails, the sandbox reports the error when it mounts sysfs.
         let _ = mount(None::<&str>, sys, None::<&str>, MsFlags::MS_REMOUNT, None::<&str>);
     }
 }
@@ -50,7 +50,7 @@ pub fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SandboxEr
         Some(source),
         target,
         None::<&str>,
-        // a user namespace may only bind a tree whole: what the machine covers must stay covered
+        // A user namespace may only bind recursively, so that paths masked by the machine stay masked.
         MsFlags::MS_BIND | MsFlags::MS_REC | more,
         None::<&str>,
     )
@@ -62,19 +62,18 @@ pub fn bind_read_only(source: &Path, target: &Path) -> Result<(), SandboxError> 
     make_read_only(target, MsFlags::empty())
 }
 
-/// Makes a mount and all below it read-only, and changes how it passes on what is mounted there (`MS_SLAVE` ...), if that is
-/// given.
+/// Makes a mount recursively read-only. A non-empty `propagation`, such as `MS_SLAVE`, also sets its propagation type.
 pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), SandboxError> {
     let path = std::ffi::CString::new(target.as_os_str().as_encoded_bytes())
         .map_err(|error| io_error("mount path")(io::Error::other(error)))?;
     let attributes = nix::libc::mount_attr {
         attr_set: nix::libc::MOUNT_ATTR_RDONLY,
         attr_clr: 0,
-        #[allow(clippy::useless_conversion)] // a machine's word, which has 32 bits elsewhere
+        #[allow(clippy::useless_conversion)] // `c_ulong` has 32 bits on some targets.
         propagation: u64::from(propagation.bits()),
         userns_fd: 0,
     };
-    // SAFETY: path and attributes live through the call and have the size that is passed.
+    // SAFETY: `path` and `attributes` outlive the call, and the size that is passed is that of `attributes`.
     let result = unsafe {
         nix::libc::syscall(
             nix::libc::SYS_mount_setattr,

@@ -1,8 +1,8 @@
-//! A node's init: PID 1 of one node's namespaces. Finishes the node from within, then runs programs in it for whoever
-//! connects to `init.sock` in the node's state folder, and collects the dead.
+//! A node's init: PID 1 of the node's namespaces. It finishes setting up the node, runs programs for clients of the
+//! node's `init.sock`, and reaps orphans.
 //!
-//! One connection runs one program: `Spawn` with its files, then `Started`, and `Exited` at the end. Closing the
-//! connection kills the program's session, unless it was started to be kept.
+//! Each connection runs one program: the client sends `Spawn` with its files and receives `Started`, then `Exited`.
+//! Closing the connection kills the program's session, unless `keep` was set.
 
 use std::ffi::CString;
 use std::io::Write;
@@ -25,13 +25,12 @@ use crate::node_root::{self, Part};
 use crate::protocol::{Reply, Request, Who};
 use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, protocol, root};
 
-/// What the init sends on its ready pipe: first that its network namespace is there, then that all is. Anything else is an
-/// error's text.
+/// Sent on the ready pipe once the network namespace exists. [`READY`] follows, and anything else is an error message.
 pub const PLUG: u8 = b'~';
 pub const READY: u8 = b'+';
 const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Never returns.
+/// Runs a node's init.
 pub fn main(
     spec: &SandboxSpec,
     node: &NodeSpec,
@@ -54,7 +53,7 @@ pub fn main(
             1
         }
     };
-    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(code) }
 }
 
@@ -105,16 +104,16 @@ fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
     }
 }
 
-/// Opens standard input and output anew, as nothing.
+/// Reopens stdin and stdout as `/dev/null`.
 pub(super) fn open_null() -> Result<(), SandboxError> {
     let null = std::fs::File::options().read(true).write(true).open("/dev/null").map_err(io_error("open /dev/null"))?;
     for fd in [0, 1] {
-        // SAFETY: 0 and 1 were closed just before and belong to nobody.
+        // SAFETY: The caller has just closed descriptors 0 and 1, so nothing owns them.
         if unsafe { libc::dup2(null.as_raw_fd(), fd) } < 0 {
             return Err(io_error("open /dev/null")(Errno::last()));
         }
     }
-    // it may itself have become 0 or 1, which must stay open
+    // If the file itself got descriptor 0 or 1, it must stay open.
     if null.as_raw_fd() <= 1 {
         std::mem::forget(null);
     }
@@ -129,9 +128,9 @@ struct Client {
 
 struct Server {
     hostname: String,
-    /// Where the node has a part of its own for people.
+    /// The node's host, unless the sandbox is trusted.
     host: Option<Host>,
-    /// The daemon's files.
+    /// The daemon's data directory.
     data: PathBuf,
     signals: SignalFd,
     listener: OwnedFd,
@@ -173,7 +172,7 @@ impl Server {
         }
     }
 
-    /// Whether the connection stays open.
+    /// Handles one request and returns whether to keep the connection open.
     fn on_client(&mut self, client: &mut Client) -> bool {
         let (request, files) = match protocol::recv::<Request>(client.socket.as_fd()) {
             Ok(Some(received)) => received,
@@ -238,7 +237,7 @@ struct Program<'a> {
 }
 
 impl Program<'_> {
-    /// Forks and executes; returns when the program really runs, or the reason why not.
+    /// Forks and executes the program. Returns once the exec has succeeded or failed.
     fn start(&self, tty: Option<(u16, u16)>, files: &[OwnedFd]) -> Result<(Pid, Option<OwnedFd>), SandboxError> {
         let name = self.argv.first().map(String::as_str).unwrap_or_default();
         let environment = self.environment();
@@ -266,15 +265,15 @@ impl Program<'_> {
         let (mut failure, failure_write) = guard::pipe()?;
         let (mut number, number_write) = guard::pipe()?;
         let Some(child) = guard::clone_process(0).map_err(io_error("fork"))? else {
-            // above every number that the program's own files get
-            // SAFETY: duplicates a descriptor of this process.
+            // Move the pipe above the descriptors that the program will get.
+            // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
             let errno = match self.take_place(number_write) {
                 Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
                 Err(errno) => errno,
             };
             let code = (errno as i32).to_ne_bytes();
-            // SAFETY: writes four bytes that live here; the forked copy must not go on as a second init.
+            // SAFETY: `code` is a valid four-byte buffer. The child must exit, or it would continue as a second init.
             unsafe {
                 libc::write(report, code.as_ptr().cast(), code.len());
                 libc::_exit(127)
@@ -284,7 +283,7 @@ impl Program<'_> {
         let mut code = [0u8; 4];
         let mut pid = child;
         if std::io::Read::read_exact(&mut number, &mut code).is_ok() {
-            // the program is the child's child, but ours to wait for
+            // The child started the program with `CLONE_PARENT` and exited, so reap it and track the program instead.
             let _ = waitpid(child, None);
             pid = Pid::from_raw(i32::from_ne_bytes(code));
         }
@@ -296,8 +295,8 @@ impl Program<'_> {
         Ok((pid, pty.map(|pty| pty.master)))
     }
 
-    /// Moves the forked process to where its program belongs. A guest's number is told, since there another process goes on:
-    /// only children are in another pid namespace.
+    /// Moves the forked process into the namespaces for its role. A guest forks again, because only children enter a
+    /// new PID namespace, and writes the new PID to the pipe.
     fn take_place(&self, number: OwnedFd) -> Result<(), Errno> {
         let Some(host) = self.host else { return Ok(()) };
         match self.who {
@@ -307,7 +306,7 @@ impl Program<'_> {
                 host::enter(host.handle())?;
                 if let Some(pid) = guard::clone_process(libc::CLONE_PARENT)? {
                     nix::unistd::write(&number, &pid.as_raw().to_ne_bytes())?;
-                    // SAFETY: ends the process between; the program's own goes on.
+                    // SAFETY: Exits the intermediate process. The program continues in the child.
                     unsafe { libc::_exit(0) }
                 }
                 Ok(())
@@ -328,7 +327,7 @@ impl Program<'_> {
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
         if let (Some(host), Who::Daemon | Who::Judge) = (self.host, self.who) {
-            // the home on the host is not theirs: what lies there must not change what they do
+            // Files in the host's home directory must not influence the daemon or a check.
             all.retain(|(key, _)| key != "HOME");
             all.push(("HOME".into(), "/".into()));
             all.push((container_runtime::HOST.into(), host.pid.to_string()));
@@ -341,7 +340,7 @@ impl Program<'_> {
     }
 }
 
-/// In the forked child. Returns only when it failed.
+/// Executes the program in the forked child. Returns only on failure.
 fn execute(
     candidates: &[CString],
     argv: &[CString],
@@ -350,12 +349,12 @@ fn execute(
     stdio: &[RawFd],
     tty: bool,
 ) -> Errno {
-    // SAFETY: a single-threaded child that only makes system calls on its own descriptors before exec.
+    // SAFETY: The child is single-threaded and only makes system calls on its own descriptors before exec.
     unsafe {
         if libc::setsid() < 0 {
             return Errno::last();
         }
-        // out of the way of the numbers that they are to get
+        // Move the descriptors out of the way of their target numbers.
         let mut lifted = Vec::with_capacity(stdio.len());
         for fd in stdio {
             let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, 64);
@@ -375,8 +374,8 @@ fn execute(
         if libc::chdir(cwd.as_ptr()) < 0 {
             return Errno::last();
         }
-        // Rust ignores SIGPIPE and we block SIGCHLD; programs expect neither
-        // A script's `&` and `nohup` make these ignored, which every descendant inherits: Ctrl-C would then do nothing on a node.
+        // Rust ignores SIGPIPE and the init blocks SIGCHLD, and programs expect neither. A script's `&` or `nohup`
+        // ignores the other signals, which every descendant inherits, so Ctrl-C would do nothing on a node.
         for signal in [libc::SIGPIPE, libc::SIGINT, libc::SIGQUIT, libc::SIGHUP] {
             libc::signal(signal, libc::SIG_DFL);
         }
@@ -387,7 +386,7 @@ fn execute(
     let mut last = Errno::ENOENT;
     for candidate in candidates {
         let Err(errno) = nix::unistd::execve(candidate, argv, envp);
-        // as a shell: go on looking, but remember that something was there which cannot be run
+        // Like a shell, keep searching, but remember that a match couldn't be executed.
         if !matches!(errno, Errno::ENOENT | Errno::ENOTDIR) {
             last = errno;
         }
@@ -400,7 +399,7 @@ struct Pty {
     slave: OwnedFd,
 }
 
-/// A terminal of this node's own /dev/pts.
+/// Opens a pseudoterminal in this node's `/dev/pts`.
 fn open_pty(rows: u16, columns: u16) -> Result<Pty, SandboxError> {
     let size = nix::pty::Winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     let pty = nix::pty::openpty(&size, None).map_err(io_error("open a terminal"))?;

@@ -1,8 +1,8 @@
-//! What the programs of a node see: a root of its own, made from a copy of the sandbox's, with fresh /etc (writable, over the
-//! machine's), /run, /tmp, /var, /home and /root.
+//! Builds a node's root file system from a copy of the sandbox's, with a writable overlay on `/etc` and fresh `/run`,
+//! `/tmp`, `/var`, `/home` and `/root`.
 //!
-//! A node has two parts with a root each. People and containers are on its host. The daemon, and what judges a lab, are where
-//! nobody on the host can reach them.
+//! A node has two parts, each with its own root. Shells and containers run on the node's host. The daemon and the lab's
+//! checks run where the host can't reach them.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -18,27 +18,27 @@ use crate::mounts::{
 use crate::root::{CGROUP, HANDED, NODE_STATE, STATE, TOOLS, appears, make_dev, mount_cgroups, mount_devpts};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
-/// Where Docker gives the namespaces of its networks names.
+/// The directory in which Docker pins its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
-/// Below [`HANDED`]: these names as the daemon has them, and as the host sees them.
+/// The daemon's writable view of the pinned namespaces, in [`HANDED`]. [`SEEN`] is the host's read-only view.
 const NAMED: &str = "netns";
 const SEEN: &str = "netns-seen";
-/// Below the daemon's state.
+/// The name of the volumes directory in the daemon's data directory.
 const VOLUMES: &str = "volumes";
 
 /// Part of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Both in one: whoever is root there is as powerful as the daemon.
+    /// Host and daemon combined, so root on the node has the daemon's privileges.
     Whole,
-    /// Where people and containers are.
+    /// The part that runs shells and containers.
     Host,
-    /// Where the daemon is, and what judges.
+    /// The part that runs the daemon and the checks.
     Daemon,
 }
 
-/// In the node's own namespaces, before those of its host are made from them: what both parts have, and what the host may see
-/// and not change. Such mounts are locked for whoever gets a copy of them and is less powerful.
+/// Sets up the mounts that both parts share and those that are read-only for the host. Call this before creating the
+/// host's namespaces: the kernel locks mounts that are copied into a less privileged namespace.
 pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
     mount_kernel(Path::new("/proc"), "proc")?;
@@ -52,14 +52,14 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
         make_dir(&handed.join(name))?;
     }
     bind_read_only(&state.join(state::INSIDE), &handed.join(state::INSIDE))?;
-    // the daemon mounts namespaces there as long as it runs; the host sees them appear and go
+    // The daemon pins namespaces here while it runs, and the mounts propagate to the host.
     mount_tmpfs(&handed.join(NAMED), "mode=755")?;
     change_mount(&handed.join(NAMED), MsFlags::MS_SHARED)?;
     bind(&handed.join(NAMED), &handed.join(SEEN), MsFlags::empty())?;
     make_read_only(&handed.join(SEEN), MsFlags::MS_SLAVE)
 }
 
-/// Makes the root of a part of the node that [`prepare`] has prepared, and moves this process into it.
+/// Builds the root of one part of the node and moves this process into it. [`prepare`] must have run.
 pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
     let (state, handed) = (state::node_dir(Path::new(STATE), &node.name), Path::new(HANDED));
     start_root(spec)?;
@@ -85,7 +85,7 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         bind(&handed.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
     }
     make_etc(spec, node)?;
-    // a disk as well: what is written there survives the node's power cut, as do the commands that were typed
+    // `/root` is a disk too, so its files and the shell history survive a power loss.
     let (home, root) = (state.join("home"), Path::new("/root"));
     if part == Part::Daemon {
         bind_read_only(&home, root)?;
@@ -93,14 +93,14 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         bind(&home, root, MsFlags::empty())?;
         fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
     }
-    // other nodes' files are none of this node's business
+    // Hide the other nodes' files.
     for gone in [STATE, HANDED] {
         umount2(gone, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {gone}")))?;
     }
     Ok(())
 }
 
-/// The daemon's disk. The host sees the volumes of it, at the same path.
+/// Mounts the daemon's data directory. The host gets only the volumes, at the same path.
 fn show_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
     make_dir(&spec.data_at)?;
     if part != Part::Whole {
@@ -108,12 +108,12 @@ fn show_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxE
         make_dir(&volumes)?;
         bind(&data.join(VOLUMES), &volumes, MsFlags::empty())?;
     }
-    // Over the volumes, which are there as well: whoever judges takes this away, see `hide_data`.
+    // This covers the volumes mount, which becomes visible again when `host::judge` unmounts the data directory.
     if part == Part::Host { Ok(()) } else { bind(data, &spec.data_at, MsFlags::empty()) }
 }
 
-/// Starts the new root, and lets go of the sandbox's with all that is mounted there: whoever unmounts something finds nothing
-/// below it, and what is written to / or /dev is nobody else's.
+/// Pivots to a new root and detaches the sandbox's with all its mounts. Unmounting then reveals nothing underneath, and
+/// writes to `/` or `/dev` are private.
 fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
@@ -147,7 +147,7 @@ fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     pivot(root)
 }
 
-/// Our binary is shown, the links to it are made anew.
+/// Bind-mounts the swarmlab binary and recreates the symlinks next to it.
 fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
     make_dir(to)?;
     for entry in fs::read_dir(from).map_err(io_error("list the tools"))?.flatten() {
@@ -183,7 +183,7 @@ PROMPT_COMMAND="_journal end; $PROMPT_COMMAND"
 }
 "#;
 
-/// What an interactive shell in a node begins with: its prompt, a history that is kept, the journal's hooks, and `docker` completed by Tab.
+/// Returns a node's `.bashrc`, which sets up the prompt, persistent history, the journal hooks and `docker` completion.
 fn bashrc(node: &str) -> String {
     format!(
         "PS1='{node}$ '\n\
@@ -195,7 +195,7 @@ fn bashrc(node: &str) -> String {
     )
 }
 
-/// /etc is the machine's with a writable layer over it, so that hosts, hostname and resolv.conf are the node's own.
+/// Puts a writable overlay on `/etc`, so that the node has its own `hosts`, `hostname` and `resolv.conf`.
 fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let mut hosts = String::from("127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\n");
     for other in &spec.nodes {
@@ -204,7 +204,7 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let files = [
         ("hosts", hosts),
         ("hostname", format!("{}\n", node.name)),
-        // There is no name server: a query to a closed local port fails at once instead of hanging.
+        // There is no DNS server. A query to a closed local port fails immediately instead of hanging.
         ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned()),
     ];
     let layer = Path::new("/run/.etc");
@@ -219,9 +219,9 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
     let overlay =
         |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
-    // `userxattr` is for user namespaces; root of the machine does without on kernels that refuse it there
+    // User namespaces need `userxattr`. The machine's root retries without it on kernels that reject it.
     if overlay(options(",userxattr")).or_else(|_| overlay(options(""))).is_err() {
-        // no overlayfs: the files alone, over those of the machine where it has them
+        // Without overlayfs, bind-mount each file over the machine's, if that exists.
         for (name, _) in &files {
             let target = Path::new("/etc").join(name);
             if target.exists() {

@@ -1,5 +1,5 @@
-//! The machine itself as a node: its own network and files, and nobody set apart from anybody. Only the processes have a namespace
-//! of theirs, so that all of them end with who started the node, however that ends. What the daemon is told is not decided here.
+//! Runs a node directly on this machine, with the machine's network, files and users. The node has its own PID
+//! namespace, so all its processes die with the launcher, however that exits. The caller configures the daemon.
 
 use std::fs;
 use std::io::Read;
@@ -20,24 +20,25 @@ use nix::unistd::Pid;
 
 use crate::{SandboxError, cgroup, guard, io_error};
 
-/// Names the descriptor on which the daemon says that it answers.
+/// The variable that names the descriptor on which the daemon signals readiness.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
-/// Where the daemon pins the namespaces of its networks. They must not outlive it, and Docker pins its own there.
+/// The directory in which the daemon pins network namespaces. It gets a private tmpfs, because the pins must not
+/// outlive the daemon and Docker uses the same path.
 const PINS: &str = "/var/run/docker/netns";
 
 const GROUPS: &str = "/sys/fs/cgroup";
 
-/// What ends the node. The second time it does not wait for the daemon.
+/// The signals that stop the node. A second signal kills it without waiting for the daemon.
 const ENDS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
-/// Runs the daemon until it ends, or until this process is told to; calls `answers` once it does. Then no process of it is left, and
-/// no container's. The daemon's exit code, or 128 + N where signal N ended it.
+/// Runs the daemon until it exits or this process is signalled, and calls the callback once the daemon is ready.
+/// Returns the daemon's exit code, or 128 + N for signal N. No daemon or container process remains afterwards.
 ///
-/// Only for a process with one thread, whose signals stay blocked.
+/// The calling process must be single-threaded, and its signals stay blocked.
 ///
 /// # Errors
-/// Where the namespaces cannot be made. What keeps the daemon from starting is told on the error output.
+/// Fails if the namespaces can't be created. Errors from starting the daemon are printed to stderr.
 pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxError> {
     fs::create_dir_all(PINS).map_err(io_error(format!("make {PINS}")))?;
     let mut signals: SigSet = ENDS.into_iter().collect();
@@ -60,7 +61,7 @@ pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxErr
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
         }
         let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-        // nothing to read: it has ended, which a signal tells as well
+        // End of file means that the daemon has exited, which SIGCHLD reports too.
         if ready.get(1) == Some(&true)
             && let Some(mut said) = said.take()
             && said.read(&mut [0]).is_ok_and(|count| count == 1)
@@ -88,23 +89,23 @@ fn exit_code(status: WaitStatus) -> Option<i32> {
     }
 }
 
-/// The first process of the namespace: with it all others end.
+/// Runs PID 1 of the namespace. Its exit kills all other processes there.
 fn be_first(daemon: Command, say: OwnedFd, signals: &SigSet) -> ! {
     let code = look_after(daemon, say, signals).unwrap_or_else(|error| {
         eprintln!("swarmlab: {error}");
         1
     });
-    // SAFETY: ends this forked process without running destructors of what it was copied from.
+    // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(code) }
 }
 
-/// Starts the daemon, hands on that it shall end, and waits for processes that nobody else waits for.
+/// Starts the daemon, forwards termination signals to it and reaps orphans.
 fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("end with who started the node"))?;
-    // keys of the terminal are for who started the node, who hands them on
+    // Leave the terminal's session, so that Ctrl-C reaches only the launcher, which forwards it.
     nix::unistd::setsid().map_err(io_error("begin a session"))?;
     let none = None::<&str>;
-    // what is plugged in later is seen here, and what is mounted here stays here
+    // Receive the machine's later mounts, but don't propagate mounts back.
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("keep mounts apart"))?;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount(Some("proc"), "/proc", Some("proc"), plain, none).map_err(io_error("mount /proc"))?;
@@ -113,7 +114,7 @@ fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32
 
     fcntl(&say, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("hand a pipe to the daemon"))?;
     daemon.env(READY_FD, say.as_raw_fd().to_string());
-    // SAFETY: one system call between fork and exec.
+    // SAFETY: The closure only makes one async-signal-safe system call.
     unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
     let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
     drop(say);
@@ -137,14 +138,15 @@ fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32
     }
 }
 
-/// The control groups above those of a node's containers. Dropping them removes them.
+/// The parent cgroups of a node's containers. They are removed on drop.
 pub struct Groups {
     name: String,
     made: Vec<PathBuf>,
 }
 
 impl Groups {
-    /// Makes them, for the node that keeps its state there; none where the machine does not let us, as in most containers.
+    /// Creates the cgroups for the node with this state directory. Returns `None` if that isn't permitted, as in most
+    /// containers.
     pub fn make(state: &Path) -> Option<Self> {
         let top = Path::new(GROUPS);
         let hierarchies: Vec<PathBuf> = match top.join("cgroup.controllers").exists() {
@@ -164,7 +166,7 @@ impl Groups {
         (!groups.made.is_empty()).then_some(groups)
     }
 
-    /// Their path in each hierarchy.
+    /// Returns the cgroup's path, which is the same in every hierarchy.
     pub fn path(&self) -> String {
         format!("/{}", self.name)
     }

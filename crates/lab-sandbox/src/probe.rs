@@ -1,7 +1,8 @@
-//! Tries every ability of the kernel that the sandbox needs, in namespaces that end with the trying process.
+//! Tests every kernel feature that the sandbox needs, in throwaway namespaces.
 //!
-//! [`run`] starts `swarmlab sandbox-init probe DIR`, which must be single-threaded to make a user namespace, and reads
-//! its findings: one line each, a name and `ok` or what went wrong. What that means for a person is `doctor`'s matter.
+//! [`run`] starts `swarmlab sandbox-init probe DIR`, because only a single-threaded process can create a user
+//! namespace. That prints one line per feature, with its name and `ok` or the error. `swarmlab doctor` explains the
+//! results.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,16 +16,16 @@ use nix::sys::wait::waitpid;
 
 use crate::{guard, state};
 
-/// One ability: its name, and why it is missing if it is.
+/// A kernel feature's name and, if it is unavailable, the reason.
 pub type Ability = (String, Result<(), String>);
 
-/// All abilities, in the order in which they build on each other: after a missing one the later may be absent.
+/// Tests all features in dependency order. Features that depend on a missing one may be omitted.
 pub fn run() -> Result<Vec<Ability>, String> {
-    /// Several may look at the same time, each after a boot that failed.
+    /// Keeps the names unique when several failed boots probe concurrently.
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let name = format!("probe{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
     let base = state::base_dir().map_err(|error| error.to_string())?;
-    // locked like a sandbox's folder, so that nobody who starts meanwhile takes it for a left-over
+    // Lock the directory like a sandbox's, so that a concurrent start doesn't reap it.
     let (dir, lock) = state::create_locked(&base, &name).map_err(|error| error.to_string())?;
     let output = std::process::Command::new("/proc/self/exe")
         .args(["sandbox-init", "probe"])
@@ -47,7 +48,7 @@ pub fn run() -> Result<Vec<Ability>, String> {
         .collect())
 }
 
-/// The mode `sandbox-init probe DIR`.
+/// The entry point of `swarmlab sandbox-init probe DIR`.
 pub fn main(dir: &Path) -> ExitCode {
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     if !state::privileged() {
@@ -104,7 +105,7 @@ fn report<E: std::fmt::Display>(name: &str, result: Result<(), E>) -> bool {
     result.is_ok()
 }
 
-/// With the upper layer where containers' layers will lie, and a file changed in it.
+/// Mounts an overlay on the file system that will hold container layers and deletes a file in it.
 fn overlay(dir: &Path) -> Result<(), std::io::Error> {
     let folder = |name: &str| -> Result<PathBuf, std::io::Error> {
         let path = dir.join(name);
@@ -129,12 +130,12 @@ fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
     Ok(mount(Some(kind), &mount_point, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, options)?)
 }
 
-/// The new pid namespace holds for children only, and only for the first: it ends with that one.
+/// Runs a test in a child process. Only children enter the new PID namespace, and it dies with the first one.
 fn in_child(try_it: impl FnOnce()) {
     match guard::clone_process(0) {
         Ok(None) => {
             try_it();
-            // SAFETY: the forked copy must not go on as a second probe.
+            // SAFETY: The child must exit, or it would continue as a second probe.
             unsafe { libc::_exit(0) }
         }
         Ok(Some(pid)) => {

@@ -1,7 +1,9 @@
-//! The program that a sandbox runs: this one without the book and the labs, whose solutions and checks nobody in a lab is to read.
+//! The binary that runs in a sandbox: a copy of this one with the book and labs erased, so that solutions and checks
+//! can't be read.
 //!
-//! It is copied once for each build, to the user's cache. A sandbox has a name of its own for that file: every container is shown
-//! it, and the kernel shows none that was removed, so without it a new build, or an update, would end a running lab's use.
+//! The copy is made once per build, in the user's cache, and each sandbox has its own hard link to it. Every container
+//! bind-mounts the binary, and a deleted file can't be bind-mounted, so without the link a rebuild or update would
+//! break a running lab.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -12,15 +14,16 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use crate::embedded;
 
-/// The program's name in a sandbox's folder.
+/// The binary's file name in a sandbox's state directory.
 pub const PROGRAM: &str = "program";
-/// Begins the names of copies in the cache, before the build's id.
+/// The prefix of cached copies. The build ID follows it.
 const COPY: &str = "node-";
 
-/// Puts it into the sandbox's folder; where it can be started. Where no copy can be made, the sandbox runs this very program.
+/// Installs the binary in the state directory and returns the path to execute. Falls back to the running binary if no
+/// copy can be made.
 pub fn put(dir: &Path) -> PathBuf {
     if embedded::is_empty() {
-        // this is such a copy: a sandbox in a node's machine
+        // This binary is already such a copy, booting a sandbox inside a node's machine.
         return PathBuf::from("/proc/self/exe");
     }
     let here = dir.join(PROGRAM);
@@ -35,7 +38,7 @@ pub fn put(dir: &Path) -> PathBuf {
 }
 
 fn placed(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
-    /// Several sandboxes may boot at the same time, as for grading: one of them makes the copy, and the others wait for it.
+    /// Lets one thread make the copy while the others wait, when sandboxes boot concurrently, as in grading.
     static COPYING: Mutex<()> = Mutex::new(());
     let Some(cache) = cache else { return copy_to(here) };
     let id = build_id()?;
@@ -54,21 +57,21 @@ fn placed(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     if fs::hard_link(&copy, here).is_ok() {
         return Ok(());
     }
-    // the folder is on another file system, usually in memory: the name of its own is beside the copy
+    // The state directory is on another file system, usually a tmpfs, so put the hard link in the cache.
     let kept = cache.join(super::cgroup::id_of(dir));
     let _ = fs::remove_file(&kept);
     fs::hard_link(&copy, &kept)?;
     std::os::unix::fs::symlink(&kept, here)
 }
 
-/// Removes the name that the program got outside of the sandbox's folder.
+/// Removes the sandbox's hard link from the cache, if it has one there.
 pub fn forget(dir: &Path) {
     if let Ok(kept) = fs::read_link(dir.join(PROGRAM)) {
         let _ = fs::remove_file(kept);
     }
 }
 
-/// The user's cache, where it can be written.
+/// Returns swarmlab's cache directory, if it is writable.
 pub fn cache() -> Option<PathBuf> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let cache =
@@ -77,7 +80,7 @@ pub fn cache() -> Option<PathBuf> {
     nix::unistd::access(&cache, nix::unistd::AccessFlags::W_OK).ok().map(|()| cache)
 }
 
-/// Copies of other builds; labs that run have names of their own for theirs.
+/// Removes the copies of other builds. Running labs keep theirs through hard links.
 fn forget_older(cache: &Path, copy: &Path) {
     for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(COPY) && entry.path() != copy {
@@ -96,7 +99,7 @@ fn copy_to(to: &Path) -> io::Result<()> {
     copy.set_permissions(fs::Permissions::from_mode(0o755))
 }
 
-/// Where bytes of this program's memory are in its file.
+/// Returns the offsets of `bytes` in this program's file.
 fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
     let from = bytes.as_ptr() as u64;
     let maps = fs::read_to_string("/proc/self/maps")?;
@@ -131,9 +134,9 @@ fn program_digest() -> io::Result<String> {
     Ok(format!("{:x}", digest.finalize()))
 }
 
-/// What the linker names this build by: a note at the beginning of the file.
+/// Reads the build ID from the ELF note near the start of the binary.
 fn build_id() -> io::Result<String> {
-    /// Lengths of the owner's name and of the id, the note's type, and the owner (elf(5), NT_GNU_BUILD_ID).
+    /// The note's header: name length, ID length, type (`NT_GNU_BUILD_ID`) and name. See elf(5).
     const HEAD: [u8; 16] = *b"\x04\0\0\0\x14\0\0\0\x03\0\0\0GNU\0";
     let mut start = vec![0; 16 << 10];
     let length = File::open("/proc/self/exe")?.read(&mut start)?;

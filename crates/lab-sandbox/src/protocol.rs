@@ -1,6 +1,7 @@
-//! What sandbox-init, the node inits and their clients say to each other: JSON messages, each one packet of a
-//! SOCK_SEQPACKET unix socket, with open files riding along. A packet keeps message and files together and has a
-//! natural limit, which a byte stream would need framing for.
+//! The protocol between sandbox-init, the node inits and their clients.
+//!
+//! Each JSON message is one packet on a `SOCK_SEQPACKET` Unix socket, with file descriptors attached. Packets keep a
+//! message and its descriptors together and need no framing.
 
 use std::io::{self, IoSlice, IoSliceMut};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -20,111 +21,111 @@ use crate::fault::{Fault, Protocol};
 use crate::forwarded::Forwards;
 use crate::{SandboxError, io_error};
 
-/// Longest message; below the kernel's default socket buffer. A command line longer than this is refused.
+/// The maximum message size, below the kernel's default socket buffer size. Longer command lines are refused.
 const MAX_MESSAGE: usize = 160 * 1024;
-/// Files per message: stdin, stdout, stderr and a few more.
+/// The maximum number of descriptors per message: stdin, stdout, stderr and a few more.
 const MAX_FILES: usize = 8;
 
-/// To sandbox-init (nodes, shutdown) or to a node init (the rest).
+/// A request. `Spawn` and `Signal` go to a node's init, and the rest to sandbox-init.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Run a program. Files: stdin, stdout, stderr unless `tty`; further ones become 3, 4, ...
+    /// Runs a program. Unless `tty` is set, the attached files become its descriptors 0, 1, 2 and so on.
     Spawn {
         argv: Vec<String>,
         env: Vec<(String, String)>,
         cwd: PathBuf,
-        /// Where it belongs.
+        /// The program's role.
         who: Who,
-        /// Give it a new terminal of (rows, columns); its master side comes back with `Started`.
+        /// The rows and columns of a new terminal. Its master side is attached to `Started`.
         tty: Option<(u16, u16)>,
-        /// Let it live on when this connection closes.
+        /// Whether the program keeps running after this connection closes.
         keep: bool,
     },
-    /// Send the program and its session a signal.
+    /// Signals the program and its session.
     Signal { signal: i32 },
-    /// End all processes of a node.
+    /// Kills all processes of a node.
     KillNode { node: String },
-    /// Freeze them.
+    /// Stops all processes of a node with SIGSTOP.
     PauseNode { node: String },
-    /// Thaw or recreate.
+    /// Resumes a paused node or recreates a killed one.
     StartNode { node: String },
-    /// Write the swarm from the disk of a node that is switched off. File: the archive.
+    /// Writes a powered-off node's swarm state to the attached archive.
     BackUp { node: String },
-    /// Put it on the disk of one. File: the archive.
+    /// Restores the attached archive to a powered-off node.
     Restore { node: String },
-    /// Break something of the network.
+    /// Injects a network fault.
     Fault { fault: Fault },
-    /// End all faults, or a node's part in them.
+    /// Removes the faults that involve a node, or all faults.
     Heal { node: Option<String> },
-    /// Tell what is broken.
+    /// Lists the faults and the nodes that are down.
     Faults,
-    /// Open a socket in the lab's network and pass it on.
+    /// Opens a socket in the lab's network and attaches it to the reply.
     Socket { protocol: Protocol },
-    /// Keep where the published ports are reachable, as long as this connection is there.
+    /// Stores the forwarded ports for as long as this connection is open.
     SetForwards { forwards: Forwards },
-    /// Tell it.
+    /// Lists the forwarded ports.
     Forwards,
-    /// From the runner alone, on the socket of the boot: live on without it.
+    /// Lets the sandbox outlive the runner. Only valid on the boot socket.
     Detach,
-    /// End everything.
+    /// Shuts the sandbox down.
     Shutdown,
 }
 
-/// What a program in a node is.
+/// The role of a program in a node, which determines its namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Who {
-    /// Somebody's: on the node's host.
+    /// A user's program, which runs on the node's host.
     Guest,
-    /// The node's daemon: out of its host's reach.
+    /// The node's daemon, which the host can't reach.
     Daemon,
-    /// What looks at the host for a check: out of its reach as well.
+    /// A check that inspects the host. The host can't reach it either.
     Judge,
 }
 
-/// The answers.
+/// A reply to a [`Request`].
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// The program or node runs; `fresh`: a node that had to be made anew.
+    /// The program or node is running. `fresh` is set if the node had to be recreated.
     Started { fresh: bool },
-    /// The program ended: exit code, or 128 + signal.
+    /// The program exited with this code, or 128 plus the signal number.
     Exited { code: i32 },
-    /// Done.
+    /// The request succeeded.
     Done,
-    /// What is broken.
+    /// The active faults and the nodes that are down.
     Faults(Broken),
-    /// Where published ports are reachable; nothing while no forwarder runs.
+    /// The forwarded ports, or `None` if no forwarder is running.
     Forwards(Option<Forwards>),
-    /// Not done.
+    /// The request failed.
     Failed { message: String },
-    /// Not done, and nothing of the sandbox is at fault; the message says what to do.
+    /// The request isn't possible in the current state. The message says what to do.
     Refused { message: String },
 }
 
-/// What is broken in a lab.
+/// A lab's active faults and the nodes that are down.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Broken {
-    /// Of its network, in the order in which it came.
+    /// The network faults, oldest first.
     pub faults: Vec<Fault>,
-    /// The nodes that do not run.
+    /// The nodes that are killed or paused.
     pub nodes: Vec<DownNode>,
 }
 
-/// A node that does not run.
+/// A node that is killed or paused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DownNode {
-    /// Its name.
+    /// The node's name.
     pub name: String,
-    /// Whether it is only frozen.
+    /// Whether the node is paused rather than killed.
     pub paused: bool,
 }
 
-/// A connected pair.
+/// Creates a pair of connected sockets.
 pub fn pair() -> Result<(OwnedFd, OwnedFd), SandboxError> {
     socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC)
         .map_err(io_error("create socket pair"))
 }
 
-/// A listening socket at a new path.
+/// Listens at `path`, replacing any existing socket.
 pub fn listen_at(path: &Path) -> Result<OwnedFd, SandboxError> {
     let what = format!("listen at {}", path.display());
     let make = || -> nix::Result<OwnedFd> {
@@ -138,14 +139,14 @@ pub fn listen_at(path: &Path) -> Result<OwnedFd, SandboxError> {
     make().map_err(io_error(what))
 }
 
-/// The next waiting connection.
+/// Accepts a pending connection.
 pub fn accept(listener: BorrowedFd<'_>) -> nix::Result<OwnedFd> {
     let raw = nix::sys::socket::accept4(listener.as_raw_fd(), SockFlag::SOCK_CLOEXEC)?;
-    // SAFETY: accept4 returned a new descriptor that nobody else owns.
+    // SAFETY: `accept4` returned a new descriptor that nothing else owns.
     Ok(unsafe { OwnedFd::from_raw_fd(raw) })
 }
 
-/// A connection to a listening socket.
+/// Connects to the socket at `path`.
 pub fn connect(path: &Path) -> io::Result<OwnedFd> {
     let fd = socket(AddressFamily::Unix, SockType::SeqPacket, SockFlag::SOCK_CLOEXEC, None)?;
     nix::sys::socket::connect(fd.as_raw_fd(), &UnixAddr::new(path)?)?;
@@ -172,7 +173,7 @@ pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'
 
 /// Receives one message with its files; `None` at the end of the connection.
 pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<OwnedFd>)>, SandboxError> {
-    // no more than the message needs: a node's init waits for the next one as long as the node lives
+    // Allocate only once a message has arrived, because a node's init can wait here for the node's lifetime.
     let size = await_message(fd)?.min(MAX_MESSAGE + 1);
     let mut bytes = vec![0u8; size];
     let mut control = nix::cmsg_space!([RawFd; MAX_FILES]);
@@ -188,7 +189,7 @@ pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<Ow
         let mut files = Vec::new();
         for item in message.cmsgs().map_err(io_error("receive files"))? {
             if let ControlMessageOwned::ScmRights(raw) = item {
-                // SAFETY: the kernel just installed these descriptors for us alone.
+                // SAFETY: The kernel has just installed these descriptors, and nothing else owns them.
                 files.extend(raw.iter().map(|fd| unsafe { OwnedFd::from_raw_fd(*fd) }));
             }
         }
@@ -202,7 +203,7 @@ pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<Ow
     Ok(Some((message, files)))
 }
 
-/// Waits for the next message and leaves it where it is. Its size; 0 at the end.
+/// Waits for the next message and returns its size without consuming it. Returns 0 at end of file.
 fn await_message(fd: BorrowedFd<'_>) -> Result<usize, SandboxError> {
     loop {
         match nix::sys::socket::recv(fd.as_raw_fd(), &mut [], MsgFlags::MSG_PEEK | MsgFlags::MSG_TRUNC) {
@@ -213,7 +214,7 @@ fn await_message(fd: BorrowedFd<'_>) -> Result<usize, SandboxError> {
     }
 }
 
-/// As [`recv`], but gives up.
+/// Like [`recv`], but with a timeout.
 pub fn recv_timeout<T: DeserializeOwned>(
     fd: BorrowedFd<'_>,
     timeout: Duration,
@@ -224,7 +225,7 @@ pub fn recv_timeout<T: DeserializeOwned>(
     recv(fd)
 }
 
-/// Waits until something can be read (or the other end has closed); false when the deadline comes first.
+/// Waits until `fd` is readable or its peer has closed it. Returns `false` if the deadline passes first.
 pub fn wait_readable(fd: BorrowedFd<'_>, deadline: Instant) -> bool {
     loop {
         let left = deadline.saturating_duration_since(Instant::now());
@@ -239,7 +240,7 @@ pub fn wait_readable(fd: BorrowedFd<'_>, deadline: Instant) -> bool {
     }
 }
 
-/// Rounded up, so that a wait of less than a millisecond does not spin.
+/// Converts a duration to a poll timeout of at most a minute. Rounds up, so that a sub-millisecond wait doesn't spin.
 pub fn poll_timeout(left: Duration) -> PollTimeout {
     let millis = left.as_micros().div_ceil(1000).min(60_000);
     PollTimeout::try_from(i32::try_from(millis).unwrap_or(60_000)).unwrap_or(PollTimeout::ZERO)

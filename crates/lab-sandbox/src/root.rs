@@ -1,7 +1,7 @@
-//! File systems of the sandbox: what the programs in it see of the machine.
+//! Builds the sandbox's root file system.
 //!
-//! The sandbox has a root of its own (a tmpfs) in which the machine's programs and libraries appear read-only; homes,
-//! data and devices of the machine do not appear at all. `node_root` makes the nodes' from that.
+//! The root is a tmpfs with the machine's programs and libraries mounted read-only. The machine's home directories,
+//! data and devices aren't visible. `node_root` derives each node's root from this one.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -17,23 +17,24 @@ use crate::mounts::{
 };
 use crate::{SandboxError, SandboxSpec, etc, io_error, program, state, users};
 
-/// Where the state folder appears inside, for sandbox-init only; nodes take it away.
+/// The mount point of the state directory. Only sandbox-init keeps it; nodes unmount it.
 pub const STATE: &str = "/.state";
-/// Where those outside find the sockets of a sandbox that holds only a [share](super::share) of a lab.
+/// Returns the socket directory of a sandbox that holds only a [share](super::share) of a lab.
 pub fn doors() -> std::path::PathBuf {
     Path::new(STATE).join("doors")
 }
 
-/// Where a node keeps what its two parts share, while their roots are made.
+/// The temporary mount point for what a node's two parts share while their roots are built.
 pub const HANDED: &str = "/.handed";
-/// First folder of PATH: our binary and what the engine adds.
+/// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
-/// Where a part of a node's own state folder appears in it.
+/// The mount point, in a node, of the visible part of its state directory.
 pub const NODE_STATE: &str = "/run/swarmlab";
-/// Where control groups appear.
+/// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
 
-/// Entries of the machine's / that appear inside, read-only. Symbolic links are always taken over (`/bin` -> `usr/bin`).
+/// Returns `true` if this entry of the machine's `/` is mounted read-only in the sandbox. Symlinks such as `/bin` are
+/// always recreated.
 pub fn appears(name: &str) -> bool {
     matches!(name, "usr" | "bin" | "sbin" | "etc" | "opt" | "nix" | "gnu") || name.starts_with("lib")
 }
@@ -42,7 +43,7 @@ const DEVICES: [&str; 8] = ["null", "zero", "full", "random", "urandom", "tty", 
 
 /// Builds the sandbox's root at `DIR/root` and moves this process into it.
 pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
-    // nothing done here may travel back to the machine
+    // No mount made here may propagate back to the machine.
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
     let root = dir.join("root");
     mount_tmpfs(&root, "mode=755")?;
@@ -99,7 +100,7 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
     pivot(&root)
 }
 
-/// Puts the nodes' disks into one file system of this size.
+/// Moves the nodes' disks to a single tmpfs of the given size.
 fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), SandboxError> {
     let disks = budget::disks(state);
     mount_tmpfs(&disks, &budget::size(disk))?;
@@ -115,7 +116,7 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
     Ok(())
 }
 
-/// Our binary, found by its name and as what the engine's spec asks for; bound, so that it may lie anywhere.
+/// Bind-mounts the swarmlab binary into [`TOOLS`] and adds symlinks for its applets and the spec's tools.
 fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     let tools = below(root, Path::new(TOOLS));
     let own = tools.join("swarmlab");
@@ -126,7 +127,7 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
     if same_file(&path) {
         bind_read_only(&path, &own)?;
     } else {
-        // replaced or removed since we started (a new build, say): our own open file still has the old content
+        // The binary was replaced or removed since this process started, but `/proc/self/exe` still has its contents.
         fs::copy("/proc/self/exe", &own).map_err(io_error("copy our binary"))?;
         let executable = fs::Permissions::from_mode(0o755);
         fs::set_permissions(&own, executable).map_err(io_error("copy our binary"))?;
@@ -148,7 +149,7 @@ fn same_file(path: &Path) -> bool {
     }
 }
 
-/// Devices, and an empty folder for terminals.
+/// Populates `/dev` with devices, symlinks and an empty `pts` directory.
 pub fn make_dev(dir: &Path, dev: &Path) -> Result<(), SandboxError> {
     mount_tmpfs(dev, "mode=755")?;
     for name in DEVICES {
@@ -170,7 +171,7 @@ pub fn make_dev(dir: &Path, dev: &Path) -> Result<(), SandboxError> {
     ["pts", "shm", "mqueue"].iter().try_for_each(|name| make_dir(&dev.join(name)))
 }
 
-/// Device files cannot be made in a user namespace, only shown.
+/// Bind-mounts a device, because a user namespace can't create device nodes.
 fn bind_device(from: &Path, name: &str, dev: &Path) -> Result<(), SandboxError> {
     let source = from.join(name);
     if !source.exists() {
@@ -192,12 +193,14 @@ pub fn mount_devpts(dev: &Path) -> Result<(), SandboxError> {
     .map_err(io_error("mount /dev/pts"))
 }
 
-/// Control groups: real ones as root, else an empty folder where runtimes may make theirs to no effect.
+/// Mounts the cgroup hierarchies. Without root there are none, and runtimes get an empty tmpfs in which their cgroups
+/// have no effect.
 pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     if !mount_point.is_dir() {
         return Ok(());
     }
-    // below version 2 as the only one too: the kernel mounts no file system onto itself, and a node begins with the sandbox's
+    // Pure v2 needs the tmpfs too: a node inherits the sandbox's mount, and the kernel won't mount a file system on
+    // itself.
     mount_tmpfs(mount_point, "mode=755")?;
     for hierarchy in cgroups.into_iter().flatten() {
         let target = mount_point.join(&hierarchy.folder);
@@ -206,7 +209,7 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
             if hierarchy.options.is_empty() { ("cgroup2", None) } else { ("cgroup", Some(hierarchy.options.as_str())) };
         mount(Some(kind), &target, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC, options)
             .map_err(io_error(format!("mount cgroup {}", hierarchy.folder)))?;
-        // programs look for /sys/fs/cgroup/cpu where the machine mounts cpu and cpuacct as one
+        // Programs expect `/sys/fs/cgroup/cpu` even if `cpu` and `cpuacct` are mounted together.
         if hierarchy.folder.contains(',') {
             for controller in hierarchy.folder.split(',') {
                 let _ = symlink(&hierarchy.folder, mount_point.join(controller));
@@ -216,14 +219,13 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
     Ok(())
 }
 
-/// Leaves the cgroup that the namespace starts at to its children: version 2 lets no group have both processes of
-/// its own and children with controllers.
+/// Moves this process into a leaf cgroup, because a v2 cgroup can't have both processes and children with controllers.
 pub fn make_way_in_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError> {
     for hierarchy in hierarchies.iter().filter(|h| h.options.is_empty()) {
         let top = Path::new(CGROUP).join(&hierarchy.folder);
         let leaf = top.join("init");
         cgroup::make_group(&leaf).map_err(io_error("make cgroup leaf"))?;
-        // 0: the writer itself, whatever its number in whichever namespace
+        // PID 0 means the writing process, in any PID namespace.
         cgroup::enter(&[leaf], 0)?;
         cgroup::enable_controllers(&top);
     }

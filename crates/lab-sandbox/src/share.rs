@@ -1,12 +1,11 @@
-//! A sandbox that holds one node of a lab whose others are elsewhere: in a container of Docker's, say, that is the node's
-//! machine. All are on one network, and a [switch](super::switch) outside does for them together what sandbox-init does for nodes
-//! that are in one sandbox.
+//! A sandbox that holds only one of a lab's nodes, such as in a Docker container that acts as the node's machine. The
+//! machines share a network, and the `switch` module, which runs outside, takes the place of a common sandbox-init.
 //!
 //! ```text
 //! switch (outside) ── machine (first process of a container) ── guard ── sandbox-init ── node init
 //! ```
 //!
-//! Each line is a connection whose end ends everything to its right.
+//! Each line is a connection. When one closes, everything to its right exits.
 
 use std::fs;
 use std::os::fd::AsFd;
@@ -21,30 +20,31 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::{self, Reply};
 use crate::{Sandbox, SandboxError, SandboxSpec, io_error};
 
-/// In the folder of doors: where the switch listens for the machine ...
+/// The socket on which the switch waits for the machine, in [`Share::doors`].
 pub const SWITCH_SOCKET: &str = "switch.sock";
-/// ... where the machine's sandbox-init listens ...
+/// The socket of the machine's sandbox-init, in [`Share::doors`].
 pub const SANDBOX_SOCKET: &str = "sandbox.sock";
-/// ... and its node's init.
+/// The socket of the node's init, in [`Share::doors`].
 pub const NODE_SOCKET: &str = "init.sock";
 
-/// What the machine says of its troubles is written there.
+/// The machine's error log, in [`Share::doors`].
 pub const LOG: &str = "log";
 
-/// What of a lab a sandbox holds.
+/// The part of a lab that one sandbox holds.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Share {
     /// The node.
     pub node: String,
-    /// The network interface here that leads to the others. The sandbox takes it.
+    /// The interface that leads to the other nodes. It is moved into the sandbox.
     pub uplink: String,
-    /// Whether the lab's gateway is here as well.
+    /// Whether this sandbox also provides the lab's gateway.
     pub gateway: bool,
-    /// The folder in which those outside find the sockets.
+    /// The socket directory, which is shared with processes outside the machine.
     pub doors: PathBuf,
 }
 
-/// The mode `swarmlab sandbox-init machine DOORS`: makes the sandbox that the switch asks for, and lives as long as that does.
+/// The entry point of `swarmlab sandbox-init machine DIR`. Boots the sandbox that the switch asks for and runs until
+/// the switch disconnects.
 pub fn machine(doors: &Path) -> ExitCode {
     let serve = || -> Result<(), SandboxError> {
         let switch = protocol::connect(&doors.join(SWITCH_SOCKET)).map_err(io_error("reach the switch"))?;
@@ -56,7 +56,7 @@ pub fn machine(doors: &Path) -> ExitCode {
             }
         };
         protocol::send(switch.as_fd(), &Reply::Done, &[])?;
-        // it says nothing more: this returns at its end
+        // The switch sends nothing more, so this returns when it disconnects.
         let _ = protocol::recv::<Reply>(switch.as_fd());
         sandbox.shutdown()
     };
@@ -70,12 +70,12 @@ pub fn machine(doors: &Path) -> ExitCode {
     }
 }
 
-/// Lets every user in who can come near.
+/// Makes `path` accessible to every user who can reach its directory.
 pub fn open_to_all(path: &Path) -> Result<(), SandboxError> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o777)).map_err(io_error(format!("open {}", path.display())))
 }
 
-/// Gives the interface to the process that becomes sandbox-init, in its network namespace.
+/// Moves the uplink interface into sandbox-init's network namespace.
 pub fn plug_in(share: &Share, init: Pid) -> Result<(), SandboxError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;

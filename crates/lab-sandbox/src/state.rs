@@ -1,8 +1,8 @@
-//! Files of the sandboxes of one user: where they lie, who owns them, and how those of the dead are removed.
+//! The state directories of a user's sandboxes: their layout, ownership and cleanup.
 //!
-//! A state folder is alive while its `lock` is held. Guard and sandbox-init share the lock's open file, so it is
-//! released by the kernel when the last of both ends, however that happens. A dead one is removed, unless it holds a
-//! lab's [disks](super::disks) and the file `kept`.
+//! A state directory is live while its `lock` is held. The guard and sandbox-init share the open lock file, so the
+//! kernel releases it once both have exited, for whatever reason. A stale directory is removed, unless it holds a lab's
+//! [disks](super::disks) and the file `kept`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -16,21 +16,21 @@ use nix::unistd::Pid;
 
 use crate::{SandboxError, SandboxSpec, budget, cgroup, guard, io_error, program, protocol};
 
-/// The file that says that a dead sandbox's disks are to stay. What is in it is the engine's.
+/// The file that marks a sandbox's disks to be kept after it exits. The engine defines its contents.
 pub const KEPT: &str = "kept";
-/// The last copy of a manager's swarm, in the sandbox's folder. It is kept with the disks.
+/// The latest backup of a manager's swarm state. It is kept with the disks.
 pub const BACKUP: &str = "backup.tar";
 /// The spec that the sandbox was booted with.
 pub const SPEC: &str = "sandbox.json";
-/// What of a node's folder is its disk: its daemon's data, and /root.
+/// The subdirectories that make up a node's disk: the daemon's data and `/root`.
 pub const DISKS: [&str; 2] = ["data", "home"];
-/// What of a node's folder the node sees, at [`NODE_STATE`](super::NODE_STATE). All else there is out of its reach, so that
-/// whoever is outside may open it: logs, configurations, sockets.
+/// The subdirectory that a node sees at [`NODE_STATE`](super::NODE_STATE). The node can't reach the logs, configuration
+/// files and sockets next to it, so they are safe to open from outside.
 pub const INSIDE: &str = "inside";
-/// How the folders are called that are just being removed.
+/// The name prefix of directories that are being removed.
 pub const GOING: &str = ".going-";
 
-/// Longest path of a unix socket that the kernel takes.
+/// The kernel's limit on the length of a Unix socket's path.
 const MAX_SOCKET_PATH: usize = 107;
 
 /// The directory that `SWARMLAB_STATE_DIR` names. It holds both sockets and disks.
@@ -38,8 +38,9 @@ pub fn configured_dir() -> Option<PathBuf> {
     std::env::var_os("SWARMLAB_STATE_DIR").filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-/// The folder of all this user's sandboxes: `$SWARMLAB_STATE_DIR`, else `$XDG_RUNTIME_DIR/swarmlab`, else
-/// `/tmp/swarmlab-UID`. Made if missing; refused when it belongs to another user, who could otherwise plant files.
+/// Returns the directory of this user's sandboxes, creating it if necessary: `$SWARMLAB_STATE_DIR`,
+/// `$XDG_RUNTIME_DIR/swarmlab` or `/tmp/swarmlab-UID`. Fails if it belongs to another user, who could plant files in
+/// it.
 pub fn base_dir() -> Result<PathBuf, SandboxError> {
     let uid = nix::unistd::geteuid().as_raw();
     let owned = |path: &Path| fs::symlink_metadata(path).is_ok_and(|meta| meta.is_dir() && meta.uid() == uid);
@@ -64,10 +65,9 @@ pub fn base_dir() -> Result<PathBuf, SandboxError> {
     base.canonicalize().map_err(io_error(format!("open {}", base.display())))
 }
 
-/// Whether namespaces can be made without a user namespace around them: root, and not one that a container has bereft
-/// of its powers.
+/// Returns `true` if this process is root with `CAP_SYS_ADMIN`, and so can create namespaces without a user namespace.
 pub fn privileged() -> bool {
-    /// Number of the capability that mounts and namespaces need.
+    /// The capability that mounts and namespaces require.
     const CAP_SYS_ADMIN: u32 = 21;
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
@@ -75,17 +75,18 @@ pub fn privileged() -> bool {
     nix::unistd::geteuid().is_root() && effective & (1 << CAP_SYS_ADMIN) != 0
 }
 
-/// The folders of a node that are seen in it: its disk, and the one for this life.
+/// Returns the subdirectories that are visible in a node: its [`DISKS`] and [`INSIDE`].
 pub fn seen(node: &Path) -> [PathBuf; 3] {
     [DISKS[0], DISKS[1], INSIDE].map(|name| node.join(name))
 }
 
-/// The folder of a node below a sandbox's folder.
+/// Returns a node's directory in the sandbox directory `dir`.
 pub fn node_dir(dir: &Path, node: &str) -> PathBuf {
     dir.join("nodes").join(node)
 }
 
-/// Gives a file to who owns its folder: the lab's root, if the machine's made it. Links are not followed.
+/// Gives a file to the owner of its directory, which is the lab's root if swarmlab runs as root. Symlinks are not
+/// followed.
 pub fn hand_over(path: &Path) -> io::Result<()> {
     let owner = fs::symlink_metadata(path.parent().unwrap_or(path))?.uid();
     if owner == nix::unistd::geteuid().as_raw() {
@@ -94,15 +95,15 @@ pub fn hand_over(path: &Path) -> io::Result<()> {
     std::os::unix::fs::lchown(path, Some(owner), Some(owner))
 }
 
-/// Lets whoever has this pipe open it again, as programs do with /dev/stdout: in a sandbox they are other users than its maker.
-/// Other files are left as they are, and so is a pipe of somebody else's, who may have handed it to us as our input.
+/// Makes a pipe world-accessible, so that a sandbox's users can reopen it through `/dev/stdout`. Other files are
+/// unchanged, as are pipes that belong to another user.
 pub fn open_pipe(file: BorrowedFd<'_>) {
     if nix::sys::stat::fstat(file).is_ok_and(|stat| stat.st_mode & nix::libc::S_IFMT == nix::libc::S_IFIFO) {
         let _ = nix::sys::stat::fchmod(file, nix::sys::stat::Mode::from_bits_truncate(0o666));
     }
 }
 
-/// Makes and locks the folder of a new sandbox.
+/// Creates and locks the state directory of a new sandbox.
 pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), SandboxError> {
     let dir = base.join(&spec.name);
     let longest = spec.nodes.iter().map(|node| node.name.len()).max();
@@ -132,7 +133,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     Ok((dir, lock))
 }
 
-/// Makes a folder that counts as alive as long as the returned file is open somewhere.
+/// Creates a directory that counts as live while any copy of the returned file is open.
 pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), SandboxError> {
     let dir = base.join(name);
     let _serial = serialize(base)?;
@@ -153,26 +154,27 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
         .mode(0o600)
         .open(dir.join("lock"))
         .map_err(io_error("create lock"))?;
-    // not `Flock`, which unlocks on drop for all who share the open file; blocking, as others may be looking
+    // `Flock` would unlock on drop for every process that shares the file. Block, because a liveness check may briefly
+    // hold the lock.
     #[allow(deprecated)]
     nix::fcntl::flock(std::os::fd::AsRawFd::as_raw_fd(&lock), FlockArg::LockExclusive)
         .map_err(io_error("lock state folder"))?;
     Ok((dir, lock))
 }
 
-/// Whether this is what is left of a sandbox that was halted.
+/// Returns `true` if `dir` holds the disks of a stopped sandbox.
 pub fn is_kept(dir: &Path) -> bool {
     dir.join(KEPT).exists() && is_free(dir)
 }
 
-/// Removes what is left of a halted sandbox; fine where there is none.
+/// Removes the disks of a stopped sandbox, if there are any.
 pub fn discard(base: &Path, name: &str) -> Result<(), SandboxError> {
     let _serial = serialize(base)?;
     let dir = base.join(name);
     if is_kept(&dir) { remove(&dir) } else { Ok(()) }
 }
 
-/// Of a halted sandbox only the disks are of use: sockets, logs and records were of its last life.
+/// Removes a stopped sandbox's sockets, logs and records, and keeps its disks and backup.
 pub fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
     // These are still there if the guard was killed together with the sandbox.
     cgroup::remove_recorded(dir);
@@ -196,13 +198,13 @@ pub fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
         .map_err(io_error(format!("take up {}", dir.display())))
 }
 
-/// Held while folders are made or reaped, so that nobody reaps a folder between its making and its locking.
+/// Takes the lock that serializes creating and reaping, so that a new directory isn't reaped before it is locked.
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
     let file = File::create(base.join(".lock")).map_err(io_error("open state lock"))?;
     Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| io_error("lock state")(errno))
 }
 
-/// The lock file of a sandbox, if there is such a folder.
+/// Opens a sandbox's lock file, if it exists.
 pub fn open_lock(dir: &Path) -> Result<Option<File>, SandboxError> {
     match File::open(dir.join("lock")) {
         Ok(file) => Ok(Some(file)),
@@ -211,24 +213,24 @@ pub fn open_lock(dir: &Path) -> Result<Option<File>, SandboxError> {
     }
 }
 
-/// Whether nobody holds the lock (any more).
+/// Returns `true` if no process holds the directory's lock.
 fn is_free(dir: &Path) -> bool {
     match open_lock(dir) {
-        // shared: two who look at the same time must not take each other for the owner
+        // Use a shared lock, so that two concurrent checks don't mistake each other for the owner.
         Ok(Some(file)) => Flock::lock(file, FlockArg::LockSharedNonblock).is_ok(),
         Ok(None) => true,
         Err(_) => false,
     }
 }
 
-/// Whether there is a sandbox of that name that is alive.
+/// Returns `true` if a sandbox with this name is running.
 pub fn running(base: &Path, name: &str) -> bool {
     let dir = base.join(name);
-    // no path tricks: names come from command lines
+    // Names come from the command line, so reject path traversal.
     !name.is_empty() && !name.contains(['/', '.']) && dir.is_dir() && !is_free(&dir)
 }
 
-/// Names of the sandboxes that are alive.
+/// Returns the sorted names of the running sandboxes.
 pub fn list(base: &Path) -> Vec<String> {
     let mut names: Vec<String> = folders(base);
     names.retain(|name| !name.starts_with(GOING) && !is_free(&base.join(name)));
@@ -247,7 +249,7 @@ pub fn folders(base: &Path) -> Vec<String> {
         .collect()
 }
 
-/// Removes what sandboxes left behind that ended without cleaning up: their names, each with the result.
+/// Removes the state of sandboxes that exited without cleaning up. Returns each name with its result.
 pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
     let Ok(_serial) = serialize(base) else {
         return Vec::new();
@@ -262,7 +264,7 @@ pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
         .collect()
 }
 
-/// Ends the traces of a sandbox that has ended: all, or all but the disks where it was halted.
+/// Cleans up after a sandbox that has exited. Disks marked with [`KEPT`] are preserved.
 pub fn bury(dir: &Path) -> Result<(), SandboxError> {
     if dir.join(KEPT).exists() {
         cgroup::remove_recorded(dir);
@@ -276,7 +278,7 @@ pub fn bury(dir: &Path) -> Result<(), SandboxError> {
 pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     cgroup::remove_recorded(dir);
     program::forget(dir);
-    // First out of the way: the name is free at once, and nobody who boots a sandbox of that name has files taken away.
+    // Rename first, so that the name is free immediately and a new sandbox with that name doesn't lose files.
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let going = dir.with_file_name(format!("{GOING}{}-{name}", std::process::id()));
     let dir = match fs::rename(dir, &going) {
@@ -287,13 +289,15 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     if remove_tree(dir).is_ok() {
         return Ok(());
     }
-    // Containers leave files of other (mapped) users and folders without permissions: only root of the same user
-    // namespace may remove those, so a helper process enters one and does.
+    // Containers leave files of other mapped users and directories without permissions. Only root of an equivalent user
+    // namespace can remove those.
     guard::remove_as_mapped_root(dir)
 }
 
-/// Removes a folder whose users have all ended; fine when it is not there. What lies deeper moves up first: labs nest folders
-/// as deep as they like, and who follows them down needs an open file and a piece of the stack for each.
+/// Removes a directory tree that is no longer in use. Succeeds if it doesn't exist.
+///
+/// Subdirectories are moved up instead of being visited recursively, because a lab can nest them deeply enough to
+/// exhaust the stack or the file descriptors.
 pub fn remove_tree(dir: &Path) -> io::Result<()> {
     let mut moved = 0u64;
     let mut again = true;
@@ -324,15 +328,15 @@ pub fn remove_tree(dir: &Path) -> io::Result<()> {
     fs::remove_dir(dir)
 }
 
-/// Waits for the end of a process (child or not); false when the deadline comes first.
+/// Waits for any process to exit. Returns `false` if the deadline passes first.
 pub fn wait_for_exit(pid: Pid, deadline: Instant) -> bool {
     match container_runtime::open_process(pid.as_raw()) {
         Ok(process) => protocol::wait_readable(process.as_fd(), deadline),
-        Err(_) => true, // no such process
+        Err(_) => true, // The process doesn't exist.
     }
 }
 
-/// Waits until nobody holds the lock any more.
+/// Waits until the lock is released.
 pub fn wait_for_unlock(lock: File, timeout: Duration) -> Result<(), SandboxError> {
     let late = || SandboxError::Remote(format!("the sandbox did not end within {} s", timeout.as_secs()));
     let lock = lock_within(lock, timeout)?.ok_or_else(late)?;

@@ -1,5 +1,5 @@
-//! The switch of a lab whose nodes are machines of their own: listens where sandbox-init would, and has each machine's
-//! [sandbox](super::share) do its part. Whoever uses the lab cannot tell the difference. How machines are made is the caller's.
+//! The switch coordinates a lab in which each node has its own machine. It listens in place of sandbox-init and relays
+//! requests to each machine's [sandbox](super::share), so clients see no difference. The caller provides the machines.
 
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -16,27 +16,27 @@ use crate::protocol::{self, Broken, Reply, Request};
 use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, open_to_all};
 use crate::{SandboxError, SandboxSpec, etc, guard, io_error, program, root, state};
 
-/// Longest time for a machine to come up and connect, and for its sandbox to be made.
+/// How long a machine may take to start and connect, and then to boot its sandbox.
 const MACHINE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Longest wait for a machine's answer: it may have to start its node.
+/// How long to wait for a machine's reply, which may involve starting its node.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
 
-/// What machines call the folder of their doors.
+/// The path of the socket directory inside a machine.
 pub const DOORS: &str = "/doors";
-/// Where they find the program that makes their sandbox.
+/// The path of the swarmlab binary inside a machine.
 pub const PROGRAM: &str = "/machine/swarmlab";
 
-/// Who makes the machines.
+/// Creates and removes the machines that run the nodes.
 pub trait Machines {
-    /// Makes one for each node. In it `swarmlab sandbox-init machine` runs with that folder of doors. What it is to show its node
-    /// is in the spec, which says where it finds that.
+    /// Starts one machine per node, running `swarmlab sandbox-init machine` with the given socket directory. Rewrites
+    /// the paths in `spec` to those inside the machines.
     fn start(&mut self, spec: &mut SandboxSpec, doors: &[(String, PathBuf)]) -> Result<(), SandboxError>;
 
-    /// Removes every trace of them.
+    /// Removes the machines and all their resources.
     fn remove(&mut self);
 }
 
-/// The lab in `dir`, from the runner's word to its end. `uplink`: what machines call the interface to each other.
+/// Runs the lab in `dir` until it shuts down. `uplink` is the name of the interface that connects the machines.
 pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::process::ExitCode {
     let Some((runner, lock)) = guard::inherited() else { return std::process::ExitCode::from(2) };
     let mut begin = || -> Result<(Switch, OwnedFd), SandboxError> {
@@ -54,7 +54,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
             machines.remove();
         }
         Err(error) => {
-            // whoever hears of the failure may try again at once
+            // Clean up before replying, because the runner may retry immediately.
             machines.remove();
             let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
         }
@@ -73,13 +73,13 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
 struct Machine {
     node: String,
     doors: PathBuf,
-    /// Its closing ends the machine.
+    /// The connection that keeps the machine running.
     held: OwnedFd,
 }
 
 struct Switch {
     machines: Vec<Machine>,
-    /// What the forwarder told, and by which connection.
+    /// The forwarder's connection and its latest report.
     forwards: Mutex<Option<(i32, Forwards)>>,
 }
 
@@ -106,7 +106,7 @@ impl Switch {
                 return Err(SandboxError::Remote(format!("the machine of {node} does not come up: {}", said(&doors))));
             }
             let held = protocol::accept(listener.as_fd()).map_err(io_error("hear from a machine"))?;
-            // the same place in every machine
+            // The path is the same in every machine.
             let there = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: there };
             let own = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
@@ -124,7 +124,7 @@ impl Switch {
         Ok(Self { machines: started, forwards: Mutex::default() })
     }
 
-    /// Asks the sandbox of a machine.
+    /// Sends a request to the sandbox that holds `node`.
     fn ask(&self, node: &str, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         self.ask_with(node, request, &[])
     }
@@ -155,7 +155,7 @@ impl Switch {
                 self.ask(node, request)
             }
             Request::BackUp { node } | Request::Restore { node } => self.ask_with(node, request, files),
-            // the gateway is at the first
+            // The first machine has the gateway.
             Request::Socket { .. } => self.ask(&self.machines[0].node, request),
             Request::Fault { fault } => self.change(fault.at(), request).map(|()| done),
             Request::Heal { .. } => self.change(None, request).map(|()| done),
@@ -180,7 +180,7 @@ impl Switch {
         let mut all = Broken::default();
         for machine in &self.machines {
             if let (Reply::Faults(broken), _) = self.ask(&machine.node, &Request::Faults)? {
-                // all know the same ones
+                // Every machine has the same list of faults.
                 all.faults = broken.faults;
                 all.nodes.extend(broken.nodes);
             }
@@ -188,8 +188,7 @@ impl Switch {
         Ok(all)
     }
 
-    /// Has every machine change its faults, first the one that is most concerned. Where one refuses, those before it go back to
-    /// what was.
+    /// Sends a fault change to every machine, starting with `first`. If one fails, the others are rolled back.
     fn change(&self, first: Option<&str>, request: &Request) -> Result<(), SandboxError> {
         let before: Vec<Fault> = self.broken()?.faults;
         let mut nodes: Vec<&str> = self.machines.iter().map(|machine| machine.node.as_str()).collect();
@@ -197,7 +196,7 @@ impl Switch {
         for (done, node) in nodes.iter().enumerate() {
             let Err(error) = self.ask(node, request) else { continue };
             for node in &nodes[..done] {
-                // what could be done before can be done again; if not, the first error says more
+                // The rollback should succeed because it worked before. If not, the original error is the useful one.
                 let _ = self.ask(node, &Request::Heal { node: None });
                 for fault in &before {
                     let _ = self.ask(node, &Request::Fault { fault: fault.clone() });
@@ -209,22 +208,23 @@ impl Switch {
     }
 }
 
-/// What a machine has said of its troubles.
+/// Reads a machine's error log.
 fn said(doors: &Path) -> String {
     fs::read_to_string(doors.join(LOG)).unwrap_or_default().trim().to_owned()
 }
 
-/// The folder where a machine's sockets will be, in that of its node. The machine is another user; nobody else gets as far as here.
+/// Creates a machine's socket directory. It is world-accessible because the machine runs as another user; its parent
+/// keeps everyone else out.
 fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
     let doors = node.join("doors");
     fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("make a folder for sockets"))?;
     open_to_all(&doors)?;
-    // where everybody looks for it
+    // Link the node's socket to the path where clients expect it.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock")).map_err(io_error("name a socket"))?;
     Ok(doors)
 }
 
-/// Until told to end, or until the runner does that has not let go.
+/// Serves requests until shutdown, or until the runner exits without detaching.
 fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
     let Ok((end, told_to_end)) = guard::pipe() else { return };
     let told_to_end = Arc::new(told_to_end);
@@ -277,15 +277,15 @@ fn serve_client(switch: &Switch, client: &OwnedFd, told_to_end: &OwnedFd) {
     forwards.take_if(|(by, _)| *by == client.as_raw_fd());
 }
 
-/// What a machine needs of this one.
+/// The files that a machine needs from this computer.
 pub struct Parts {
-    /// Files and folders, all to be read only: (here, there).
+    /// Read-only bind mounts, as (source, target).
     pub shown: Vec<(PathBuf, PathBuf)>,
-    /// Links: (their name, where they lead).
+    /// Symlinks, as (path, target).
     pub links: Vec<(PathBuf, PathBuf)>,
 }
 
-/// The machine's programs and libraries, what they need of /etc, and the program of the lab with this state folder.
+/// Returns this computer's programs and libraries, the parts of `/etc` that they need, and the lab's swarmlab binary.
 pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     let mut parts = Parts { shown: Vec::new(), links: Vec::new() };
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
@@ -301,7 +301,7 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     let etc = dir.join("etc");
     fs::create_dir(&etc)
         .and_then(|()| etc::copy(Path::new("/etc"), &etc))
-        // Docker puts files of its own over these
+        // Docker mounts its own files over these.
         .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
         .map_err(io_error("copy what programs need of /etc"))?;
     parts.shown.push((etc, "/etc".into()));

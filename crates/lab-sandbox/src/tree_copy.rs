@@ -25,7 +25,7 @@ pub fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
     copy_tree_as(from, to, &|id| id)
 }
 
-/// The same, with user and group ids translated by `owner`.
+/// Like [`copy_tree`], but translates user and group IDs with `owner`.
 pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::Result<()> {
     let named = |path: &Path, error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
     let mut pending = vec![(from.to_owned(), to.to_owned())];

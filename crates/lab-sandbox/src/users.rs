@@ -1,9 +1,8 @@
-//! Who the users of a sandbox are on the machine: always somebody who may do no more there than who started it.
+//! Maps a sandbox's users to users on the machine, never with more privileges than the caller has.
 //!
-//! An ordinary user is root of a user namespace, with further users where the machine gives that user a range of ids. The
-//! machine's root sets a range aside for each sandbox, so that root in a node is nobody outside, as with Docker's
-//! `userns-remap`. What such a root cannot reach by its path, since it lies in folders of the machine's root, is shown in
-//! the state folder while the sandbox is made.
+//! An ordinary user becomes root of a user namespace, with more users if the machine grants a subordinate ID range. The
+//! machine's root reserves a range for each sandbox, so that root in a node is unprivileged outside, as with Docker's
+//! `userns-remap`. Paths that the remapped root can't reach are bind-mounted into the state directory during the boot.
 
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
@@ -16,32 +15,33 @@ use nix::unistd::{Gid, Pid, Uid};
 
 use crate::{SandboxError, SandboxSpec, cgroup, io_error, program, state};
 
-/// Ids of a sandbox: as many as images use.
+/// The number of IDs per sandbox, which covers those that images use.
 const COUNT: u32 = 1 << 16;
-/// The first id that is set aside, and for how many sandboxes there is room: above all that systemd hands out to
-/// containers and users (<https://systemd.io/UIDS-GIDS/>), below what programs take for a negative number.
+/// The first reserved ID. The `ROOM` ranges from here lie above those that systemd assigns
+/// (<https://systemd.io/UIDS-GIDS/>) and below the IDs that some programs treat as negative.
 const FIRST: u32 = 0x7000_0000;
 const ROOM: u32 = 0x0fff;
 
-/// Below /dev, and below [`SHOWN`].
+/// The path of the TUN/TAP device, relative to `/dev` or [`SHOWN`].
 const TAP: &str = "net/tun";
 
-/// The folder below the state folder where things are [`Shown`].
+/// The subdirectory of the state directory that holds the mounts of [`Shown`].
 pub const SHOWN: &str = "shown";
 
-/// Who the users of a sandbox are on the machine.
+/// How a sandbox's users map to the machine's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Users {
-    /// The same: who starts it is the machine's root, and trusts whoever is root in it.
+    /// No mapping: the caller is the machine's root and trusts root in the sandbox.
     Machine,
-    /// Ids from here on that are nobody else's, for a sandbox that the machine's root starts.
+    /// A reserved range starting at `first`, for an untrusted sandbox that the machine's root starts.
     SetAside { first: u32 },
-    /// The ordinary user who starts it, as root, and those of the range that the machine gives this user.
+    /// An ordinary caller becomes root, and the caller's subordinate IDs become the other users.
     Caller,
 }
 
 impl Users {
-    /// Disks that were used before keep their range, even if they or the state folder have moved since.
+    /// Chooses the mapping for a sandbox. Existing disks keep their range, even if they or the state directory have
+    /// moved.
     pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
         let owner = fs::metadata(spec.disks.as_deref().unwrap_or(dir).join("nodes")).map(|nodes| nodes.uid());
         let used = owner.ok().filter(|uid| (FIRST..FIRST + ROOM * COUNT).contains(uid) && uid % COUNT == 0);
@@ -52,7 +52,7 @@ impl Users {
         }
     }
 
-    /// The id here of a user or group that owns a file in another sandbox of the same kind.
+    /// Translates a user or group ID from another sandbox's reserved range to this one's.
     pub fn adopt(self, id: u32) -> u32 {
         match self {
             Self::SetAside { first } if id >= FIRST => first + id % COUNT,
@@ -60,12 +60,12 @@ impl Users {
         }
     }
 
-    /// The flag of `clone` for a user namespace, where they need one.
+    /// Returns `CLONE_NEWUSER` if the mapping needs a user namespace, and 0 otherwise.
     pub fn namespace(self) -> i32 {
         if self == Self::Machine { 0 } else { nix::libc::CLONE_NEWUSER }
     }
 
-    /// Gives the sandbox's root what it makes files and groups in, where that is somebody else.
+    /// Gives the sandbox's directories and cgroups to its root, if that is a reserved ID.
     pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let Self::SetAside { first } = self else { return Ok(()) };
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
@@ -87,7 +87,7 @@ impl Users {
         Ok(())
     }
 
-    /// Puts them into a process's fresh user namespace.
+    /// Writes the ID maps of a process's new user namespace.
     pub fn map(self, child: Pid) -> Result<(), SandboxError> {
         match self {
             Self::Machine => Ok(()),
@@ -99,7 +99,7 @@ impl Users {
         }
     }
 
-    /// Makes that process root there: so far the machine's may be nobody in it.
+    /// Switches the calling process to the namespace's root, because the machine's root isn't mapped there.
     pub fn become_root(self) -> Result<(), SandboxError> {
         if !matches!(self, Self::SetAside { .. }) {
             return Ok(());
@@ -109,25 +109,25 @@ impl Users {
             nix::unistd::setgroups(&[])?;
             nix::unistd::setresgid(group, group, group)?;
             nix::unistd::setresuid(user, user, user)?;
-            // who changes users is a stranger to its own files in /proc until it says otherwise
+            // Changing users clears the dumpable flag, which locks the process out of its own `/proc` files.
             nix::sys::prctl::set_dumpable(true)
         };
         become_it().map_err(io_error("become the sandbox's root"))
     }
 }
 
-/// While it lives, the guard is in a mount namespace in which the program and the folders to bind can be reached from the
-/// state folder, its working directory, by everybody.
+/// Keeps the guard in a temporary mount namespace, in which any user can reach the binary and the bind sources through
+/// the working directory. Dropping this leaves the namespace.
 pub struct Shown {
     home: fs::File,
 }
 
 impl Shown {
-    /// Makes them so and changes the spec accordingly.
+    /// Enters the namespace, sets up the mounts and rewrites the paths in `spec` to match.
     pub fn to_all(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
         let home = fs::File::open("/proc/self/ns/mnt").map_err(io_error("open mount namespace"))?;
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create mount namespace"))?;
-        // from here on the namespace is left again whatever happens
+        // From here on, dropping `shown` leaves the namespace on every path.
         let shown = Self { home };
         let mount = |source: Option<&Path>, target: &Path, kind: Option<&str>, flags| {
             mount(source, target, kind, flags, None::<&str>)
@@ -140,7 +140,7 @@ impl Shown {
         show_tap(&mount_point)?;
         let kept = dir.join(program::PROGRAM);
         let exe = if kept.exists() { kept } else { PathBuf::from("/proc/self/exe") };
-        // where it was replaced since it started, the sandbox makes do with a copy
+        // If the binary was replaced since this process started, the sandbox copies it instead.
         if let Ok(exe) = exe.canonicalize() {
             let program = mount_point.join(program::PROGRAM);
             fs::write(&program, "").map_err(io_error("place our binary"))?;
@@ -163,8 +163,8 @@ impl Shown {
     }
 }
 
-/// The device that makes network interfaces, as udev sets it up: for everybody, since it gives power over one's own network
-/// namespaces only. Without udev it is the machine's root's alone.
+/// Creates a world-accessible TUN/TAP device, as udev does. That is safe because it only affects the opener's own
+/// network namespaces. Without udev, only the machine's root can open the original.
 fn show_tap(mount_point: &Path) -> Result<(), SandboxError> {
     let Ok(device) = fs::metadata(Path::new("/dev").join(TAP)) else { return Ok(()) };
     let here = mount_point.join(TAP);
@@ -178,8 +178,8 @@ fn show_tap(mount_point: &Path) -> Result<(), SandboxError> {
 impl Drop for Shown {
     fn drop(&mut self) {
         if setns(&self.home, CloneFlags::CLONE_NEWNS).is_err() {
-            // The guard removes the state folder in the end, and with it would remove what is shown there. The next start
-            // does that in its place.
+            // Abort, because the guard's cleanup would delete the files that are still bind-mounted in the state
+            // directory. The next start cleans up instead.
             std::process::abort();
         }
     }
@@ -190,8 +190,8 @@ fn write_map(child: Pid, file: &str, text: &str) -> Result<(), SandboxError> {
     fs::write(&path, text).map_err(io_error(format!("write {path}")))
 }
 
-/// Makes whoever started the sandbox root in it: with a range of further users where `newuidmap` and /etc/subuid give
-/// one (then containers' own users work), else alone.
+/// Maps the caller to root in the child's user namespace. Also maps a subordinate range if `newuidmap` and
+/// `/etc/subuid` provide one, which containers with non-root users need.
 pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     if map_ranges(child, uid, gid).is_some() {
@@ -202,7 +202,7 @@ pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
     write_map(child, "gid_map", &format!("0 {gid} 1\n"))
 }
 
-/// Makes the users of a fresh user namespace the same as here, by the same numbers.
+/// Writes an identity mapping of this namespace's IDs for the child's new user namespace.
 pub fn map_the_same(child: Pid) -> Result<(), SandboxError> {
     ["uid_map", "gid_map"].iter().try_for_each(|file| {
         let ours = fs::read_to_string(format!("/proc/self/{file}")).map_err(io_error(format!("read {file}")))?;
@@ -229,12 +229,12 @@ fn map_ranges(child: Pid, uid: Uid, gid: Gid) -> Option<()> {
             .status()
             .is_ok_and(|status| status.success())
     };
-    // groups first: if they fail nothing is mapped yet and the plain mapping still can be
+    // Map the groups first: if that fails, nothing is mapped yet and the single-ID fallback still works.
     (run("newgidmap", gid.as_raw(), gid_start, gid_count) && run("newuidmap", uid.as_raw(), uid_start, uid_count))
         .then_some(())
 }
 
-/// The user's first range in /etc/subuid or /etc/subgid, cut to the 65536 that images use.
+/// Returns the user's first range in `/etc/subuid` or `/etc/subgid`, capped at the 65536 IDs that images use.
 fn sub_range(file: &str, user: &str, uid: u32) -> Option<(u32, u32)> {
     let text = fs::read_to_string(file).ok()?;
     text.lines().find_map(|line| {
