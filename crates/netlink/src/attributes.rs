@@ -4,12 +4,12 @@
 use std::net::IpAddr;
 
 /// The size of an attribute's header (length and type), in bytes.
-const HEAD: usize = 4;
-const WORD: usize = 4;
+const HEADER_SIZE: usize = 4;
+const ALIGNMENT: usize = 4;
 /// The type flag that marks a nested attribute (`NLA_F_NESTED`).
 const NESTED: u16 = 1 << 15;
 /// The mask that strips the flags from an attribute's type (`NLA_TYPE_MASK`).
-const NUMBER: u16 = 0x3fff;
+const TYPE_MASK: u16 = 0x3fff;
 
 /// A builder for the attributes of a request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -28,12 +28,12 @@ impl Attributes {
     /// `EMSGSIZE`.
     #[must_use]
     pub fn with(mut self, number: u16, value: &[u8]) -> Self {
-        match u16::try_from(HEAD + value.len()) {
+        match u16::try_from(HEADER_SIZE + value.len()) {
             Ok(length) => {
                 self.bytes.extend(length.to_ne_bytes());
                 self.bytes.extend(number.to_ne_bytes());
                 self.bytes.extend(value);
-                self.bytes.resize(self.bytes.len().next_multiple_of(WORD), 0);
+                self.bytes.resize(self.bytes.len().next_multiple_of(ALIGNMENT), 0);
             }
             Err(_) => self.too_long = true,
         }
@@ -100,9 +100,9 @@ pub fn read(mut bytes: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     std::iter::from_fn(move || {
         let &[l0, l1, n0, n1, ..] = bytes else { return None };
         let length = usize::from(u16::from_ne_bytes([l0, l1]));
-        let value = bytes.get(HEAD..length)?;
-        bytes = bytes.get(length.next_multiple_of(WORD)..).unwrap_or_default();
-        Some((u16::from_ne_bytes([n0, n1]) & NUMBER, value))
+        let value = bytes.get(HEADER_SIZE..length)?;
+        bytes = bytes.get(length.next_multiple_of(ALIGNMENT)..).unwrap_or_default();
+        Some((u16::from_ne_bytes([n0, n1]) & TYPE_MASK, value))
     })
 }
 
@@ -140,7 +140,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn a_value_too_long_for_its_length_is_noted_through_lists() {
+    fn an_oversized_value_invalidates_enclosing_lists() {
         let long = Attributes::new().with(1, &vec![0; 65_532]);
         assert_eq!(long.bytes(), None);
         assert_eq!(Attributes::new().list(2, long).bytes(), None);
@@ -149,8 +149,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_written_is_read(
-            values in proptest::collection::vec((0..NUMBER, proptest::collection::vec(any::<u8>(), 0..9)), 0..9)
+        fn attributes_round_trip(
+            values in proptest::collection::vec((0..TYPE_MASK, proptest::collection::vec(any::<u8>(), 0..9)), 0..9)
         ) {
             let list = values.iter().fold(Attributes::new(), |list, (number, value)| list.with(*number, value));
             let read: Vec<_> = read(list.bytes().unwrap()).map(|(number, value)| (number, value.to_vec())).collect();

@@ -12,8 +12,8 @@ use crate::{Message, Request};
 const GET: u16 = 1 << 8 | 1;
 const DELETE: u16 = 1 << 8 | 2;
 /// `CTA_*`
-const ASKED: u16 = 1;
-const ANSWER: u16 = 2;
+const TUPLE_ORIGINAL: u16 = 1;
+const TUPLE_REPLY: u16 = 2;
 const PROTOCOL_INFO: u16 = 4;
 const ID: u16 = 12;
 const ZONE: u16 = 18;
@@ -22,7 +22,7 @@ const ADDRESSES: u16 = 1;
 const PORTS: u16 = 2;
 
 /// `TCP_CONNTRACK_TIME_WAIT`, `TCP_CONNTRACK_CLOSE`
-const ENDED: [u8; 2] = [7, 8];
+const CLOSED_STATES: [u8; 2] = [7, 8];
 
 /// Returns a request that lists the connections of one address family (`AF_INET` or `AF_INET6`).
 pub fn list(family: i32) -> Request {
@@ -53,7 +53,7 @@ pub struct Connection {
     pub ended: bool,
     /// The attributes that identify the entry to the kernel. A new connection that replaces a closed one may have the
     /// same values.
-    names: Attributes,
+    identity: Attributes,
 }
 
 impl Connection {
@@ -61,21 +61,22 @@ impl Connection {
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(4)?;
         let find = |number| attributes::find(list, number);
-        let (protocol, asked) = direction(find(ASKED)?)?;
-        let (_, answer) = direction(find(ANSWER)?)?;
-        let names = [ASKED, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
+        let (protocol, asked) = direction(find(TUPLE_ORIGINAL)?)?;
+        let (_, answer) = direction(find(TUPLE_REPLY)?)?;
+        let identity = [TUPLE_ORIGINAL, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
         // The tuple is a nested attribute, so restore the flag that parsing stripped.
-        let marked = |number| if number == ASKED { number | libc::NLA_F_NESTED as u16 } else { number };
-        let names = names.fold(Attributes::new(), |names, (number, value)| names.with(marked(number), value));
+        let marked = |number| if number == TUPLE_ORIGINAL { number | libc::NLA_F_NESTED as u16 } else { number };
+        let identity =
+            identity.fold(Attributes::new(), |identity, (number, value)| identity.with(marked(number), value));
         // `CTA_PROTOINFO_TCP` and `CTA_PROTOINFO_TCP_STATE` are both 1.
         let state = find(PROTOCOL_INFO).and_then(|info| attributes::find(attributes::find(info, 1)?, 1));
-        let ended = state.and_then(|state| state.first()).is_some_and(|state| ENDED.contains(state));
-        Some(Self { family: head[0], protocol, asked, answer, ended, names })
+        let ended = state.and_then(|state| state.first()).is_some_and(|state| CLOSED_STATES.contains(state));
+        Some(Self { family: head[0], protocol, asked, answer, ended, identity })
     }
 
     /// Returns a request that deletes the entry, so that the next packet starts a new connection.
     pub fn forget(&self) -> Request {
-        Request::new(DELETE, 0, head(self.family), self.names.clone())
+        Request::new(DELETE, 0, head(self.family), self.identity.clone())
     }
 }
 

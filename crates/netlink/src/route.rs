@@ -43,13 +43,13 @@ const NETEM_JITTER: u16 = 11;
 /// `TC_H_ROOT`
 const ROOT: u32 = u32::MAX;
 /// `IF_OPER_UNKNOWN`, `IF_OPER_UP`
-const OPERATES_UNKNOWN: u8 = 0;
-const OPERATES: u8 = 6;
+const OPER_UNKNOWN: u8 = 0;
+const OPER_UP: u8 = 6;
 /// The link flag for "administratively up".
 const UP: u32 = libc::IFF_UP as u32;
 
 /// Encodes `struct ifinfomsg`: family, type, index, flags, and the mask of flags to change.
-fn link_head(family: i32, index: u32, flags: u32, change: u32) -> Vec<u8> {
+fn link_header(family: i32, index: u32, flags: u32, change: u32) -> Vec<u8> {
     let words = [index, flags, change].into_iter().flat_map(u32::to_ne_bytes);
     [family as u8, 0, 0, 0].into_iter().chain(words).collect()
 }
@@ -61,23 +61,23 @@ fn named(name: &str) -> Attributes {
 
 /// Lists all links.
 pub fn list_links() -> Request {
-    Request::list(libc::RTM_GETLINK, link_head(libc::AF_UNSPEC, 0, 0, 0), Attributes::new())
+    Request::list(libc::RTM_GETLINK, link_header(libc::AF_UNSPEC, 0, 0, 0), Attributes::new())
 }
 
 /// Deletes a link. Deleting a veth also deletes its peer.
 pub fn delete_link(name: &str) -> Request {
-    Request::new(libc::RTM_DELLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name))
+    Request::new(libc::RTM_DELLINK, 0, link_header(libc::AF_UNSPEC, 0, 0, 0), named(name))
 }
 
 /// Changes a link's attributes (`IFLA_*`).
 pub fn change_link(name: &str, attributes: Attributes) -> Request {
-    Request::new(libc::RTM_SETLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name).and(attributes))
+    Request::new(libc::RTM_SETLINK, 0, link_header(libc::AF_UNSPEC, 0, 0, 0), named(name).and(attributes))
 }
 
 /// Brings a link up or down.
 pub fn set_up(name: &str, up: bool) -> Request {
     let flags = if up { UP } else { 0 };
-    Request::new(libc::RTM_SETLINK, 0, link_head(libc::AF_UNSPEC, 0, flags, UP), named(name))
+    Request::new(libc::RTM_SETLINK, 0, link_header(libc::AF_UNSPEC, 0, flags, UP), named(name))
 }
 
 /// Moves a link into the network namespace that the file descriptor refers to.
@@ -109,7 +109,7 @@ pub fn port_of(bridge: u32) -> Attributes {
 fn create(name: &str, common: Attributes, kind: &str, of_kind: Attributes) -> Request {
     let info = Attributes::new().text(libc::IFLA_INFO_KIND, kind).list(libc::IFLA_INFO_DATA, of_kind);
     let list = named(name).and(common).list(libc::IFLA_LINKINFO, info);
-    Request::new(libc::RTM_NEWLINK, CREATE | EXCLUSIVE, link_head(libc::AF_UNSPEC, 0, 0, 0), list)
+    Request::new(libc::RTM_NEWLINK, CREATE | EXCLUSIVE, link_header(libc::AF_UNSPEC, 0, 0, 0), list)
 }
 
 /// Creates a bridge with STP off and no forwarding delay.
@@ -121,7 +121,7 @@ pub fn create_bridge(name: &str) -> Request {
 /// Creates a veth pair. `common` holds this end's attributes and `of_peer` the peer's (see [`of_link`],
 /// [`in_namespace`]).
 pub fn create_pair(name: &str, common: Attributes, peer: &str, of_peer: Attributes) -> Request {
-    let head = link_head(libc::AF_UNSPEC, 0, 0, 0);
+    let head = link_header(libc::AF_UNSPEC, 0, 0, 0);
     create(name, common, "veth", Attributes::new().behind(VETH_PEER, &head, named(peer).and(of_peer)))
 }
 
@@ -177,11 +177,11 @@ pub fn change_port(index: u32, port: BridgePort) -> Request {
         .with(PORT_FLOODING, &[port.flooding.into()])
         .with(PORT_ISOLATED, &[port.isolated.into()]);
     let list = Attributes::new().list(libc::IFLA_PROTINFO, list);
-    Request::new(libc::RTM_SETLINK, 0, link_head(libc::AF_BRIDGE, index, 0, 0), list)
+    Request::new(libc::RTM_SETLINK, 0, link_header(libc::AF_BRIDGE, index, 0, 0), list)
 }
 
 /// `struct ifaddrmsg`
-fn address_head(ip: IpAddr, prefix: u8, index: u32) -> Vec<u8> {
+fn address_header(ip: IpAddr, prefix: u8, index: u32) -> Vec<u8> {
     // Skip duplicate address detection, so that an IPv6 address is usable immediately.
     let flags = if ip.is_ipv6() { libc::IFA_F_NODAD as u8 } else { 0 };
     [family_of(ip), prefix, flags, 0].into_iter().chain(index.to_ne_bytes()).collect()
@@ -195,7 +195,7 @@ fn family_of(ip: IpAddr) -> u8 {
 pub fn set_address(index: u32, ip: IpAddr, prefix: u8, broadcast: Option<IpAddr>) -> Request {
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
     let list = broadcast.into_iter().fold(list, |list, ip| list.ip(libc::IFA_BROADCAST, ip));
-    Request::new(libc::RTM_NEWADDR, CREATE | REPLACE, address_head(ip, prefix, index), list)
+    Request::new(libc::RTM_NEWADDR, CREATE | REPLACE, address_header(ip, prefix, index), list)
 }
 
 /// Removes an address from a link.
@@ -203,7 +203,7 @@ pub fn delete_address(index: u32, ip: IpAddr, prefix: u8) -> Request {
     // The same address may exist with another prefix length. The kernel compares prefix lengths only if both attributes
     // are present.
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
-    Request::new(libc::RTM_DELADDR, 0, address_head(ip, prefix, index), list)
+    Request::new(libc::RTM_DELADDR, 0, address_header(ip, prefix, index), list)
 }
 
 /// Lists all addresses of all links.
@@ -287,7 +287,7 @@ pub fn list_forwarding() -> Request {
 }
 
 /// `struct tcmsg`
-fn queue_head(index: u32) -> Vec<u8> {
+fn qdisc_header(index: u32) -> Vec<u8> {
     [0, index, 0, ROOT, 0].into_iter().flat_map(u32::to_ne_bytes).collect()
 }
 
@@ -298,12 +298,12 @@ pub fn set_delay(index: u32, mean: Duration, jitter: Duration, limit: u32) -> Re
     let fixed: Vec<u8> = [0, limit, 0, 0, 0, 0].into_iter().flat_map(u32::to_ne_bytes).collect();
     let times = Attributes::new().with(NETEM_LATENCY, &nanoseconds(mean)).with(NETEM_JITTER, &nanoseconds(jitter));
     let list = Attributes::new().text(libc::TCA_KIND, "netem").behind(libc::TCA_OPTIONS, &fixed, times);
-    Request::new(libc::RTM_NEWQDISC, CREATE | REPLACE, queue_head(index), list)
+    Request::new(libc::RTM_NEWQDISC, CREATE | REPLACE, qdisc_header(index), list)
 }
 
 /// Restores a link's default qdisc.
 pub fn delete_delay(index: u32) -> Request {
-    Request::new(libc::RTM_DELQDISC, 0, queue_head(index), Attributes::new())
+    Request::new(libc::RTM_DELQDISC, 0, qdisc_header(index), Attributes::new())
 }
 
 /// A link as the kernel reports it.
@@ -354,7 +354,7 @@ impl Link {
                 libc::IFLA_MASTER => link.master = attributes::number(value),
                 libc::IFLA_LINK => link.peer = attributes::number(value),
                 libc::IFLA_CARRIER => link.carrier = value != [0],
-                libc::IFLA_OPERSTATE => link.operates = matches!(value, [OPERATES_UNKNOWN | OPERATES]),
+                libc::IFLA_OPERSTATE => link.operates = matches!(value, [OPER_UNKNOWN | OPER_UP]),
                 libc::IFLA_LINKINFO => link.read_kind(value),
                 _ => {}
             }
@@ -487,7 +487,7 @@ impl Socket {
     /// # Errors
     /// Returns `ENODEV` if the link doesn't exist.
     pub fn link(&self, name: &str) -> Result<Link, Error> {
-        let request = Request::new(libc::RTM_GETLINK, 0, link_head(libc::AF_UNSPEC, 0, 0, 0), named(name));
+        let request = Request::new(libc::RTM_GETLINK, 0, link_header(libc::AF_UNSPEC, 0, 0, 0), named(name));
         self.ask(&request)?.iter().find_map(Link::read).ok_or_else(|| Errno::ENODEV.into())
     }
 

@@ -13,17 +13,17 @@ use nix::sys::time::TimeVal;
 use crate::attributes::{self, Attributes};
 
 /// The size of `struct nlmsghdr` in bytes.
-const HEAD: usize = 16;
+const HEADER_SIZE: usize = 16;
 /// The size of the receive buffer. The kernel fills at most half of it per datagram.
-const ANSWER: usize = 1 << 16;
+const RECEIVE_BUFFER_SIZE: usize = 1 << 16;
 /// The receive timeout. The kernel replies immediately, so this only matters if it silently drops a request.
-const PATIENCE: TimeVal = TimeVal::new(10, 0);
+const RECEIVE_TIMEOUT: TimeVal = TimeVal::new(10, 0);
 /// The maximum number of attempts at a dump that is interrupted by concurrent changes.
-const TRIES: usize = 10;
+const MAX_DUMP_ATTEMPTS: usize = 10;
 /// The message size, in bytes, that fits in the default send buffer.
-const USUAL_MESSAGE: usize = 100 << 10;
+const DEFAULT_SEND_LIMIT: usize = 100 << 10;
 /// `NLMSGERR_ATTR_MSG`, the kernel's extended error message.
-const ERROR_WORDS: u16 = 1;
+const ERROR_MESSAGE: u16 = 1;
 
 /// The kernel subsystem that a socket talks to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,10 +87,10 @@ impl Request {
         self.flags & libc::NLM_F_DUMP as u16 == libc::NLM_F_DUMP as u16
     }
 
-    fn write(&self, into: &mut Vec<u8>, sequence: u32, answered: bool) -> Result<(), Error> {
+    fn write(&self, into: &mut Vec<u8>, sequence: u32, want_ack: bool) -> Result<(), Error> {
         let attributes = self.attributes.bytes().ok_or(Errno::EMSGSIZE)?;
-        let length = HEAD + self.head.len() + attributes.len();
-        let acknowledge = if answered { libc::NLM_F_ACK as u16 } else { 0 };
+        let length = HEADER_SIZE + self.head.len() + attributes.len();
+        let acknowledge = if want_ack { libc::NLM_F_ACK as u16 } else { 0 };
         into.extend(u32::try_from(length).map_err(|_| Errno::EMSGSIZE)?.to_ne_bytes());
         into.extend(self.kind.to_ne_bytes());
         into.extend((self.flags | libc::NLM_F_REQUEST as u16 | acknowledge).to_ne_bytes());
@@ -134,10 +134,10 @@ impl Part<'_> {
         // The error code is followed by the request's header and, unless `NLM_F_CAPPED` is set, its body.
         let asked = match self.flags & libc::NLM_F_CAPPED as u16 {
             0 => self.body.get(4..8).and_then(attributes::number).unwrap_or(0) as usize,
-            _ => HEAD,
+            _ => HEADER_SIZE,
         };
         let more = self.body.get(4 + asked.next_multiple_of(4)..).unwrap_or_default();
-        Err(Error { errno, words: attributes::find(more, ERROR_WORDS).map(attributes::text) })
+        Err(Error { errno, words: attributes::find(more, ERROR_MESSAGE).map(attributes::text) })
     }
 }
 
@@ -157,7 +157,7 @@ impl Socket {
             Family::Netfilter => SockProtocol::NetlinkNetFilter,
         };
         let file = nix::sys::socket::socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-        setsockopt(&file, sockopt::ReceiveTimeout, &PATIENCE)?;
+        setsockopt(&file, sockopt::ReceiveTimeout, &RECEIVE_TIMEOUT)?;
         for option in [libc::NETLINK_EXT_ACK, libc::NETLINK_CAP_ACK] {
             let on: libc::c_int = 1;
             // SAFETY: The value is an int of the given length. A kernel without the option only gives less detailed
@@ -172,7 +172,7 @@ impl Socket {
 
     /// Sends a request and returns the kernel's replies.
     pub fn ask(&self, request: &Request) -> Result<Vec<Message>, Error> {
-        for _ in 1..TRIES {
+        for _ in 1..MAX_DUMP_ATTEMPTS {
             if let (answers, false) = self.try_ask(request)? {
                 return Ok(answers);
             }
@@ -206,17 +206,17 @@ impl Socket {
     }
 
     /// Sends a request and waits for its acknowledgement.
-    pub fn tell(&self, request: &Request) -> Result<(), Error> {
+    pub fn execute(&self, request: &Request) -> Result<(), Error> {
         self.ask(request).map(drop)
     }
 
     /// Sends independent requests in one datagram and returns the result of each. Send at most about 200, because the
     /// acknowledgements must fit in the socket's receive buffer.
-    pub fn tell_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
+    pub fn execute_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let first = take(&mut next, requests.len());
         let mut bytes = Vec::new();
-        for (sequence, request) in after(first).zip(requests) {
+        for (sequence, request) in sequence_from(first).zip(requests) {
             request.write(&mut bytes, sequence, true)?;
         }
         let mut results: Vec<Result<(), Error>> = Vec::with_capacity(requests.len());
@@ -239,7 +239,7 @@ impl Socket {
     ///
     /// # Errors
     /// Returns the error of the first request that failed. Nothing is changed in that case.
-    pub fn tell_all(&self, begin: &Request, requests: &[Request], end: &Request) -> Result<(), Error> {
+    pub fn execute_batch(&self, begin: &Request, requests: &[Request], end: &Request) -> Result<(), Error> {
         if requests.is_empty() {
             return Ok(());
         }
@@ -248,7 +248,7 @@ impl Socket {
         let last = first.wrapping_add(u32::try_from(requests.len()).unwrap_or(u32::MAX));
         let mut bytes = Vec::new();
         begin.write(&mut bytes, first, false)?;
-        for (sequence, request) in after(first).skip(1).zip(requests) {
+        for (sequence, request) in sequence_from(first).skip(1).zip(requests) {
             request.write(&mut bytes, sequence, sequence == last)?;
         }
         end.write(&mut bytes, last.wrapping_add(1), false)?;
@@ -273,7 +273,7 @@ impl Socket {
     }
 
     fn send(&self, bytes: &[u8]) -> Result<(), Error> {
-        if bytes.len() > USUAL_MESSAGE {
+        if bytes.len() > DEFAULT_SEND_LIMIT {
             // Only the host's root user may exceed `net.core.wmem_max`. For other users, the kernel caps the size.
             if setsockopt(&self.file, sockopt::SndBufForce, &bytes.len()).is_err() {
                 let _ = setsockopt(&self.file, sockopt::SndBuf, &bytes.len());
@@ -290,7 +290,7 @@ impl Socket {
 
     /// Passes each received message to the callback until it returns `Break`.
     fn receive(&self, mut take: impl FnMut(Part<'_>) -> ControlFlow<()>) -> Result<(), Error> {
-        let mut buffer = vec![0; ANSWER];
+        let mut buffer = vec![0; RECEIVE_BUFFER_SIZE];
         loop {
             let size = match nix::sys::socket::recv(self.file.as_raw_fd(), &mut buffer, MsgFlags::MSG_TRUNC) {
                 Ok(size) => size,
@@ -314,21 +314,41 @@ fn take(next: &mut u32, count: usize) -> u32 {
 }
 
 /// Returns the sequence numbers from `first` on, wrapping around.
-fn after(first: u32) -> impl Iterator<Item = u32> {
+fn sequence_from(first: u32) -> impl Iterator<Item = u32> {
     (0..u32::MAX).map(move |more| first.wrapping_add(more))
 }
 
 /// Iterates over the messages in a datagram. Stops at the first truncated message.
 fn parts(mut bytes: &[u8]) -> impl Iterator<Item = Part<'_>> {
     std::iter::from_fn(move || {
-        let head = bytes.get(..HEAD)?;
+        let head = bytes.get(..HEADER_SIZE)?;
         let word = |at: usize| head.get(at..at + 4).and_then(attributes::number);
         let half = |at: usize| Some(u16::from_ne_bytes([*head.get(at)?, *head.get(at + 1)?]));
         let length = word(0)? as usize;
-        let part = Part { kind: half(4)?, flags: half(6)?, sequence: word(8)?, body: bytes.get(HEAD..length)? };
+        let part = Part { kind: half(4)?, flags: half(6)?, sequence: word(8)?, body: bytes.get(HEADER_SIZE..length)? };
         bytes = bytes.get(length.next_multiple_of(4)..).unwrap_or_default();
         Some(part)
     })
+}
+
+impl Socket {
+    /// The former name of `execute`.
+    #[deprecated(since = "0.2.0", note = "renamed to `execute`")]
+    pub fn tell(&self, request: &Request) -> Result<(), Error> {
+        self.execute(request)
+    }
+
+    /// The former name of `execute_each`.
+    #[deprecated(since = "0.2.0", note = "renamed to `execute_each`")]
+    pub fn tell_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
+        self.execute_each(requests)
+    }
+
+    /// The former name of `execute_batch`.
+    #[deprecated(since = "0.2.0", note = "renamed to `execute_batch`")]
+    pub fn tell_all(&self, begin: &Request, requests: &[Request], end: &Request) -> Result<(), Error> {
+        self.execute_batch(begin, requests, end)
+    }
 }
 
 #[cfg(test)]
@@ -338,10 +358,10 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn the_kernel_s_own_words_are_read() {
+    fn a_kernel_error_is_reported_and_the_socket_stays_usable() {
         // Deleting a nonexistent interface makes the kernel return an error.
         let socket = Socket::open(Family::Route).unwrap();
-        let error = socket.tell(&crate::route::delete_link("nobody-has-it")).unwrap_err();
+        let error = socket.execute(&crate::route::delete_link("nobody-has-it")).unwrap_err();
         assert!(error.is_not_found(), "{error}");
         let lists = socket.ask(&crate::route::list_links()).unwrap();
         assert!(!lists.is_empty(), "the socket should still list the loopback interface after an error");

@@ -14,7 +14,7 @@ nix::ioctl_write_ptr_bad!(
 
 nix::ioctl_write_ptr_bad!(
     /// Sets the size of the virtio-net header that precedes each packet.
-    set_note,
+    set_header_size,
     libc::TUNSETVNETHDRSZ,
     libc::c_int
 );
@@ -41,7 +41,7 @@ pub fn tap(name: &str) -> std::io::Result<File> {
 pub fn tun(name: &str) -> std::io::Result<File> {
     let file = device(name, libc::IFF_TUN | libc::IFF_VNET_HDR)?;
     // SAFETY: The file is open, and the kernel reads one int.
-    unsafe { set_note(file.as_raw_fd(), &24) }?;
+    unsafe { set_header_size(file.as_raw_fd(), &24) }?;
     Ok(file)
 }
 
@@ -70,7 +70,7 @@ fn device(name: &str, kind: libc::c_int) -> std::io::Result<File> {
         *to = from as libc::c_char;
     }
     request.ifr_ifru.ifru_flags = (kind | libc::IFF_NO_PI) as libc::c_short;
-    // SAFETY: the file is open, and the kernel reads and writes one `ifreq`.
+    // SAFETY: The file is open, and the kernel reads and writes one `ifreq`.
     unsafe { set_interface(file.as_raw_fd(), &raw const request) }?;
     Ok(file)
 }

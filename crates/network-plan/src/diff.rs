@@ -59,15 +59,15 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
             steps.push(Step::AddRoute(route.clone()));
         }
     }
-    let is_left = |link: &str, _: &Neighbor| !lost(link).neighbors;
-    for (link, remove, add) in tables(&observed.neighbors, &plan.neighbors, is_left) {
+    let survives = |link: &str, _: &Neighbor| !lost(link).neighbors;
+    for (link, remove, add) in tables(&observed.neighbors, &plan.neighbors, survives) {
         steps.push(Step::Neighbors(link, remove, add));
     }
-    let is_left = |link: &str, entry: &ForwardingEntry| match entry.to {
+    let survives = |link: &str, entry: &ForwardingEntry| match entry.to {
         ForwardTo::Port => !lost(link).port,
         ForwardTo::Remote(_) => !lost(link).all,
     };
-    for (link, remove, add) in tables(&observed.forwarding, &plan.forwarding, is_left) {
+    for (link, remove, add) in tables(&observed.forwarding, &plan.forwarding, survives) {
         steps.push(Step::Forwarding(link, remove, add));
     }
     steps
@@ -170,11 +170,11 @@ fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
 fn tables<T: Ord + Copy>(
     observed: &BTreeMap<String, BTreeSet<T>>,
     wanted: &BTreeMap<String, BTreeSet<T>>,
-    is_left: impl Fn(&str, &T) -> bool,
+    survives: impl Fn(&str, &T) -> bool,
 ) -> Vec<(String, Vec<T>, Vec<T>)> {
     let mut changes = Vec::new();
     for (link, wanted) in wanted {
-        let seen = observed.get(link).into_iter().flatten().filter(|one| is_left(link, one));
+        let seen = observed.get(link).into_iter().flatten().filter(|one| survives(link, one));
         let seen: BTreeSet<T> = seen.copied().collect();
         let remove: Vec<T> = seen.difference(wanted).copied().collect();
         let add: Vec<T> = wanted.difference(&seen).copied().collect();
@@ -224,13 +224,13 @@ mod tests {
     }
 
     #[test]
-    fn someone_elses_link_is_never_created() {
+    fn an_existing_link_is_never_created() {
         let plan = NetPlan { links: vec![LinkPlan::new("lo", LinkKind::Existing)], ..NetPlan::default() };
         assert_eq!(diff(&Observed::default(), &plan), vec![Step::SetUp("lo".into())]);
     }
 
     #[test]
-    fn other_addresses_go_only_from_links_that_are_owned_wholly() {
+    fn unplanned_addresses_are_removed_only_from_fully_owned_links() {
         let mut plan = bridge();
         let mut observed = seen("172.17.0.1/16");
         let docker0 = observed.links.get_mut("docker0").unwrap();
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_a_whole_wish() {
+    fn unplanned_table_entries_are_removed() {
         let plan = NetPlan {
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1), entry(2)]))]),
             ..NetPlan::default()
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vxlan_of_another_network_is_made_anew_with_all_its_entries() {
+    fn a_vxlan_link_with_another_vni_is_recreated_with_all_its_entries() {
         let plan = NetPlan {
             links: vec![LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)))],
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1)]))]),
@@ -285,7 +285,7 @@ mod tests {
 
     /// The VXLAN link was detached from its bridge externally, and an endpoint left at the same time.
     #[test]
-    fn what_is_a_links_own_outlives_a_change_of_its_bridge() {
+    fn a_links_own_entries_survive_a_bridge_change() {
         let mut link = LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)));
         link.master = Some("br0".into());
         let neighbor = |n: u8| Neighbor { ip: Ipv4Addr::new(10, 0, 0, n).into(), mac: entry(n).mac };
@@ -312,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbours_are_said_again_after_a_change_of_the_links_address() {
+    fn neighbours_are_added_again_after_a_mac_change() {
         let mut link = LinkPlan::new("eth0", LinkKind::Existing);
         link.mac = Some(entry(9).mac);
         let neighbor = Neighbor { ip: Ipv4Addr::new(10, 0, 0, 1).into(), mac: entry(1).mac };
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ipv6_address_goes_before_it_comes_with_another_prefix() {
+    fn an_ipv6_address_is_removed_before_its_prefix_length_changes() {
         let mut plan = bridge();
         plan.links[0].addresses.push("fd00::1/64".parse().unwrap());
         let mut observed = seen("172.17.0.1/16");
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn routes_and_settings_go_with_a_link_that_is_made_anew() {
+    fn routes_and_sysctls_are_restored_on_a_recreated_link() {
         let mut link = LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)));
         let setting = ("net/ipv4/conf/vxlan0/route_localnet".to_owned(), "1".to_owned());
         link.sysctls = vec![setting.clone()];
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_told_how_its_bridge_treats_it() {
+    fn bridge_port_flags_are_set() {
         let mut link = LinkPlan::new("veth1", LinkKind::Existing);
         link.master = Some("br0".into());
         let isolated = BridgePort { isolated: true, ..BridgePort::default() };
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_of_a_missing_part_is_no_step() {
+    fn a_missing_optional_sysctl_needs_no_step() {
         let setting = ("net/bridge/bridge-nf-call-iptables".to_owned(), "0".to_owned());
         let plan = NetPlan { sysctls_if_present: vec![setting.clone()], ..NetPlan::default() };
         let mut observed = Observed::default();

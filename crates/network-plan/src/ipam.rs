@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wanted_address_of_another_is_refused() {
+    fn an_address_in_use_is_refused() {
         let mut ipam = small();
         let ip = ipam.lease("a").unwrap().ip;
         assert_eq!(ipam.lease_exactly("b", ip), Err(IpamError::InUse(ip)));
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_limits_what_is_given_unasked_but_not_what_is_wanted() {
+    fn a_range_limits_automatic_allocation_but_not_requested_addresses() {
         let mut pool = AddressPool::of(cidr("10.1.0.0/16"), Some(cidr("10.1.5.0/30")));
         assert_eq!(pool.gateway.to_string(), "10.1.5.0", "Docker's choice");
         pool.reserved.insert("10.1.5.1".parse().unwrap());

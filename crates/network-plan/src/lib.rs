@@ -3,26 +3,36 @@
 //!
 //! A [`NetPlan`] is the desired state of a network namespace and [`Observed`] is its actual state. [`diff`] computes
 //! the steps between them. [`overlay`] builds the plans for overlay networks, and [`rules`] builds their nftables
-//! tables. [`wishes`] derives the inputs for both from the managers' assignments and from gossip. [`Ipam`] allocates
+//! tables. [`desired`] derives the inputs for both from the managers' assignments and from gossip. [`Ipam`] allocates
 //! addresses on a node's local networks.
 //!
 //! Nothing here reads or changes the kernel. The `overlay-network` crate applies plans on a node, and the simulator
 //! applies them to a model.
 
+pub mod desired;
+mod desired_overlay;
 mod diff;
 mod ipam;
 mod mac;
 pub mod model;
 mod namespace;
 pub mod overlay;
-mod overlay_wish;
 mod pools;
 pub mod rules;
-pub mod wishes;
 
+pub use desired_overlay::{DesiredOverlay, Underlay};
 pub use diff::{Step, diff};
 pub use ipam::{AddressPool, Ipam, IpamError, Lease};
 pub use mac::Mac;
 pub use namespace::*;
-pub use overlay_wish::{OverlayWish, Underlay};
 pub use pools::choose_local;
+
+/// The former name of `DesiredOverlay`.
+#[deprecated(since = "0.2.0", note = "renamed to `DesiredOverlay`")]
+pub type OverlayWish = DesiredOverlay;
+
+/// The former name of `desired`.
+#[deprecated(since = "0.2.0", note = "renamed to `desired`")]
+pub mod wishes {
+    pub use crate::desired::*;
+}

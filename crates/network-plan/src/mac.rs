@@ -65,7 +65,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn an_endpoints_mac_carries_its_address() {
+    fn an_endpoints_mac_is_derived_from_its_ip_address() {
         let mac = Mac::of_ip(Ipv4Addr::new(172, 17, 0, 2));
         assert_eq!(mac.to_string(), "02:42:ac:11:00:02");
         assert_eq!(mac.to_string().parse(), Ok(mac));

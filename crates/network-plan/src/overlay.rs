@@ -132,13 +132,13 @@ pub fn pin_name(network: &str) -> String {
 }
 
 /// Returns the name of the bridge end of an endpoint's veth pair: `veth` plus 11 characters, to fit the 15-byte limit.
-pub fn cable_name(endpoint: &str) -> String {
+pub fn veth_name(endpoint: &str) -> String {
     let id: String = endpoint.chars().filter(char::is_ascii_alphanumeric).take(11).collect();
     format!("veth{id}")
 }
 
 /// Returns the name of the ingress veth pair's end in the node's namespace.
-pub fn ingress_cable_name(network: &str) -> String {
+pub fn ingress_veth_name(network: &str) -> String {
     format!("veth{}", network.chars().take(10).collect::<String>())
 }
 
@@ -220,8 +220,8 @@ pub fn namespace<'a>(
 
 /// Returns the plan for a container's veth pair, to apply in the network's namespace. The peer is created in the
 /// container.
-pub fn cable(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
-    let name = cable_name(&port.endpoint);
+pub fn veth(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
+    let name = veth_name(&port.endpoint);
     let peer_namespace = Namespace::Pid(port.pid);
     let kind = LinkKind::Veth { peer: port.interface.clone(), peer_mac: Some(port.mac), peer_namespace };
     let mut link = LinkPlan::new(&name, kind);
@@ -260,13 +260,13 @@ pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
 
 /// Returns the plan for the ingress veth pair, to apply in the node's namespace. `pin` is the path of the ingress
 /// namespace.
-pub fn ingress_cable(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
+pub fn ingress_veth(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
     let kind = LinkKind::Veth {
         peer: INGRESS.into(),
         peer_mac: Some(Mac::of_ip(ingress.address.address)),
         peer_namespace: Namespace::Path(pin.to_owned()),
     };
-    let mut link = LinkPlan::new(ingress_cable_name(&network.id), kind);
+    let mut link = LinkPlan::new(ingress_veth_name(&network.id), kind);
     link.master = Some(ingress.bridge.clone());
     link.port = BridgePort { isolated: true, ..BridgePort::default() };
     NetPlan { links: vec![link], ..NetPlan::default() }
@@ -294,7 +294,7 @@ fn bridge_mac(network: &OverlayNetwork) -> Option<Mac> {
 
 /// Returns whether `peer` claims the MAC address or an IP address of `port`. That happens when the peer record is
 /// stale, for example because the container moved to this node.
-pub fn speaks_of(peer: &RemotePort, port: &OverlayPort) -> bool {
+pub fn conflicts_with(peer: &RemotePort, port: &OverlayPort) -> bool {
     peer.mac == port.mac || port.addresses.iter().any(|cidr| peer.addresses.contains(&cidr.address))
 }
 
@@ -323,9 +323,10 @@ fn remote_tables<'a>(
     }
     let (mut neighbors, mut forwarding) = (BTreeSet::new(), BTreeSet::new());
     for peer in peers {
-        let there = peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_one_machine(peer.vtep);
-        let group_or_none = peer.mac.0[0] & 1 == 1 || peer.mac.0 == [0; 6];
-        if !there || group_or_none || !taken_macs.insert(peer.mac) {
+        let there =
+            peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
+        let multicast_or_zero = peer.mac.0[0] & 1 == 1 || peer.mac.0 == [0; 6];
+        if !there || multicast_or_zero || !taken_macs.insert(peer.mac) {
             continue;
         }
         forwarding.insert(ForwardingEntry { mac: peer.mac, to: ForwardTo::Port });
@@ -340,13 +341,43 @@ fn remote_tables<'a>(
     plan.forwarding.insert(VXLAN.into(), forwarding);
 }
 
-fn is_one_machine(ip: IpAddr) -> bool {
+fn is_remote_unicast(ip: IpAddr) -> bool {
     let broadcast = matches!(ip, IpAddr::V4(ip) if ip.is_broadcast());
     !ip.is_unspecified() && !ip.is_multicast() && !ip.is_loopback() && !broadcast
 }
 
 fn settings(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
     pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+}
+
+/// The former name of `veth_name`.
+#[deprecated(since = "0.2.0", note = "renamed to `veth_name`")]
+pub fn cable_name(endpoint: &str) -> String {
+    veth_name(endpoint)
+}
+
+/// The former name of `ingress_veth_name`.
+#[deprecated(since = "0.2.0", note = "renamed to `ingress_veth_name`")]
+pub fn ingress_cable_name(network: &str) -> String {
+    ingress_veth_name(network)
+}
+
+/// The former name of `veth`.
+#[deprecated(since = "0.2.0", note = "renamed to `veth`")]
+pub fn cable(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
+    veth(network, port)
+}
+
+/// The former name of `ingress_veth`.
+#[deprecated(since = "0.2.0", note = "renamed to `ingress_veth`")]
+pub fn ingress_cable(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
+    ingress_veth(network, ingress, pin)
+}
+
+/// The former name of `conflicts_with`.
+#[deprecated(since = "0.2.0", note = "renamed to `conflicts_with`")]
+pub fn speaks_of(peer: &RemotePort, port: &OverlayPort) -> bool {
+    conflicts_with(peer, port)
 }
 
 #[cfg(test)]
@@ -406,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_a_neighbour_a_port_and_a_remote_end() {
+    fn a_peer_gets_a_neighbour_entry_and_two_fdb_entries() {
         let plan = planned(&[peer(3, node(2))], &[]);
         let mac = Mac::of_ip(ip(3));
         assert_eq!(plan.neighbors[VXLAN], BTreeSet::from([Neighbor { ip: ip(3), mac }]));
@@ -416,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_cannot_be_are_left_out_alone() {
+    fn invalid_records_are_skipped_without_affecting_others() {
         let mut group = peer(20, node(2));
         group.mac = Mac([0x33, 0x33, 0, 0, 0, 1]);
         let mut elsewhere = peer(21, node(2));
@@ -440,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_claims_to_an_address_one_counts() {
+    fn the_first_of_two_claims_to_an_address_wins() {
         let plan = planned(&[peer(3, node(3)), peer(3, node(2))], &[]);
         let entry = |to| ForwardingEntry { mac: Mac::of_ip(ip(3)), to };
         let one = BTreeSet::from([entry(ForwardTo::Port), entry(ForwardTo::Remote(node(2)))]);
@@ -449,7 +480,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_spoke_of_yet_stays() {
+    fn existing_state_is_kept_while_peers_and_services_are_unknown() {
         let around = Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: None };
         let plan = namespace(&network(), around, []);
         assert!(plan.neighbors.is_empty() && plan.forwarding.is_empty());
@@ -469,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn other_subnets_of_the_network_lie_behind_the_gateway() {
+    fn other_subnets_are_routed_through_the_gateway() {
         let mut network = network();
         assert_eq!(interface(&network, &port(3)).routes, vec![], "no route to a subnet of the other address family");
         network.subnets.push(Subnet { subnet: "10.0.2.0/24".parse().unwrap(), gateway: "10.0.2.1".parse().unwrap() });
@@ -479,7 +510,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptions_that_cannot_be_made_say_why() {
+    fn invalid_configurations_are_rejected_with_a_reason() {
         assert_eq!(network().check(), Ok(()));
         let wrong = |change: fn(&mut OverlayNetwork), why: &str| {
             let mut network = network();
@@ -495,9 +526,9 @@ mod tests {
     }
 
     #[test]
-    fn names_fit_the_kernels_and_are_dockers() {
+    fn names_fit_the_kernel_limit_and_match_docker() {
         assert_eq!(network().pin_name(), "1-0123456789");
-        assert!(cable_name(&"f".repeat(64)).len() <= 15 && ingress_cable_name(&network().id).len() <= 15);
+        assert!(veth_name(&"f".repeat(64)).len() <= 15 && ingress_veth_name(&network().id).len() <= 15);
     }
 
     fn any_peer() -> impl Strategy<Value = RemotePort> {
@@ -517,7 +548,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn whatever_peers_say_the_tables_hold_together(peers in proptest::collection::vec(any_peer(), 0..40)) {
+        fn tables_stay_consistent_for_arbitrary_peers(peers in proptest::collection::vec(any_peer(), 0..40)) {
             let plan = planned(&peers, &[port(8)]);
             let (neighbors, forwarding) = (&plan.neighbors[VXLAN], &plan.forwarding[VXLAN]);
             let macs: BTreeSet<Mac> = forwarding.iter().map(|entry| entry.mac).collect();

@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_node_uses_is_avoided_even_in_part() {
+    fn subnets_that_overlap_one_in_use_are_skipped() {
         let used = ["172.17.9.0/24", "172.18.0.0/15"].map(|text| text.parse().unwrap());
         assert_eq!(choose_local(&used).unwrap().to_string(), "172.20.0.0/16");
     }

@@ -12,9 +12,9 @@ use plans::*;
 use proptest::prelude::*;
 
 /// Executes at most `limit` of the pending steps. Returns how many were pending.
-fn advance(model: &mut ModelNamespace, plan: &NetPlan, most: usize) -> usize {
+fn advance(model: &mut ModelNamespace, plan: &NetPlan, limit: usize) -> usize {
     let steps = diff(&model.observe(plan), plan);
-    for step in steps.iter().take(most) {
+    for step in steps.iter().take(limit) {
         model.execute(step).unwrap_or_else(|error| panic!("{error}: {step:?} of {steps:#?}"));
     }
     steps.len()
@@ -67,8 +67,8 @@ enum Drift {
 
 fn a_drift() -> impl Strategy<Value = Drift> {
     let name = || {
-        let index = 0..BRIDGES.len() + VXLANS.len() + CABLES.len();
-        index.prop_map(|n| *BRIDGES.iter().chain(&VXLANS).chain(&CABLES).nth(n).unwrap())
+        let index = 0..BRIDGES.len() + VXLANS.len() + VETHS.len();
+        index.prop_map(|n| *BRIDGES.iter().chain(&VXLANS).chain(&VETHS).nth(n).unwrap())
     };
     let entry = (a_mac(), proptest::option::of(1..4_u8)).prop_map(|(mac, remote)| {
         let to = remote.map_or(ForwardTo::Port, |n| ForwardTo::Remote(ip(192, n)));
@@ -117,15 +117,15 @@ proptest! {
     }
 
     #[test]
-    fn steps_that_were_broken_off_are_taken_up_again(
+    fn interrupted_steps_are_resumed(
         a in a_plan(),
         b in a_plan(),
         breaks in proptest::collection::vec(0..30_usize, 0..4),
     ) {
         let mut model = ModelNamespace::default();
         advance(&mut model, &a, usize::MAX);
-        for most in breaks {
-            advance(&mut model, &b, most);
+        for limit in breaks {
+            advance(&mut model, &b, limit);
         }
         advance(&mut model, &b, usize::MAX);
         satisfies(&model, &b)?;
@@ -133,15 +133,15 @@ proptest! {
     }
 
     #[test]
-    fn what_others_changed_is_put_right(
+    fn external_changes_are_repaired(
         a in a_plan(),
         b in a_plan(),
         drifts in proptest::collection::vec(a_drift(), 1..6),
-        most in 0..30_usize,
+        limit in 0..30_usize,
     ) {
         let mut model = ModelNamespace::default();
         advance(&mut model, &a, usize::MAX);
-        advance(&mut model, &b, most);
+        advance(&mut model, &b, limit);
         drifts.into_iter().for_each(|one| drift(&mut model, one));
         advance(&mut model, &b, usize::MAX);
         satisfies(&model, &b)?;

@@ -11,7 +11,7 @@ pub mod apply;
 mod bridge;
 pub mod dns;
 pub mod esp;
-pub mod look;
+pub mod inspect;
 pub mod overlay;
 mod overlay_config;
 mod probe;
@@ -21,7 +21,7 @@ pub use network_plan as plan;
 
 pub use apply::{NetError, NetNamespace};
 pub use bridge::{
-    BridgeDriver, BridgeNetwork, EndpointInfo, EndpointWish, GATEWAY_BRIDGE, HostPorts, INGRESS_ENDPOINT,
+    BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest, GATEWAY_BRIDGE, HostPorts, INGRESS_ENDPOINT,
     PortAllocator, PortError, protocol_name,
 };
 pub use dns::{DnsServers, DnsView, NameEntry, Names};
@@ -30,3 +30,13 @@ pub use overlay_config::OverlayConfig;
 pub use plan::Mac;
 pub use probe::{ABILITIES, probe};
 pub use swarm_types::Cidr;
+
+/// The former name of `EndpointRequest`.
+#[deprecated(since = "0.2.0", note = "renamed to `EndpointRequest`")]
+pub type EndpointWish = EndpointRequest;
+
+/// The former name of `inspect`.
+#[deprecated(since = "0.2.0", note = "renamed to `inspect`")]
+pub mod look {
+    pub use crate::inspect::*;
+}

@@ -28,11 +28,11 @@ pub const ABILITIES: [&str; 11] = [
 pub async fn probe() -> Vec<(&'static str, Result<(), String>)> {
     let mut found = links();
     found.push(("tap", crate::apply::try_tap()));
-    let made = NetNamespace::current().and_then(|here| here.make_table(&table("probe", vec![])).map(|()| here));
+    let made = NetNamespace::current().and_then(|here| here.create_table(&table("probe", vec![])).map(|()| here));
     match made {
         Ok(here) => {
             found.push(("nftables", Ok(())));
-            let made = |(name, chain)| (name, here.make_table(&table(name, vec![chain])).map_err(why));
+            let made = |(name, chain)| (name, here.create_table(&table(name, vec![chain])).map_err(why));
             found.extend(chains().map(made));
         }
         Err(error) => {
@@ -57,10 +57,10 @@ fn links() -> Vec<(&'static str, Result<(), String>)> {
         Err(error) => Err(error.to_string()),
     };
     let mut found: Vec<_> =
-        requests.iter().map(|(name, request)| (*name, ask(&|socket| socket.tell(request)))).collect();
+        requests.iter().map(|(name, request)| (*name, ask(&|socket| socket.execute(request)))).collect();
     // Use the loopback interface, which always exists.
     let netem = ask(&|socket| {
-        socket.tell(&route::set_delay(socket.index_of("lo")?, Duration::from_millis(1), Duration::ZERO, 1000))
+        socket.execute(&route::set_delay(socket.index_of("lo")?, Duration::from_millis(1), Duration::ZERO, 1000))
     });
     found.push(("netem", netem));
     found

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use nix::libc;
 use overlay_network::plan::{AddressPool, LinkKind, LinkPlan, Namespace, NetPlan};
-use overlay_network::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointWish, NetNamespace};
+use overlay_network::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest, NetNamespace};
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
 fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
@@ -85,7 +85,7 @@ async fn links() -> Vec<String> {
     NetNamespace::current().unwrap().observe(&NetPlan::default()).await.unwrap().links.into_keys().collect()
 }
 
-const NO_WISH: EndpointWish = EndpointWish { ipv4: None, ipv6: None, mac: None };
+const AUTOMATIC: EndpointRequest = EndpointRequest { ipv4: None, ipv6: None, mac: None };
 
 /// Opens a driver that has `docker0` as the network `default`.
 async fn docker0(dir: &Path) -> BridgeDriver {
@@ -128,7 +128,7 @@ fn a_container_gets_eth0_with_dockers_addresses() {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let container = Container::start();
-        let endpoint = driver.attach("default", "0123456789abcdef", &NO_WISH, container.pid(), "eth0").await.unwrap();
+        let endpoint = driver.attach("default", "0123456789abcdef", &AUTOMATIC, container.pid(), "eth0").await.unwrap();
         assert_eq!(endpoint.ipv4(), Some((Ipv4Addr::new(172, 17, 0, 2), 16)));
         assert_eq!(endpoint.gateway4(), Some(Ipv4Addr::new(172, 17, 0, 1)));
         assert_eq!(endpoint.mac.to_string(), "02:42:ac:11:00:02");
@@ -146,7 +146,7 @@ fn a_container_gets_eth0_with_dockers_addresses() {
         });
         assert!(off, "IPv6 should be disabled on an IPv4-only network");
 
-        let again = driver.attach("default", "0123456789abcdef", &NO_WISH, container.pid(), "eth0").await.unwrap();
+        let again = driver.attach("default", "0123456789abcdef", &AUTOMATIC, container.pid(), "eth0").await.unwrap();
         assert_eq!(again, endpoint, "attaching should be idempotent");
         driver.detach("default", "0123456789abcdef").await.unwrap();
         driver.detach("default", "0123456789abcdef").await.unwrap();
@@ -160,8 +160,8 @@ fn containers_reach_the_bridge_and_each_other() {
         let dir = tempfile::tempdir().unwrap();
         let mut driver = docker0(dir.path()).await;
         let (one, two) = (Container::start(), Container::start());
-        let first = driver.attach("default", "aaaaaaaaaaaa", &NO_WISH, one.pid(), "eth0").await.unwrap();
-        driver.attach("default", "bbbbbbbbbbbb", &NO_WISH, two.pid(), "eth0").await.unwrap();
+        let first = driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
+        driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, two.pid(), "eth0").await.unwrap();
         let _listener = listen(one.pid(), ip(&first));
         TcpStream::connect((ip(&first), 80)).unwrap();
         assert!(reaches(two.pid(), ip(&first)));
@@ -182,21 +182,21 @@ fn networks_have_bridges_of_their_own_and_a_container_can_be_on_several() {
         assert_eq!(links().await, ["br-0123456789ab", "docker0", "lo"]);
 
         let (both, other) = (Container::start(), Container::start());
-        driver.attach("default", "both", &NO_WISH, both.pid(), "eth0").await.unwrap();
-        let wish = EndpointWish {
+        driver.attach("default", "both", &AUTOMATIC, both.pid(), "eth0").await.unwrap();
+        let request = EndpointRequest {
             ipv4: Some(Ipv4Addr::new(172, 18, 7, 7)),
             mac: Some(overlay_network::Mac([2, 0, 0, 0, 0, 9])),
-            ..NO_WISH
+            ..AUTOMATIC
         };
-        let second = driver.attach(&own.id, "both", &wish, both.pid(), "eth1").await.unwrap();
+        let second = driver.attach(&own.id, "both", &request, both.pid(), "eth1").await.unwrap();
         assert_eq!((ip(&second), second.mac.to_string().as_str()), (Ipv4Addr::new(172, 18, 7, 7), "02:00:00:00:00:09"));
-        driver.attach(&own.id, "other", &NO_WISH, other.pid(), "eth0").await.unwrap();
+        driver.attach(&own.id, "other", &AUTOMATIC, other.pid(), "eth0").await.unwrap();
         let seen = NetNamespace::of_pid(both.pid()).unwrap().observe(&NetPlan::default()).await.unwrap();
         assert!(seen.links.contains_key("eth0"));
-        assert_eq!((seen.links["eth1"].mtu, seen.links["eth1"].mac), (1400, wish.mac));
+        assert_eq!((seen.links["eth1"].mtu, seen.links["eth1"].mac), (1400, request.mac));
         let _listener = listen(both.pid(), ip(&second));
         assert!(reaches(other.pid(), ip(&second)));
-        let taken = driver.reserve(&own.id, "third", &wish).unwrap_err();
+        let taken = driver.reserve(&own.id, "third", &request).unwrap_err();
         assert_eq!(taken.to_string(), "Address already in use");
 
         driver.remove(&own.id).await.unwrap();
@@ -215,8 +215,8 @@ fn without_icc_containers_reach_the_node_but_not_each_other() {
         let ingress = driver.reserve_ingress("gw").unwrap();
         assert_eq!(ip(&ingress), Ipv4Addr::new(172, 18, 0, 2));
         let (one, two) = (Container::start(), Container::start());
-        let first = driver.attach("gw", "one", &NO_WISH, one.pid(), "eth1").await.unwrap();
-        driver.attach("gw", "two", &NO_WISH, two.pid(), "eth1").await.unwrap();
+        let first = driver.attach("gw", "one", &AUTOMATIC, one.pid(), "eth1").await.unwrap();
+        driver.attach("gw", "two", &AUTOMATIC, two.pid(), "eth1").await.unwrap();
         assert_eq!(ip(&first), Ipv4Addr::new(172, 18, 0, 3), "the ingress network keeps its address");
         let _listener = listen(one.pid(), ip(&first));
         TcpStream::connect((ip(&first), 80)).unwrap();
@@ -243,12 +243,12 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
             both.pools.push(AddressPool::of("fd00:5::/64".parse().unwrap(), None));
             driver.ensure(&both).await.unwrap();
             let (one, two) = (Container::start(), Container::start());
-            let first = driver.attach("six", "one", &NO_WISH, one.pid(), "eth0").await.unwrap();
+            let first = driver.attach("six", "one", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
             let texts: Vec<String> = first.addresses.iter().map(ToString::to_string).collect();
             assert_eq!(texts, ["172.18.0.2/16", "fd00:5::2/64"]);
             assert_eq!(first.gateway6().unwrap().to_string(), "fd00:5::1");
-            let wish = EndpointWish { ipv6: Some("fd00:5::99".parse().unwrap()), ..NO_WISH };
-            let second = driver.attach("six", "two", &wish, two.pid(), "eth0").await.unwrap();
+            let request = EndpointRequest { ipv6: Some("fd00:5::99".parse().unwrap()), ..AUTOMATIC };
+            let second = driver.attach("six", "two", &request, two.pid(), "eth0").await.unwrap();
             assert_eq!(second.ipv6(), Some(("fd00:5::99".parse().unwrap(), 64)));
             BridgeDriver::route(two.pid(), "eth0", &second).await.unwrap();
             let to = first.ipv6().unwrap().0;
@@ -264,13 +264,13 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
 }
 
 #[test]
-fn leases_survive_a_restart_and_those_of_the_dead_are_dropped() {
-    in_namespaces("leases_survive_a_restart_and_those_of_the_dead_are_dropped", async || {
+fn leases_survive_a_restart_and_stale_ones_are_dropped() {
+    in_namespaces("leases_survive_a_restart_and_stale_ones_are_dropped", async || {
         let dir = tempfile::tempdir().unwrap();
         let (one, two) = (Container::start(), Container::start());
         let mut driver = docker0(dir.path()).await;
-        driver.attach("default", "aaaaaaaaaaaa", &NO_WISH, one.pid(), "eth0").await.unwrap();
-        let kept = driver.attach("default", "bbbbbbbbbbbb", &NO_WISH, two.pid(), "eth0").await.unwrap();
+        driver.attach("default", "aaaaaaaaaaaa", &AUTOMATIC, one.pid(), "eth0").await.unwrap();
+        let kept = driver.attach("default", "bbbbbbbbbbbb", &AUTOMATIC, two.pid(), "eth0").await.unwrap();
         drop(driver);
 
         let mut driver = docker0(dir.path()).await;
@@ -279,7 +279,7 @@ fn leases_survive_a_restart_and_those_of_the_dead_are_dropped() {
         assert_eq!(driver.lookup("default", "aaaaaaaaaaaa"), None);
         let names = links().await;
         assert_eq!((names.len(), names[2].starts_with("veth")), (3, true), "{names:?}");
-        let freed = driver.reserve("default", "cccccccccccc", &NO_WISH).unwrap();
+        let freed = driver.reserve("default", "cccccccccccc", &AUTOMATIC).unwrap();
         assert_eq!(ip(&freed), Ipv4Addr::new(172, 17, 0, 2), "the freed address should be reused");
 
         drop(driver);
@@ -288,9 +288,9 @@ fn leases_survive_a_restart_and_those_of_the_dead_are_dropped() {
         std::fs::write(&file, text).unwrap();
         let mut driver = docker0(dir.path()).await;
         assert_eq!(driver.lookup("default", "bbbbbbbbbbbb"), None, "a corrupt lease file should count as empty");
-        let wish = EndpointWish { ipv4: Some(ip(&kept)), ..NO_WISH };
-        assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &wish, two.pid(), "eth0").await.unwrap(), kept);
-        assert!(driver.reserve("default", "dddddddddddd", &wish).is_err(), "the address should be leased again");
+        let request = EndpointRequest { ipv4: Some(ip(&kept)), ..AUTOMATIC };
+        assert_eq!(driver.attach("default", "bbbbbbbbbbbb", &request, two.pid(), "eth0").await.unwrap(), kept);
+        assert!(driver.reserve("default", "dddddddddddd", &request).is_err(), "the address should be leased again");
         drop(one);
     });
 }
@@ -303,14 +303,14 @@ fn applying_a_plan_twice_changes_nothing_the_second_time() {
         let mut bridge = LinkPlan::new("br0", LinkKind::Bridge);
         bridge.addresses = vec!["10.1.2.1/24".parse().unwrap()];
         bridge.mtu = Some(1400);
-        let mut cable = LinkPlan::new(
+        let mut veth = LinkPlan::new(
             "cable0",
             LinkKind::Veth { peer: "eth0".into(), peer_mac: None, peer_namespace: Namespace::Pid(peer.pid()) },
         );
-        cable.master = Some("br0".into());
-        cable.mtu = Some(1400);
+        veth.master = Some("br0".into());
+        veth.mtu = Some(1400);
         let plan = NetPlan {
-            links: vec![LinkPlan::new("lo", LinkKind::Existing), bridge, cable],
+            links: vec![LinkPlan::new("lo", LinkKind::Existing), bridge, veth],
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],
             ..NetPlan::default()
         };

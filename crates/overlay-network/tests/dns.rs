@@ -28,8 +28,8 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         return;
     }
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut again = Command::new(std::env::current_exe().unwrap());
-    again.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");
     let map = [
         ("/proc/self/setgroups\0", "deny".to_owned()),
         ("/proc/self/uid_map\0", format!("0 {uid} 1")),
@@ -37,7 +37,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     ];
     // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
-        again.pre_exec(move || {
+        child.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
                 return Err(std::io::Error::last_os_error());
             }
@@ -51,7 +51,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
             Ok(())
         });
     }
-    let output = again.output().unwrap();
+    let output = child.output().unwrap();
     assert!(
         output.status.success(),
         "{}{}",
@@ -70,12 +70,12 @@ impl Container {
     fn start() -> Self {
         let (ready, tid) = mpsc::channel();
         let (jobs, todo) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
-        let life = move || {
+        let run = move || {
             nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
             ready.send(nix::unistd::gettid().as_raw().unsigned_abs()).unwrap();
             todo.into_iter().for_each(|job| job());
         };
-        std::thread::Builder::new().stack_size(64 * 1024).spawn(life).unwrap();
+        std::thread::Builder::new().stack_size(64 * 1024).spawn(run).unwrap();
         Self { tid: tid.recv().unwrap(), jobs }
     }
 
@@ -221,13 +221,13 @@ fn servers() -> DnsServers {
 }
 
 /// Returns a loopback address on which nothing listens.
-fn nobody() -> SocketAddr {
+fn closed_port() -> SocketAddr {
     std::net::UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
 }
 
 #[test]
-fn names_are_answered_by_udp_and_by_tcp() {
-    in_namespaces("names_are_answered_by_udp_and_by_tcp", async || {
+fn names_are_answered_over_udp_and_tcp() {
+    in_namespaces("names_are_answered_over_udp_and_tcp", async || {
         let (servers, container) = (servers(), Container::start());
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let reply = container.ask("web.", RecordType::A).await;
@@ -258,8 +258,8 @@ fn every_address_is_first_equally_often() {
 }
 
 #[test]
-fn what_does_not_fit_a_datagram_is_whole_by_tcp() {
-    in_namespaces("what_does_not_fit_a_datagram_is_whole_by_tcp", async || {
+fn a_reply_truncated_over_udp_is_complete_over_tcp() {
+    in_namespaces("a_reply_truncated_over_udp_is_complete_over_tcp", async || {
         let (servers, container) = (servers(), Container::start());
         servers.start("c", container.tid, view(&[])).await.unwrap();
         let reply = container.ask("many.", RecordType::A).await;
@@ -271,8 +271,8 @@ fn what_does_not_fit_a_datagram_is_whole_by_tcp() {
 }
 
 #[test]
-fn unknown_names_are_asked_upstream_under_another_id() {
-    in_namespaces("unknown_names_are_asked_upstream_under_another_id", async || {
+fn unknown_names_are_forwarded_with_a_new_id() {
+    in_namespaces("unknown_names_are_forwarded_with_a_new_id", async || {
         let (servers, container) = (servers(), Container::start());
         let (seen, ids) = mpsc::channel();
         let server = upstream(move |question| {
@@ -297,19 +297,19 @@ fn unknown_names_are_asked_upstream_under_another_id() {
 }
 
 #[test]
-fn a_server_that_fails_makes_for_the_next() {
-    in_namespaces("a_server_that_fails_makes_for_the_next", async || {
+fn a_failing_upstream_falls_back_to_the_next() {
+    in_namespaces("a_failing_upstream_falls_back_to_the_next", async || {
         let (servers, container) = (servers(), Container::start());
         let failing = upstream(|question| vec![failure_of(&question, ResponseCode::ServFail)]).await;
         let refusing = upstream(|question| vec![failure_of(&question, ResponseCode::Refused)]).await;
         let good = upstream(|question| vec![reply_to(&question, [192, 0, 2, 8])]).await;
-        let knows_not = upstream(|question| vec![failure_of(&question, ResponseCode::NXDomain)]).await;
+        let nxdomain = upstream(|question| vec![failure_of(&question, ResponseCode::NXDomain)]).await;
         for (list, expected) in [
-            (vec![nobody(), good], "NoError 192.0.2.8"),
+            (vec![closed_port(), good], "NoError 192.0.2.8"),
             (vec![failing, refusing, good], "NoError 192.0.2.8"),
-            (vec![knows_not, good], "NXDomain"),
-            (vec![failing, refusing, nobody()], "ServFail"),
-            (vec![failing, refusing, nobody(), good], "ServFail"),
+            (vec![nxdomain, good], "NXDomain"),
+            (vec![failing, refusing, closed_port()], "ServFail"),
+            (vec![failing, refusing, closed_port(), good], "ServFail"),
         ] {
             servers.start("c", container.tid, view(&list)).await.unwrap();
             let udp = container.ask("example.com.", RecordType::A).await;
@@ -323,12 +323,12 @@ fn a_server_that_fails_makes_for_the_next() {
 }
 
 #[test]
-fn a_server_that_is_not_there_costs_no_time() {
-    in_namespaces("a_server_that_is_not_there_costs_no_time", async || {
+fn an_unreachable_upstream_causes_no_delay() {
+    in_namespaces("an_unreachable_upstream_causes_no_delay", async || {
         let (servers, container) = (servers(), Container::start());
         // Neither a closed port nor an unroutable address should cause a delay.
-        let servers_of_it = [nobody(), "192.0.2.1:53".parse().unwrap()];
-        servers.start("c", container.tid, view(&servers_of_it)).await.unwrap();
+        let upstreams = [closed_port(), "192.0.2.1:53".parse().unwrap()];
+        servers.start("c", container.tid, view(&upstreams)).await.unwrap();
         let begin = Instant::now();
         for _ in 0..10 {
             let reply = container.ask("example.com.", RecordType::A).await;
@@ -341,8 +341,8 @@ fn a_server_that_is_not_there_costs_no_time() {
 }
 
 #[test]
-fn a_silent_server_is_given_up_after_two_seconds() {
-    in_namespaces("a_silent_server_is_given_up_after_two_seconds", async || {
+fn a_silent_upstream_times_out_after_two_seconds() {
+    in_namespaces("a_silent_upstream_times_out_after_two_seconds", async || {
         let (servers, container) = (servers(), Container::start());
         let silent = upstream(|_| vec![]).await;
         let good = upstream(|question| vec![reply_to(&question, [192, 0, 2, 8])]).await;
@@ -359,8 +359,8 @@ fn a_silent_server_is_given_up_after_two_seconds() {
 }
 
 #[test]
-fn replies_to_other_questions_are_not_believed() {
-    in_namespaces("replies_to_other_questions_are_not_believed", async || {
+fn mismatched_replies_are_ignored() {
+    in_namespaces("mismatched_replies_are_ignored", async || {
         let (servers, container) = (servers(), Container::start());
         let server = upstream(|question| {
             let mut wrong_id = reply_to(&question, [6, 6, 6, 1]);
@@ -402,8 +402,8 @@ fn a_container_may_have_64_questions_waiting() {
 }
 
 #[test]
-fn a_stopped_server_is_gone_with_what_it_waited_for() {
-    in_namespaces("a_stopped_server_is_gone_with_what_it_waited_for", async || {
+fn stopping_a_server_cancels_its_pending_queries() {
+    in_namespaces("stopping_a_server_cancels_its_pending_queries", async || {
         let (servers, container) = (servers(), Container::start());
         let silent = upstream(|_| vec![]).await;
         servers.start("c", container.tid, view(&[silent])).await.unwrap();
@@ -424,8 +424,8 @@ fn a_stopped_server_is_gone_with_what_it_waited_for() {
 }
 
 #[test]
-fn a_server_can_be_started_again_at_once_and_by_a_later_daemon() {
-    in_namespaces("a_server_can_be_started_again_at_once_and_by_a_later_daemon", async || {
+fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
+    in_namespaces("a_server_can_be_restarted_immediately_and_by_a_later_daemon", async || {
         let container = Container::start();
         for _ in 0..3 {
             let servers = servers();
@@ -467,8 +467,8 @@ fn an_occupied_port_is_an_error_that_says_so() {
 }
 
 #[test]
-fn changes_count_from_the_next_question_on() {
-    in_namespaces("changes_count_from_the_next_question_on", async || {
+fn changes_apply_from_the_next_query() {
+    in_namespaces("changes_apply_from_the_next_query", async || {
         let (servers, container) = (servers(), Container::start());
         servers.start("c", container.tid, view(&[])).await.unwrap();
         servers.change("c", DnsView::default());

@@ -25,13 +25,13 @@ fn secrets(ring: &[u8]) -> Vec<SecretBytes> {
 
 /// Joins the node to `NETWORK`, which is encrypted, and `OTHER`, which isn't.
 async fn join(node: &mut Node, number: u8) {
-    let mut sealed = network(NETWORK, 4097, number);
-    (sealed.encrypted, sealed.mtu) = (true, MTU);
-    node.driver.ensure(&sealed).await.unwrap();
+    let mut encrypted_net = network(NETWORK, 4097, number);
+    (encrypted_net.encrypted, encrypted_net.mtu) = (true, MTU);
+    node.driver.ensure(&encrypted_net).await.unwrap();
     node.driver.ensure(&network(OTHER, 4098, number)).await.unwrap();
 }
 
-async fn meet(nodes: &mut [Node; 2], places: &[Place; 2]) {
+async fn exchange_peers(nodes: &mut [Node; 2], places: &[Place; 2]) {
     let [here, there] = places;
     for network in [NETWORK, OTHER] {
         nodes[0].driver.set_peers(network, &peers([there])).await.unwrap();
@@ -50,16 +50,16 @@ async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
     for network in [NETWORK, OTHER] {
         containers.push([nodes[0].run(network, &places[0]).await, nodes[1].run(network, &places[1]).await]);
     }
-    meet(&mut nodes, &places).await;
+    exchange_peers(&mut nodes, &places).await;
     (nodes, places, containers.try_into().ok().unwrap())
 }
 
 /// Sends a message between two containers. Returns the IP protocols seen on the wire, and whether the message was
 /// readable.
-fn on_the_cable(cable: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<u8>, bool) {
+fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<u8>, bool) {
     let listening = within(&to.namespace(), || UdpSocket::bind((at, 0)).unwrap());
     listening.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-    cable.packets();
+    wire.packets();
     within(&from.namespace(), || {
         let socket = UdpSocket::bind("0.0.0.0:0").unwrap();
         socket.send_to(b"the code is 4711", listening.local_addr().unwrap()).unwrap();
@@ -67,30 +67,30 @@ fn on_the_cable(cable: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Ve
     let mut buffer = [0; 99];
     assert_eq!(listening.recv(&mut buffer).unwrap(), 16);
     assert_eq!(&buffer[..16], b"the code is 4711");
-    let seen: Vec<Vec<u8>> = cable.packets().into_iter().filter(|one| protocol(one).is_some()).collect();
+    let seen: Vec<Vec<u8>> = wire.packets().into_iter().filter(|one| protocol(one).is_some()).collect();
     let readable = seen.iter().any(|packet| packet.windows(4).any(|part| part == b"4711"));
     (seen.iter().filter_map(|packet| protocol(packet)).collect(), readable)
 }
 
 #[test]
-fn only_an_encrypted_network_cannot_be_read_on_the_cable() {
-    in_namespaces("only_an_encrypted_network_cannot_be_read_on_the_cable", async || {
+fn only_encrypted_traffic_is_unreadable_on_the_wire() {
+    in_namespaces("only_encrypted_traffic_is_unreadable_on_the_wire", async || {
         let lab = Lab::new().await;
-        let (mut nodes, places, [sealed, open]) = two_nodes(&lab).await;
-        let cable = Capture::on(&nodes[0].namespace, "eth0");
-        assert_eq!(on_the_cable(&cable, &open, places[1].v4()), (vec![UDP], true));
-        assert_eq!(on_the_cable(&cable, &sealed, places[1].v4()), (vec![ESP], false));
+        let (mut nodes, places, [encrypted_net, open]) = two_nodes(&lab).await;
+        let wire = Capture::on(&nodes[0].namespace, "eth0");
+        assert_eq!(on_the_wire(&wire, &open, places[1].v4()), (vec![UDP], true));
+        assert_eq!(on_the_wire(&wire, &encrypted_net, places[1].v4()), (vec![ESP], false));
 
         // A packet that fills the containers' MTU must fit in one underlay packet.
-        let (one, two) = (sealed[0].namespace(), sealed[1].namespace());
-        cable.packets();
+        let (one, two) = (encrypted_net[0].namespace(), encrypted_net[1].namespace());
+        wire.packets();
         udp_echo(&two, &one, places[1].v4(), MTU as usize - 28).unwrap();
-        let sizes: Vec<usize> = cable.packets().iter().filter(|one| protocol(one) == Some(ESP)).map(Vec::len).collect();
+        let sizes: Vec<usize> = wire.packets().iter().filter(|one| protocol(one) == Some(ESP)).map(Vec::len).collect();
         assert_eq!(sizes, [1500, 1500]);
         assert!(udp_echo(&two, &one, places[1].v4(), MTU as usize - 27).is_err());
         tcp_echo(&two, &one, places[1].v4()).unwrap();
         tcp_echo(&one, &two, places[0].v6()).unwrap();
-        assert_eq!(cable.udp_to(4789), 0);
+        assert_eq!(wire.udp_to(4789), 0);
 
         // The ESP namespace is removed with the last encrypted network.
         let pin = nodes[0].config.netns_dir.join(PIN);
@@ -106,8 +106,8 @@ fn only_an_encrypted_network_cannot_be_read_on_the_cable() {
 fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
     in_namespaces("a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection", async || {
         let lab = Lab::new().await;
-        let (mut nodes, places, [sealed, _]) = two_nodes(&lab).await;
-        let (one, two) = (sealed[0].namespace(), sealed[1].namespace());
+        let (mut nodes, places, [encrypted_net, _]) = two_nodes(&lab).await;
+        let (one, two) = (encrypted_net[0].namespace(), encrypted_net[1].namespace());
         let there = places[1].v4();
         let receiving = within(&two, || UdpSocket::bind((there, 0)).unwrap());
         receiving.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
@@ -165,11 +165,11 @@ fn listen(container: &Path, at: IpAddr) -> UdpSocket {
 }
 
 #[test]
-fn what_somebody_puts_on_the_cable_in_clear_does_not_enter_an_encrypted_network() {
-    in_namespaces("what_somebody_puts_on_the_cable_in_clear_does_not_enter_an_encrypted_network", async || {
+fn injected_plaintext_does_not_enter_an_encrypted_network() {
+    in_namespaces("injected_plaintext_does_not_enter_an_encrypted_network", async || {
         let lab = Lab::new().await;
-        let (nodes, [here, there], [sealed, open]) = two_nodes(&lab).await;
-        let [into_sealed, into_open] = [&sealed, &open].map(|pair| listen(&pair[1].namespace(), there.v4()));
+        let (nodes, [here, there], [encrypted_net, open]) = two_nodes(&lab).await;
+        let [into_encrypted, into_open] = [&encrypted_net, &open].map(|pair| listen(&pair[1].namespace(), there.v4()));
         // Send from a legitimate peer node, so that only the missing encryption can cause a rejection.
         let stranger = within(&nodes[0].namespace, || UdpSocket::bind("0.0.0.0:0").unwrap());
         for vni in [4097, 4098] {
@@ -180,9 +180,9 @@ fn what_somebody_puts_on_the_cable_in_clear_does_not_enter_an_encrypted_network(
         until("the unencrypted network delivers the forged packet", || into_open.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..13], b"open the safe");
         // This packet is sent after the forged one, so receiving it first proves that the forged one was dropped.
-        let friend = within(&sealed[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
+        let friend = within(&encrypted_net[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
         friend.send_to(b"good morning", (there.v4(), 99)).unwrap();
-        until("the encrypted network delivers the legitimate packet", || into_sealed.recv(&mut buffer).is_ok());
+        until("the encrypted network delivers the legitimate packet", || into_encrypted.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..12], b"good morning");
     });
 }
@@ -193,32 +193,32 @@ fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;
         node.driver.set_secrets(secrets(&[1]));
-        let mut sealed = network(NETWORK, 4097, 1);
-        sealed.encrypted = true;
+        let mut encrypted_net = network(NETWORK, 4097, 1);
+        encrypted_net.encrypted = true;
         let nothing = nix::mount::MsFlags::empty();
         nix::mount::mount(Some("none"), "/dev/net", Some("tmpfs"), nothing, None::<&str>).unwrap();
-        for refused in [node.driver.ensure(&sealed).await, overlay_network::esp::can_encrypt()] {
+        for refused in [node.driver.ensure(&encrypted_net).await, overlay_network::esp::can_encrypt()] {
             let refused = refused.unwrap_err().to_string();
             assert!(refused.contains("cannot encrypt") && refused.contains("sudo modprobe tun"), "{refused}");
         }
         assert!(!node.driver.pin(NETWORK).exists() && !node.config.netns_dir.join(PIN).exists());
         node.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
         nix::mount::umount("/dev/net").unwrap();
-        node.driver.ensure(&sealed).await.unwrap();
+        node.driver.ensure(&encrypted_net).await.unwrap();
     });
 }
 
 #[test]
-fn without_a_key_a_node_takes_no_part_in_an_encrypted_network() {
-    in_namespaces("without_a_key_a_node_takes_no_part_in_an_encrypted_network", async || {
+fn a_node_without_a_key_cannot_join_an_encrypted_network() {
+    in_namespaces("a_node_without_a_key_cannot_join_an_encrypted_network", async || {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;
-        let mut sealed = network(NETWORK, 4097, 1);
-        sealed.encrypted = true;
-        let refused = node.driver.ensure(&sealed).await.unwrap_err().to_string();
+        let mut encrypted_net = network(NETWORK, 4097, 1);
+        encrypted_net.encrypted = true;
+        let refused = node.driver.ensure(&encrypted_net).await.unwrap_err().to_string();
         assert!(refused.contains("no key yet"), "{refused}");
         assert!(!node.driver.pin(NETWORK).exists());
         node.driver.set_secrets(secrets(&[1]));
-        node.driver.ensure(&sealed).await.unwrap();
+        node.driver.ensure(&encrypted_net).await.unwrap();
     });
 }

@@ -19,21 +19,21 @@ const CASES: usize = 40;
 
 /// An operation on a namespace.
 #[derive(Debug, Clone)]
-enum Deed {
+enum Op {
     Apply(Box<NetPlan>),
     Delete(&'static str),
     SetDown(&'static str),
 }
 
-fn deeds() -> impl Strategy<Value = Vec<Deed>> {
-    let names: Vec<&str> = plans::BRIDGES.iter().chain(&plans::VXLANS).chain(&plans::CABLES).copied().collect();
+fn ops() -> impl Strategy<Value = Vec<Op>> {
+    let names: Vec<&str> = plans::BRIDGES.iter().chain(&plans::VXLANS).chain(&plans::VETHS).copied().collect();
     let name = || proptest::sample::select(names.clone());
-    let deed = prop_oneof![
-        4 => plans::a_plan().prop_map(|plan| Deed::Apply(Box::new(plan))),
-        1 => name().prop_map(Deed::Delete),
-        2 => name().prop_map(Deed::SetDown),
+    let op = prop_oneof![
+        4 => plans::a_plan().prop_map(|plan| Op::Apply(Box::new(plan))),
+        1 => name().prop_map(Op::Delete),
+        2 => name().prop_map(Op::SetDown),
     ];
-    proptest::collection::vec(deed, 2..8)
+    proptest::collection::vec(op, 2..8)
 }
 
 /// Returns the steps as a set, because the kernel may list addresses in any order.
@@ -43,7 +43,7 @@ fn sorted(steps: &[Step]) -> BTreeSet<String> {
 
 /// Resets a new namespace's sysctls to the model's defaults. The kernel inherits the IPv4 ones from the host
 /// (`devinet_init_net` in `devinet.c`), where Docker or other software may have changed them.
-async fn forget_the_machine(namespace: &NetNamespace, model: &ModelNamespace) {
+async fn reset_sysctls(namespace: &NetNamespace, model: &ModelNamespace) {
     let of_links = ["promote_secondaries", "route_localnet", "rp_filter", "send_redirects"];
     let keys = of_links.iter().flat_map(|name| ["all", "default"].map(|scope| format!("net/ipv4/conf/{scope}/{name}")));
     let keys = keys.chain(["net/ipv4/ip_forward".to_owned(), "net/ipv6/conf/default/disable_ipv6".to_owned()]);
@@ -53,7 +53,7 @@ async fn forget_the_machine(namespace: &NetNamespace, model: &ModelNamespace) {
 }
 
 /// Reduces an observation to the parts that the plan specifies.
-fn shown(mut seen: Observed, plan: &NetPlan) -> Observed {
+fn relevant(mut seen: Observed, plan: &NetPlan) -> Observed {
     seen.links.retain(|name, _| name != "lo" && plan.links.iter().any(|link| link.name == *name));
     for link in &plan.links {
         let Some(there) = seen.links.get_mut(&link.name) else { continue };
@@ -76,21 +76,21 @@ fn the_model_does_what_the_kernel_does() {
             let pin = dir.path().join(case.to_string());
             let namespace = NetNamespace::pinned(&pin, None).unwrap();
             let mut model = ModelNamespace::default();
-            forget_the_machine(&namespace, &model).await;
-            let deeds = deeds().new_tree(&mut runner).unwrap().current();
-            for deed in deeds {
-                match deed {
-                    Deed::Delete(name) => {
+            reset_sysctls(&namespace, &model).await;
+            let ops = ops().new_tree(&mut runner).unwrap().current();
+            for op in ops {
+                match op {
+                    Op::Delete(name) => {
                         namespace.delete_link(name).await.unwrap();
                         model.delete_link(name);
                     }
-                    Deed::SetDown(name) => {
+                    Op::SetDown(name) => {
                         if model.is_up(name) {
                             namespace.set_up(name, false).await.unwrap();
                             model.set_down(name);
                         }
                     }
-                    Deed::Apply(mut plan) => {
+                    Op::Apply(mut plan) => {
                         for link in &mut plan.links {
                             if let LinkKind::Veth { peer_namespace, .. } = &mut link.kind {
                                 *peer_namespace = Namespace::Path(pin.clone());
@@ -101,7 +101,7 @@ fn the_model_does_what_the_kernel_does() {
                         let made = namespace.apply(&plan).await.unwrap();
                         assert_eq!(sorted(&made), sorted(&due), "case {case}");
                         let (seen, expected) = (namespace.observe(&plan).await.unwrap(), model.observe(&plan));
-                        assert_eq!(shown(seen.clone(), &plan), shown(expected, &plan), "case {case}");
+                        assert_eq!(relevant(seen.clone(), &plan), relevant(expected, &plan), "case {case}");
                         assert_eq!(diff(&seen, &plan), vec![], "case {case}");
                     }
                 }

@@ -11,14 +11,14 @@ use std::path::Path;
 use kernel::{Capture, in_namespaces, ping, tcp_echo, udp_echo, until, within};
 use overlay_lab::{Lab, NETWORK, OTHER, network, peers, place, two_nodes};
 use overlay_network::overlay::RemotePort;
-use overlay_network::plan::overlay::cable_name;
+use overlay_network::plan::overlay::veth_name;
 use overlay_network::plan::{LinkKind, LinkPlan, Mac, Namespace, Neighbor, NetPlan};
 use overlay_network::{NetError, NetNamespace};
 use swarm_types::Cidr;
 
 #[test]
-fn containers_on_two_nodes_reach_each_other_by_both_families() {
-    in_namespaces("containers_on_two_nodes_reach_each_other_by_both_families", async || {
+fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
+    in_namespaces("containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6", async || {
         let lab = Lab::new().await;
         let (_nodes, [here, there], [one, two]) = two_nodes(&lab).await;
         let (one, two) = (one.namespace(), two.namespace());
@@ -36,18 +36,18 @@ fn containers_on_two_nodes_reach_each_other_by_both_families() {
 }
 
 #[test]
-fn an_address_that_nobody_has_is_no_packet_between_nodes() {
-    in_namespaces("an_address_that_nobody_has_is_no_packet_between_nodes", async || {
+fn an_unused_address_causes_no_traffic_between_nodes() {
+    in_namespaces("an_unused_address_causes_no_traffic_between_nodes", async || {
         let lab = Lab::new().await;
         let ([one, _two], [_, there], [a, b]) = two_nodes(&lab).await;
         let (a, b) = (a.namespace(), b.namespace());
         let underlay = Capture::on(&one.namespace, "eth0");
         udp_echo(&b, &a, there.v4(), 10).unwrap();
         assert!(underlay.udp_to(4789) >= 2, "the capture should see traffic to the other node");
-        for nobody in ["10.0.1.77", "fd00:1::77"] {
+        for unused in ["10.0.1.77", "fd00:1::77"] {
             let result = within(&a, || {
-                let nobody: IpAddr = nobody.parse().unwrap();
-                std::net::TcpStream::connect_timeout(&(nobody, 80).into(), std::time::Duration::from_millis(500))
+                let unused: IpAddr = unused.parse().unwrap();
+                std::net::TcpStream::connect_timeout(&(unused, 80).into(), std::time::Duration::from_millis(500))
             });
             assert!(result.is_err());
         }
@@ -71,16 +71,16 @@ fn containers_see_nothing_that_is_meant_for_others() {
     in_namespaces("containers_see_nothing_that_is_meant_for_others", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [_, there], [a, b]) = two_nodes(&lab).await;
-        let curious = one.run(NETWORK, &place(8, 1)).await;
-        let seen = Capture::on(&curious.namespace(), "eth0");
+        let observer = one.run(NETWORK, &place(8, 1)).await;
+        let seen = Capture::on(&observer.namespace(), "eth0");
         let server = std::net::UdpSocket::bind("0.0.0.0:0").unwrap().local_addr().unwrap().port();
         let _listening = within(&b.namespace(), || std::net::UdpSocket::bind(("0.0.0.0", server)).unwrap());
         // Add a neighbour entry for a MAC address that no container has.
-        let nobody: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
-        let known = BTreeSet::from([Neighbor { ip: nobody, mac: Mac::of_ip(nobody) }]);
+        let unused: IpAddr = Ipv4Addr::new(10, 0, 1, 77).into();
+        let known = BTreeSet::from([Neighbor { ip: unused, mac: Mac::of_ip(unused) }]);
         let plan = NetPlan { neighbors: BTreeMap::from([("eth0".into(), known)]), ..NetPlan::default() };
         NetNamespace::at(&a.namespace()).unwrap().apply(&plan).await.unwrap();
-        for to in [there.v4(), nobody] {
+        for to in [there.v4(), unused] {
             within(&a.namespace(), || {
                 let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
                 socket.send_to(b"for one only", (to, server)).unwrap();
@@ -172,8 +172,8 @@ fn networks_do_not_see_each_other() {
 }
 
 #[test]
-fn a_second_wish_makes_no_step() {
-    in_namespaces("a_second_wish_makes_no_step", async || {
+fn repeating_a_call_needs_no_steps() {
+    in_namespaces("repeating_a_call_needs_no_steps", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, _], [a, _b]) = two_nodes(&lab).await;
         assert_eq!(one.missing(NETWORK).await, 0);
@@ -188,8 +188,8 @@ fn a_second_wish_makes_no_step() {
 }
 
 #[test]
-fn a_new_daemon_changes_nothing_under_its_containers() {
-    in_namespaces("a_new_daemon_changes_nothing_under_its_containers", async || {
+fn a_daemon_restart_does_not_disturb_containers() {
+    in_namespaces("a_daemon_restart_does_not_disturb_containers", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
         let (ns_a, ns_b) = (a.namespace(), b.namespace());
@@ -218,15 +218,15 @@ fn removing_leaves_nothing_behind() {
         };
         let pin = one.driver.pin(NETWORK);
         assert!(pin.ends_with("1-aaaaaaaaaa") && NetNamespace::is_pinned(&pin));
-        let cable = cable_name(&here.port(0).endpoint);
-        assert_eq!(links(&pin).await, ["br0", "lo", &cable, "vxlan0"]);
+        let veth = veth_name(&here.port(0).endpoint);
+        assert_eq!(links(&pin).await, ["br0", "lo", &veth, "vxlan0"]);
         one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
         one.driver.detach(NETWORK, &here.port(0).endpoint).await.unwrap();
         assert_eq!(links(&pin).await, ["br0", "lo", "vxlan0"]);
         assert_eq!(links(&a.namespace()).await, ["lo"], "the container lost its interface");
         // Remove the network while another handle holds its namespace open and a container is still attached.
         one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
-        let looking = std::fs::File::open(&pin).unwrap();
+        let handle = std::fs::File::open(&pin).unwrap();
         one.driver.remove(NETWORK).await.unwrap();
         one.driver.remove(NETWORK).await.unwrap();
         assert_eq!(links(&a.namespace()).await, ["lo"]);
@@ -238,13 +238,13 @@ fn removing_leaves_nothing_behind() {
         assert!(error.to_string().contains("not set up on this node"), "{error}");
         // The network can be recreated immediately with the same VXLAN ID.
         one.driver.ensure(&network(NETWORK, 4097, 1)).await.unwrap();
-        drop(looking);
+        drop(handle);
     });
 }
 
 #[test]
-fn networks_that_are_not_kept_go_whoever_made_them() {
-    in_namespaces("networks_that_are_not_kept_go_whoever_made_them", async || {
+fn retain_removes_networks_of_previous_daemons_too() {
+    in_namespaces("retain_removes_networks_of_previous_daemons_too", async || {
         let lab = Lab::new().await;
         let mut one = lab.node(1).await;
         for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
@@ -269,24 +269,24 @@ fn networks_that_are_not_kept_go_whoever_made_them() {
 }
 
 #[test]
-fn what_others_broke_is_repaired() {
-    in_namespaces("what_others_broke_is_repaired", async || {
+fn external_damage_is_repaired() {
+    in_namespaces("external_damage_is_repaired", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
         let (ns_a, ns_b) = (a.namespace(), b.namespace());
         let pin = one.driver.pin(NETWORK);
         let inside = NetNamespace::at(&pin).unwrap();
-        let wish = network(NETWORK, 4097, 1);
-        let cable = cable_name(&here.port(0).endpoint);
-        for link in ["vxlan0", "br0", cable.as_str()] {
+        let desired = network(NETWORK, 4097, 1);
+        let veth = veth_name(&here.port(0).endpoint);
+        for link in ["vxlan0", "br0", veth.as_str()] {
             inside.delete_link(link).await.unwrap();
-            one.driver.ensure(&wish).await.unwrap();
+            one.driver.ensure(&desired).await.unwrap();
             tcp_echo(&ns_b, &ns_a, there.v4()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
             tcp_echo(&ns_a, &ns_b, here.v6()).unwrap_or_else(|error| panic!("after the loss of {link}: {error}"));
             assert_eq!(one.missing(NETWORK).await, 0);
         }
         inside.set_up("vxlan0", false).await.unwrap();
-        one.driver.ensure(&wish).await.unwrap();
+        one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
         // Delete all table entries, then add a surplus peer and remove it again.
         let mut plan = one.driver.plan(NETWORK).unwrap();
@@ -305,19 +305,19 @@ fn what_others_broke_is_repaired() {
         // Bring down the container's end of the veth pair.
         let container = NetNamespace::at(&ns_a).unwrap();
         container.set_up("eth0", false).await.unwrap();
-        one.driver.ensure(&wish).await.unwrap();
+        one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
         // Remove the pin. The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
-        one.driver.ensure(&wish).await.unwrap();
+        one.driver.ensure(&desired).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
     });
 }
 
 #[test]
-fn a_node_that_restarted_finds_names_without_namespaces() {
-    in_namespaces("a_node_that_restarted_finds_names_without_namespaces", async || {
+fn pin_files_without_a_namespace_are_handled_after_a_reboot() {
+    in_namespaces("pin_files_without_a_namespace_are_handled_after_a_reboot", async || {
         let lab = Lab::new().await;
         let mut one = lab.node(1).await;
         let pin = one.driver.pin(NETWORK);
@@ -332,12 +332,12 @@ fn a_node_that_restarted_finds_names_without_namespaces() {
 }
 
 #[test]
-fn a_daemon_that_died_half_way_is_no_obstacle() {
-    in_namespaces("a_daemon_that_died_half_way_is_no_obstacle", async || {
+fn setup_recovers_from_a_crash_at_any_step() {
+    in_namespaces("setup_recovers_from_a_crash_at_any_step", async || {
         let lab = Lab::new().await;
         let ([mut one, two], [here, there], [a, b]) = two_nodes(&lab).await;
         let whole = one.driver.plan(NETWORK).unwrap();
-        let wish = network(NETWORK, 4097, 1);
+        let desired = network(NETWORK, 4097, 1);
         let underlay = NetNamespace::at(&one.namespace).unwrap();
         // Simulate a crash after pinning the namespace and after creating each link, always before peers are set.
         for links in 0..=whole.links.len() {
@@ -357,11 +357,11 @@ fn a_daemon_that_died_half_way_is_no_obstacle() {
                     peer_mac: None,
                     peer_namespace: Namespace::Pid(port.pid),
                 };
-                let links = vec![LinkPlan::new(cable_name(&port.endpoint), kind)];
+                let links = vec![LinkPlan::new(veth_name(&port.endpoint), kind)];
                 namespace.apply(&NetPlan { links, ..NetPlan::default() }).await.unwrap();
             }
             one.restart().await;
-            one.driver.ensure(&wish).await.unwrap();
+            one.driver.ensure(&desired).await.unwrap();
             one.driver.attach(NETWORK, &here.port(a.pid())).await.unwrap();
             one.driver.set_peers(NETWORK, &peers([&there])).await.unwrap();
             tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
@@ -400,8 +400,8 @@ fn a_container_that_moves_is_found_at_once() {
 }
 
 #[test]
-fn an_interface_that_is_there_already_is_not_taken() {
-    in_namespaces("an_interface_that_is_there_already_is_not_taken", async || {
+fn an_existing_interface_name_is_rejected() {
+    in_namespaces("an_existing_interface_name_is_rejected", async || {
         let lab = Lab::new().await;
         let ([mut one, _two], [here, there], [a, b]) = two_nodes(&lab).await;
         one.driver.ensure(&network(OTHER, 4098, 1)).await.unwrap();
@@ -419,8 +419,8 @@ fn an_interface_that_is_there_already_is_not_taken() {
 }
 
 #[test]
-fn looking_after_many_containers_and_peers_is_cheap() {
-    in_namespaces("looking_after_many_containers_and_peers_is_cheap", async || {
+fn reconciling_many_containers_and_peers_is_cheap() {
+    in_namespaces("reconciling_many_containers_and_peers_is_cheap", async || {
         let lab = Lab::new().await;
         let mut one = lab.node(1).await;
         let mut wide = network(NETWORK, 4097, 1);
@@ -450,8 +450,8 @@ fn looking_after_many_containers_and_peers_is_cheap() {
 }
 
 #[test]
-fn a_thousand_peers_are_a_matter_of_milliseconds() {
-    in_namespaces("a_thousand_peers_are_a_matter_of_milliseconds", async || {
+fn updating_a_thousand_peers_is_fast() {
+    in_namespaces("updating_a_thousand_peers_is_fast", async || {
         let lab = Lab::new().await;
         let mut one = lab.node(1).await;
         let mut wide = network(NETWORK, 4097, 1);

@@ -34,7 +34,7 @@ fn service(backends: &[IpAddr], ports: Vec<ServicePort>) -> VirtualService {
 }
 
 /// Gives each of two nodes the other's containers and load balancer as peers. Returns the first node's peers.
-async fn acquaint(
+async fn exchange_peers(
     [one, two]: [&mut Node; 2],
     of_one: &BTreeSet<RemotePort>,
     of_two: &BTreeSet<RemotePort>,
@@ -62,7 +62,7 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
-        acquaint([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+        exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
         let web = service(&[here.v4(), there.v4()], vec![]);
         for node in [&mut one, &mut two] {
             node.driver.set_services(NETWORK, std::slice::from_ref(&web)).await.unwrap();
@@ -99,13 +99,13 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
 }
 
 #[test]
-fn connections_live_on_while_their_task_drains_and_are_reset_once_it_is_gone() {
-    in_namespaces("connections_live_on_while_their_task_drains_and_are_reset_once_it_is_gone", async || {
+fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
+    in_namespaces("connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone", async || {
         let lab = Lab::new().await;
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
-        let of_two = acquaint([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
+        let of_two = exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
         // Test a task on another node, and then one on the client's node.
         for (container, place, other) in [(&b, &there, &here), (&a, &here, &there)] {
             one.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
@@ -113,15 +113,15 @@ fn connections_live_on_while_their_task_drains_and_are_reset_once_it_is_gone() {
             let mut asking = within(&client.namespace(), || TcpStream::connect((VIRTUAL, 80)).unwrap());
             asking.set_read_timeout(Some(Duration::from_secs(5))).unwrap();
             let (mut answering, _) = listener.accept().unwrap();
-            let mut goes_on = || -> std::io::Result<()> {
+            let mut echo = || -> std::io::Result<()> {
                 asking.write_all(b"x")?;
                 answering.read_exact(&mut [0])?;
                 answering.write_all(b"y")?;
                 asking.read_exact(&mut [0])
             };
-            goes_on().unwrap();
+            echo().unwrap();
             one.driver.set_services(NETWORK, &[service(&[other.v4()], vec![])]).await.unwrap();
-            goes_on().unwrap();
+            echo().unwrap();
             if place.v4() == here.v4() {
                 one.driver.detach(NETWORK, &here.port(a.pid()).endpoint).await.unwrap();
             } else {
@@ -203,22 +203,22 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
             assert_eq!(ask(&outside.namespace, at).unwrap(), ("task".into(), balancer), "through node {node}");
         }
 
-        let cable = overlay_network::plan::overlay::ingress_cable_name(NETWORK);
+        let veth = overlay_network::plan::overlay::ingress_veth_name(NETWORK);
         let node = NetNamespace::at(&nodes[0].namespace).unwrap();
-        let port = &node.observe(&NetPlan::default()).await.unwrap().links[&cable];
+        let port = &node.observe(&NetPlan::default()).await.unwrap().links[&veth];
         assert_eq!(port.port, BridgePort { isolated: true, ..BridgePort::default() });
         // Break the ingress veth pair, first on the node's side and then on the other.
         let ingress = NetNamespace::at(&nodes[0].driver.pin(NETWORK)).unwrap();
-        let mut wish = network(NETWORK, 4096, 1);
-        wish.ingress = true;
+        let mut desired = network(NETWORK, 4096, 1);
+        desired.ingress = true;
         let at = (Ipv4Addr::new(10, 99, 0, 1), 8080).into();
-        node.delete_link(&cable).await.unwrap();
-        nodes[0].driver.ensure(&wish).await.unwrap();
+        node.delete_link(&veth).await.unwrap();
+        nodes[0].driver.ensure(&desired).await.unwrap();
         ask(&outside.namespace, at).unwrap();
         ingress.set_up("eth1", false).await.unwrap();
-        nodes[0].driver.ensure(&wish).await.unwrap();
+        nodes[0].driver.ensure(&desired).await.unwrap();
         ask(&outside.namespace, at).unwrap();
         nodes[0].driver.remove(NETWORK).await.unwrap();
-        assert!(!node.observe(&NetPlan::default()).await.unwrap().links.contains_key(&cable));
+        assert!(!node.observe(&NetPlan::default()).await.unwrap().links.contains_key(&veth));
     });
 }

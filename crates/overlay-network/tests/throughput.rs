@@ -25,10 +25,10 @@ struct Flow {
     /// Bytes per second of wall-clock time.
     by_clock: f64,
     /// Bytes per second of this process's CPU time, which is meaningful even on a busy machine.
-    by_work: f64,
+    by_cpu: f64,
 }
 
-fn work() -> Duration {
+fn cpu_time() -> Duration {
     let usage = nix::sys::resource::getrusage(nix::sys::resource::UsageWho::RUSAGE_SELF).unwrap();
     let time =
         |value: nix::sys::time::TimeVal| Duration::from_micros((value.tv_sec() * 1_000_000 + value.tv_usec()) as u64);
@@ -43,12 +43,12 @@ fn flow(server: &Path, client: &Path, at: IpAddr, time: Duration) -> Flow {
         let (mut stream, _) = listener.accept().unwrap();
         let mut buffer = vec![0; 256 * 1024];
         let mut total = 0;
-        let (begin, before) = (Instant::now(), work());
+        let (begin, before) = (Instant::now(), cpu_time());
         while let size @ 1.. = stream.read(&mut buffer).unwrap() {
             total += size;
         }
-        let (clock, work) = (begin.elapsed().as_secs_f64(), (work() - before).as_secs_f64());
-        Flow { by_clock: total as f64 / clock, by_work: total as f64 / work }
+        let (clock, cpu_time) = (begin.elapsed().as_secs_f64(), (cpu_time() - before).as_secs_f64());
+        Flow { by_clock: total as f64 / clock, by_cpu: total as f64 / cpu_time }
     });
     let mut stream = within(client, || TcpStream::connect(address).unwrap());
     let block = vec![0; 256 * 1024];
@@ -115,7 +115,7 @@ fn compare(what: &str, ours: impl Fn() -> Flow, plain: impl Fn() -> Flow) -> f64
         ratio
     };
     report("per second", |flow| flow.by_clock);
-    report("per CPU second", |flow| flow.by_work)
+    report("per CPU second", |flow| flow.by_cpu)
 }
 
 #[test]
@@ -159,20 +159,21 @@ fn what_encryption_costs() {
     in_namespaces_in_turn("what_encryption_costs", async || {
         let lab = Lab::new().await;
         let (mut nodes, [here, there], [one, two]) = two_nodes(&lab).await;
-        let mut sealed = Vec::new();
+        let mut encrypted_overlay = Vec::new();
         for (node, place) in nodes.iter_mut().zip([&here, &there]) {
             node.driver.set_secrets(vec![SecretBytes(vec![7; 16])]);
             let encrypted = OverlayNetwork { encrypted: true, mtu: 1416, ..network(OTHER, 4098, place.node) };
             node.driver.ensure(&encrypted).await.unwrap();
-            sealed.push(node.run(OTHER, place).await);
+            encrypted_overlay.push(node.run(OTHER, place).await);
         }
         nodes[0].driver.set_peers(OTHER, &peers([&there])).await.unwrap();
         nodes[1].driver.set_peers(OTHER, &peers([&here])).await.unwrap();
         let time = Duration::from_millis(600);
         let (one, two) = (one.namespace(), two.namespace());
         let plain = || flow(&two, &one, there.v4(), time);
-        let sealed = || flow(&sealed[1].namespace(), &sealed[0].namespace(), there.v4(), time);
-        compare("encrypted overlay", sealed, plain);
+        let encrypted_overlay =
+            || flow(&encrypted_overlay[1].namespace(), &encrypted_overlay[0].namespace(), there.v4(), time);
+        compare("encrypted overlay", encrypted_overlay, plain);
 
         // Use separate nodes, because on the first two the kernel's ESP packets would wake our thread.
         let others = [lab.node(3).await, lab.node(4).await];
@@ -181,6 +182,6 @@ fn what_encryption_costs() {
         }
         let bare = bare_vxlan(&others, [3, 4], 1416);
         let ipsec = || flow(&others[1].namespace, &others[0].namespace, bare, time);
-        compare("encrypted overlay versus IPsec", sealed, ipsec);
+        compare("encrypted overlay versus IPsec", encrypted_overlay, ipsec);
     });
 }

@@ -7,28 +7,28 @@ use std::time::Duration;
 
 use swarm_types::{EndpointRecord, IdSource, NetworkId, NetworkPeer, NodeId, Timestamp};
 
-use crate::identity::{Identity, Life};
+use crate::identity::{Epoch, Identity};
 use crate::ledger::Ledger;
 use crate::limits::{self, MAX_DATAGRAM, MAX_STREAM};
-use crate::membership::{Membership, Note};
+use crate::membership::{MemberEvent, Membership};
 use crate::replica::{Applied, Change, Replica};
 use crate::wire::{
-    self, Body, Delta, Entry, Frame, MAX_HOPS, MAX_SUMMARIES, MemberState, Payload, Summary, Word, encoded_len,
+    self, Body, Delta, Entry, Frame, MAX_HOPS, MAX_SUMMARIES, MemberState, Payload, Summary, Update, encoded_len,
 };
 use crate::{Config, Event, Input, Output, Timings};
 
 /// The largest cluster in which an owner sends each change directly to every member. In larger clusters, a few members
 /// receive it and forward it.
-const FEW: usize = 16;
+const MAX_DIRECT_MEMBERS: usize = 16;
 /// The number of members to which a change is sent or forwarded in a large cluster.
 const FAN_OUT: usize = 6;
 /// The maximum number of datagrams per delta. A larger delta is sent as one stream.
-const MOST_DATAGRAMS: usize = 8;
+const MAX_DATAGRAMS: usize = 8;
 /// The maximum number of nodes that are sent a `Hello` per round.
-const GREETINGS: usize = 4;
+const MAX_HELLOS_PER_ROUND: usize = 4;
 /// The maximum number of `Hello` replies per second. It stops two nodes that disagree from replying to each other in a
 /// tight loop.
-const ANSWERS: u32 = 64;
+const MAX_REPLIES_PER_SECOND: u32 = 64;
 /// The minimum interval between identity renewals.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(100);
 /// The minimum time to wait for the acknowledgement of a stream.
@@ -79,10 +79,10 @@ impl Gossip {
     /// those generations from its peers.
     pub fn new(now: Timestamp, config: Config) -> Self {
         let Config { mut me, seed, timings } = config;
-        me.name = limits::cut_node_name(&me.name).to_owned();
+        me.name = limits::truncate_node_name(&me.name).to_owned();
         let timings = timings.at_least_a_millisecond();
-        let generation = u64::try_from(now.as_nanos()).unwrap_or(0).clamp(1, Life::LAST_GENERATION);
-        let identity = Identity { peer: me, life: Life { generation, renewal: 0 } };
+        let generation = u64::try_from(now.as_nanos()).unwrap_or(0).clamp(1, Epoch::MAX_GENERATION);
+        let identity = Identity { peer: me, epoch: Epoch { generation, renewal: 0 } };
         let mut choices = IdSource::from_seed(seed);
         Self {
             now,
@@ -99,7 +99,7 @@ impl Gossip {
             missing: BTreeMap::new(),
             digest_at: None,
             greet_at: None,
-            answers: (now, ANSWERS),
+            answers: (now, MAX_REPLIES_PER_SECOND),
             renewed_at: None,
             left: false,
             stats: Stats::default(),
@@ -127,7 +127,7 @@ impl Gossip {
             }
             Input::Leave => self.leave(),
         }
-        self.settle();
+        self.drain_membership();
     }
 
     /// Returns the next output, or `None` if there is none. Call it until it returns `None`. Changes made since the
@@ -159,10 +159,10 @@ impl Gossip {
             return;
         }
         self.membership.tick(self.now);
-        self.settle();
+        self.drain_membership();
         let over = |(node, (until, _)): (&NodeId, &(Timestamp, Identity))| (*until <= self.now).then_some(*node);
         for node in self.missing.iter().filter_map(over).collect::<Vec<_>>() {
-            self.give_up(node);
+            self.evict(node);
         }
         self.resend();
         self.sweep();
@@ -199,13 +199,13 @@ impl Gossip {
     }
 
     fn payload(&mut self, from: SocketAddr, bytes: &[u8], limit: usize) {
-        let taken = bytes.len() <= limit
+        let accepted = bytes.len() <= limit
             && match wire::open(bytes) {
                 Ok(Payload::Swim(packet)) => self.membership.packet(self.now, packet),
                 Ok(Payload::Frame(frame)) => self.frame(from, *frame),
                 Err(_) => false,
             };
-        self.stats.malformed += u64::from(!taken);
+        self.stats.malformed += u64::from(!accepted);
     }
 
     /// Processes a frame. Returns `false` if it exceeds a limit.
@@ -213,8 +213,8 @@ impl Gossip {
         let me = self.membership.me();
         if from.node() == me.node() {
             // The frame is from another epoch of this node. If that epoch is later, move past it.
-            if from.life > me.life {
-                self.renew_beyond(from.life);
+            if from.epoch > me.epoch {
+                self.renew_beyond(from.epoch);
             }
             return true;
         }
@@ -224,15 +224,15 @@ impl Gossip {
                     self.answered.insert(addr, from.node());
                 }
                 if let Some(you) = you.filter(|you| you.node == me.node()) {
-                    if (you.life, you.state) >= (me.life, MemberState::Down) {
-                        self.renew_beyond(you.life);
-                    } else if (you.life, you.state) == (me.life, MemberState::Suspect) {
-                        self.membership.object(self.now, &from, you.incarnation);
+                    if (you.epoch, you.state) >= (me.epoch, MemberState::Down) {
+                        self.renew_beyond(you.epoch);
+                    } else if (you.epoch, you.state) == (me.epoch, MemberState::Suspect) {
+                        self.membership.refute(self.now, &from, you.incarnation);
                     }
                 }
-                let stranger = !self.live.contains_key(&from.node());
+                let is_new = !self.live.contains_key(&from.node());
                 let live = self.learn(&from);
-                if live && stranger {
+                if live && is_new {
                     self.membership.ask_for_members(self.now, &from);
                 }
                 if answer || !live {
@@ -241,8 +241,8 @@ impl Gossip {
             }
             Body::Bye => {
                 self.membership.learn(self.now, &from, true);
-                self.settle();
-                self.give_up(from.node());
+                self.drain_membership();
+                self.evict(from.node());
             }
             Body::Delta(delta) => {
                 if self.learn(&from) {
@@ -263,17 +263,17 @@ impl Gossip {
 
     fn learn(&mut self, who: &Identity) -> bool {
         let live = self.membership.learn(self.now, who, false);
-        self.settle();
+        self.drain_membership();
         live
     }
 
     /// Processes pending membership changes and queues outgoing SWIM packets.
-    fn settle(&mut self) {
-        for note in std::mem::take(&mut self.membership.notes) {
-            match note {
-                Note::Up(identity) => self.up(identity),
-                Note::Down(node) => self.down(node),
-                Note::Renamed(identity) => self.renamed(identity),
+    fn drain_membership(&mut self) {
+        for event in std::mem::take(&mut self.membership.events) {
+            match event {
+                MemberEvent::Up(identity) => self.up(identity),
+                MemberEvent::Down(node) => self.down(node),
+                MemberEvent::Renamed(identity) => self.renamed(identity),
             }
         }
         let packets = std::mem::take(&mut self.membership.packets);
@@ -294,7 +294,7 @@ impl Gossip {
             self.live.insert(node, before);
             return self.renamed(identity);
         }
-        self.replicas.insert(node, Replica::new(identity.life.generation));
+        self.replicas.insert(node, Replica::new(identity.epoch.generation));
         self.out.push_back(Output::Event(Event::Up(identity.peer.clone())));
         self.live.insert(node, identity);
     }
@@ -313,7 +313,7 @@ impl Gossip {
     }
 
     /// Removes a member and its endpoints for good, once it can no longer refute being down.
-    fn give_up(&mut self, node: NodeId) {
+    fn evict(&mut self, node: NodeId) {
         if self.missing.remove(&node).is_none() {
             return;
         }
@@ -331,10 +331,10 @@ impl Gossip {
         if before.peer != identity.peer {
             self.out.push_back(Output::Event(Event::Up(identity.peer)));
         }
-        if identity.life.generation > before.life.generation {
+        if identity.epoch.generation > before.epoch.generation {
             let sweep_at = self.now.plus(self.timings.restart_grace);
             if let Some(replica) = self.replicas.get_mut(&node) {
-                replica.begin_life(identity.life.generation, sweep_at);
+                replica.begin_generation(identity.epoch.generation, sweep_at);
             }
             self.ledger.add_reader(node);
             self.acknowledge.insert(node);
@@ -352,13 +352,13 @@ impl Gossip {
 
     /// Moves to an epoch later than `seen`, which peers know for this node. If that starts a new generation, all
     /// records are sent again.
-    fn renew_beyond(&mut self, seen: Life) {
+    fn renew_beyond(&mut self, seen: Epoch) {
         if self.renewed_at.is_some_and(|at| self.now < at.plus(RENEWAL_PAUSE)) {
             return;
         }
         self.renewed_at = Some(self.now);
         if self.membership.renew_beyond(self.now, seen) {
-            self.ledger.begin_life(self.membership.me().life.generation);
+            self.ledger.begin_generation(self.membership.me().epoch.generation);
         }
     }
 
@@ -366,11 +366,11 @@ impl Gossip {
     fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
         let owner = delta.owner;
         // Ignore a generation that the membership layer doesn't know, regardless of the sender.
-        if self.live.get(&owner).is_none_or(|identity| identity.life.generation != delta.generation) {
+        if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
             return true;
         }
         let Some(replica) = self.replicas.get_mut(&owner) else { return true };
-        let forward = (delta.hops > 0 && self.live.len() > FEW).then(|| delta.clone());
+        let forward = (delta.hops > 0 && self.live.len() > MAX_DIRECT_MEMBERS).then(|| delta.clone());
         let floor = delta.floor;
         let applied = replica.apply(delta);
         if from.node() == owner && applied != Applied::Refused {
@@ -379,8 +379,8 @@ impl Gossip {
         }
         match applied {
             Applied::Refused => return false,
-            Applied::Known => {}
-            Applied::News(changes) => {
+            Applied::Unchanged => {}
+            Applied::Updated(changes) => {
                 self.announce(owner, changes);
                 self.acknowledge.insert(owner);
                 if let Some(delta) = forward {
@@ -405,7 +405,7 @@ impl Gossip {
         let mut lacking = Vec::new();
         for theirs in summaries {
             if theirs.owner == self.membership.me().node() {
-                self.heard_of_me(member, *theirs);
+                self.handle_own_summary(member, *theirs);
                 continue;
             }
             let Some(replica) = self.replicas.get_mut(&theirs.owner) else { continue };
@@ -434,14 +434,14 @@ impl Gossip {
     }
 
     /// Processes a member's summary of this node's own records.
-    fn heard_of_me(&mut self, member: NodeId, theirs: Summary) {
+    fn handle_own_summary(&mut self, member: NodeId, theirs: Summary) {
         let mine = self.ledger.generation();
         if theirs.generation > mine {
-            self.renew_beyond(Life { generation: theirs.generation, renewal: 0 });
+            self.renew_beyond(Epoch { generation: theirs.generation, renewal: 0 });
         } else if theirs.generation == mine && !self.ledger.acknowledge(self.now, member, theirs.complete) {
             // The member claims a version that this node never issued. It is forged, or from a generation that started
             // at the same instant.
-            self.renew_beyond(Life { generation: mine.saturating_add(1), renewal: 0 });
+            self.renew_beyond(Epoch { generation: mine.saturating_add(1), renewal: 0 });
         }
     }
 
@@ -451,10 +451,10 @@ impl Gossip {
         if behind.is_empty() {
             return;
         }
-        let few = self.live.len() <= FEW;
-        let chosen = if few { behind.clone() } else { self.choose(behind.clone(), FAN_OUT) };
-        let hops = if few { 0 } else { MAX_HOPS };
-        let patience = if few { Duration::ZERO } else { self.timings.resend };
+        let direct = self.live.len() <= MAX_DIRECT_MEMBERS;
+        let chosen = if direct { behind.clone() } else { self.choose(behind.clone(), FAN_OUT) };
+        let hops = if direct { 0 } else { MAX_HOPS };
+        let forwarding_delay = if direct { Duration::ZERO } else { self.timings.resend };
         let mut batches: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
         for member in behind {
             let version = self.ledger.version();
@@ -463,7 +463,7 @@ impl Gossip {
                 batches.entry(reader.sent).or_default().push(member);
             }
             reader.sent = version;
-            reader.resend_at.get_or_insert(self.now.plus(reader.wait + patience));
+            reader.resend_at.get_or_insert(self.now.plus(reader.wait + forwarding_delay));
         }
         for (after, members) in batches {
             self.send_own(&members, after, hops);
@@ -473,7 +473,11 @@ impl Gossip {
     /// Retransmits changes that weren't acknowledged in time.
     fn resend(&mut self) {
         let overdue = self.ledger.overdue(self.now);
-        let chosen = if self.live.len() <= FEW { overdue.clone() } else { self.choose(overdue.clone(), FEW) };
+        let chosen = if self.live.len() <= MAX_DIRECT_MEMBERS {
+            overdue.clone()
+        } else {
+            self.choose(overdue.clone(), MAX_DIRECT_MEMBERS)
+        };
         let mut batches: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
         for member in overdue {
             let version = self.ledger.version();
@@ -540,14 +544,14 @@ impl Gossip {
         if head.after < head.floor || sizes.iter().sum::<usize>() > limits::MAX_RECORDS_BYTES {
             (head.after, head.whole) = (0, true);
             entries = listing(0);
-            entries.retain(|entry| matches!(entry.word, Word::Here(_)));
+            entries.retain(|entry| matches!(entry.update, Update::Here(_)));
             sizes = entries.iter().map(encoded_len).collect();
         }
         let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
         // An empty array's length takes one byte, but a longer array's can take three.
-        let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEAD + 2);
+        let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
         let total: usize = sizes.iter().sum();
-        let splits = !head.whole && total <= MOST_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
+        let splits = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
         let parts = if splits { split(head, entries, &sizes, room) } else { vec![Delta { entries, ..head }] };
         parts.into_iter().filter_map(|delta| self.encode(Body::Delta(delta))).collect()
     }
@@ -600,10 +604,10 @@ impl Gossip {
         let down = self.membership.down().map(|identity| (identity.peer.addr, Some(identity.node())));
         let down = down.filter(|(addr, _)| !replaced(addr));
         // If a seed is also a member that is down, the later entry wins, so its `Hello` reports that state.
-        let strangers: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
-        self.greet_at = (!strangers.is_empty()).then(|| self.now.plus(self.timings.join));
-        for (addr, node) in self.choose(strangers.into_iter().collect(), GREETINGS) {
-            let you = node.and_then(|node| self.membership.standing(node));
+        let targets: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
+        self.greet_at = (!targets.is_empty()).then(|| self.now.plus(self.timings.join));
+        for (addr, node) in self.choose(targets.into_iter().collect(), MAX_HELLOS_PER_ROUND) {
+            let you = node.and_then(|node| self.membership.status(node));
             if let Some(payload) = self.encode(Body::Hello { you, answer: true }) {
                 self.out.push_back(Output::Datagram { to: addr, bytes: payload });
             }
@@ -613,13 +617,13 @@ impl Gossip {
     /// Replies with a `Hello` that carries our view of the node's state. Replies are rate-limited.
     fn answer(&mut self, to: &Identity, answer: bool) {
         if self.now.since(self.answers.0) >= Duration::from_secs(1) {
-            self.answers = (self.now, ANSWERS);
+            self.answers = (self.now, MAX_REPLIES_PER_SECOND);
         }
         if self.answers.1 == 0 {
             return;
         }
         self.answers.1 -= 1;
-        let you = self.membership.standing(to.node());
+        let you = self.membership.status(to.node());
         if let Some(bytes) = self.encode(Body::Hello { you, answer }) {
             self.out.push_back(Output::Datagram { to: to.peer.addr, bytes });
         }
@@ -636,7 +640,7 @@ impl Gossip {
     fn leave(&mut self) {
         self.push();
         let members: Vec<NodeId> = self.live.keys().copied().collect();
-        for member in self.choose(members, FEW) {
+        for member in self.choose(members, MAX_DIRECT_MEMBERS) {
             self.send(member, Body::Bye);
         }
         self.membership.leave(self.now);
@@ -644,8 +648,8 @@ impl Gossip {
     }
 
     /// Picks up to `limit` random items from `from`.
-    fn choose<T>(&mut self, mut from: Vec<T>, most: usize) -> Vec<T> {
-        let count = from.len().min(most);
+    fn choose<T>(&mut self, mut from: Vec<T>, limit: usize) -> Vec<T> {
+        let count = from.len().min(limit);
         for index in 0..count {
             let rest = u64::try_from(from.len() - index).unwrap_or(1);
             let other = index + usize::try_from(self.choices.below(rest)).unwrap_or(0);

@@ -11,19 +11,19 @@ use crate::limits;
 
 /// The position of an identity in a node's sequence of identities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Life {
+pub(crate) struct Epoch {
     /// The generation's start time in nanoseconds, or the last generation known to peers plus one.
     pub generation: u64,
     /// The number of times that the node was declared down in this generation.
     pub renewal: u32,
 }
 
-impl Life {
+impl Epoch {
     /// The highest generation accepted from peers. It is far below `u64::MAX`, so adding one can't overflow.
-    pub(crate) const LAST_GENERATION: u64 = i64::MAX as u64;
+    pub(crate) const MAX_GENERATION: u64 = i64::MAX as u64;
 
     pub(crate) fn is_valid(self) -> bool {
-        (1..=Self::LAST_GENERATION).contains(&self.generation) && self.renewal < u32::MAX
+        (1..=Self::MAX_GENERATION).contains(&self.generation) && self.renewal < u32::MAX
     }
 }
 
@@ -31,7 +31,7 @@ impl Life {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Identity {
     pub peer: NetworkPeer,
-    pub life: Life,
+    pub epoch: Epoch,
 }
 
 impl Identity {
@@ -41,7 +41,7 @@ impl Identity {
 
     /// Returns whether all sizes and ranges are within limits and the addresses are usable destinations.
     pub(crate) fn is_valid(&self) -> bool {
-        self.life.is_valid() && limits::peer_is_valid(&self.peer)
+        self.epoch.is_valid() && limits::peer_is_valid(&self.peer)
     }
 }
 
@@ -49,8 +49,8 @@ impl foca::Identity for Identity {
     type Addr = NodeId;
 
     fn renew(&self) -> Option<Self> {
-        let renewal = self.life.renewal.checked_add(1)?;
-        Some(Self { peer: self.peer.clone(), life: Life { renewal, ..self.life } })
+        let renewal = self.epoch.renewal.checked_add(1)?;
+        Some(Self { peer: self.peer.clone(), epoch: Epoch { renewal, ..self.epoch } })
     }
 
     fn addr(&self) -> NodeId {
@@ -60,6 +60,6 @@ impl foca::Identity for Identity {
     /// The later epoch wins. Honest nodes never share an epoch with different addresses, but the tie-break makes all
     /// nodes pick the same winner anyway.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
-        (self.life, &self.peer) > (adversary.life, &adversary.peer)
+        (self.epoch, &self.peer) > (adversary.epoch, &adversary.peer)
     }
 }

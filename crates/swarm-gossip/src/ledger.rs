@@ -10,11 +10,11 @@ use swarm_types::{EndpointRecord, NetworkId, NodeId, Timestamp};
 
 use crate::limits;
 use crate::replica::Key;
-use crate::wire::{Entry, Word, encoded_len};
+use crate::wire::{Entry, Update, encoded_len};
 
 /// This node's latest update for one endpoint.
 #[derive(Debug, Clone)]
-struct Own {
+struct LocalEntry {
     version: u64,
     /// The record, or `None` for a tombstone.
     record: Option<EndpointRecord>,
@@ -41,7 +41,7 @@ pub(crate) struct Ledger {
     version: u64,
     /// Tombstones up to this version have been discarded.
     floor: u64,
-    entries: BTreeMap<Key, Own>,
+    entries: BTreeMap<Key, LocalEntry>,
     /// The keys of `entries`, indexed by version.
     order: BTreeMap<u64, Key>,
     /// The versions of the tombstones in `entries`.
@@ -99,25 +99,25 @@ impl Ledger {
         {
             return false;
         }
-        self.say(key, Some(record), bytes);
+        self.append(key, Some(record), bytes);
         true
     }
 
     /// Removes a record, leaving a tombstone.
     pub(crate) fn withdraw(&mut self, key: Key) {
         if self.entries.get(&key).is_some_and(|own| own.record.is_some()) {
-            self.say(key, None, 0);
+            self.append(key, None, 0);
         }
     }
 
-    fn say(&mut self, key: Key, record: Option<EndpointRecord>, bytes: usize) {
+    fn append(&mut self, key: Key, record: Option<EndpointRecord>, bytes: usize) {
         self.version += 1;
         self.bytes += bytes;
         self.order.insert(self.version, key.clone());
         if record.is_none() {
             self.removals.insert(self.version);
         }
-        if let Some(before) = self.entries.insert(key, Own { version: self.version, record, bytes }) {
+        if let Some(before) = self.entries.insert(key, LocalEntry { version: self.version, record, bytes }) {
             self.order.remove(&before.version);
             self.removals.remove(&before.version);
             self.bytes -= before.bytes;
@@ -141,7 +141,7 @@ impl Ledger {
     }
 
     /// Starts a new generation. Resets every member's progress, so that all records are sent again.
-    pub(crate) fn begin_life(&mut self, generation: u64) {
+    pub(crate) fn begin_generation(&mut self, generation: u64) {
         self.generation = generation;
         let members: Vec<NodeId> = self.readers.keys().copied().collect();
         self.readers.clear();
@@ -216,7 +216,7 @@ impl Ledger {
         entries
             .map(|(version, (network, id), own)| Entry {
                 version: *version,
-                word: own.record.clone().map_or_else(|| Word::Gone(*network, id.clone()), Word::Here),
+                update: own.record.clone().map_or_else(|| Update::Gone(*network, id.clone()), Update::Here),
             })
             .collect()
     }

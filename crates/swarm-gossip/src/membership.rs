@@ -13,26 +13,26 @@ use foca::{Foca, Member, NoCustomBroadcast, Notification, State, Timer};
 use swarm_types::{IdSource, NodeId, Timestamp};
 
 use crate::Timings;
-use crate::identity::{Identity, Life};
+use crate::identity::{Epoch, Identity};
 use crate::limits::{self, MAX_DATAGRAM};
 use crate::packet::{self, SwimCodec};
-use crate::wire::{self, Body, Frame, HEAD, MemberState, Standing};
+use crate::wire::{self, Body, Frame, HEADER_SIZE, MemberState, MemberStatus};
 
 /// How long a node that is down is remembered and contacted in case it returns.
 const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
 /// The number of times that each membership update is transmitted.
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
 /// The number of members that are asked to probe indirectly. foca also uses it as the gossip fan-out.
-const HELPERS: NonZeroUsize = NonZeroUsize::new(3).expect("not zero");
+const INDIRECT_PROBES: NonZeroUsize = NonZeroUsize::new(3).expect("not zero");
 /// The maximum number of suspects that are notified per round.
 const MAX_WARNINGS: usize = 16;
-const MAX_PACKET: NonZeroUsize = NonZeroUsize::new(MAX_DATAGRAM - HEAD).expect("not zero");
+const MAX_PACKET: NonZeroUsize = NonZeroUsize::new(MAX_DATAGRAM - HEADER_SIZE).expect("not zero");
 
 /// The seeded random number generator for foca.
 #[derive(Debug, Clone)]
-pub(crate) struct Choices(pub IdSource);
+pub(crate) struct SeededRng(pub IdSource);
 
-impl rand_core::TryRng for Choices {
+impl rand_core::TryRng for SeededRng {
     type Error = Infallible;
 
     fn try_next_u32(&mut self) -> Result<u32, Infallible> {
@@ -51,19 +51,19 @@ impl rand_core::TryRng for Choices {
     }
 }
 
-fn standing(member: &Member<Identity>) -> Standing {
+fn status(member: &Member<Identity>) -> MemberStatus {
     let state = match member.state() {
         State::Alive => MemberState::Alive,
         State::Suspect => MemberState::Suspect,
         State::Down => MemberState::Down,
     };
     let identity = member.id();
-    Standing { node: identity.node(), life: identity.life, incarnation: member.incarnation(), state }
+    MemberStatus { node: identity.node(), epoch: identity.epoch, incarnation: member.incarnation(), state }
 }
 
 /// A change in a member's state.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Note {
+pub(crate) enum MemberEvent {
     /// The member is alive.
     Up(Identity),
     /// The member is down.
@@ -73,19 +73,19 @@ pub(crate) enum Note {
 }
 
 /// The [`foca::Runtime`] that collects foca's packets, timers and notifications.
-struct Exit<'a> {
+struct FocaRuntime<'a> {
     now: Timestamp,
     timers: &'a mut Timers,
     packets: &'a mut VecDeque<(SocketAddr, Vec<u8>)>,
-    notes: &'a mut Vec<Note>,
+    events: &'a mut Vec<MemberEvent>,
 }
 
-impl foca::Runtime<Identity> for Exit<'_> {
+impl foca::Runtime<Identity> for FocaRuntime<'_> {
     fn notify(&mut self, notification: Notification<'_, Identity>) {
         match notification {
-            Notification::MemberUp(member) => self.notes.push(Note::Up(member.clone())),
-            Notification::MemberDown(member) => self.notes.push(Note::Down(member.node())),
-            Notification::Rename(_, member) => self.notes.push(Note::Renamed(member.clone())),
+            Notification::MemberUp(member) => self.events.push(MemberEvent::Up(member.clone())),
+            Notification::MemberDown(member) => self.events.push(MemberEvent::Down(member.node())),
+            Notification::Rename(_, member) => self.events.push(MemberEvent::Renamed(member.clone())),
             Notification::Active | Notification::Idle | Notification::Defunct | Notification::Rejoin(_) => {}
         }
     }
@@ -115,12 +115,12 @@ impl Timers {
 
 /// This node's view of the cluster's membership.
 pub(crate) struct Membership {
-    foca: Foca<Identity, SwimCodec, Choices, NoCustomBroadcast>,
+    foca: Foca<Identity, SwimCodec, SeededRng, NoCustomBroadcast>,
     timers: Timers,
     /// Payloads to send.
     pub packets: VecDeque<(SocketAddr, Vec<u8>)>,
     /// Membership changes that the caller hasn't processed yet.
-    pub notes: Vec<Note>,
+    pub events: Vec<MemberEvent>,
     /// The time of the next gossip round. `None` while there are no updates to spread.
     spread_at: Option<Timestamp>,
     spread: Duration,
@@ -139,7 +139,7 @@ impl Membership {
         let config = foca::Config {
             probe_period: timings.probe_period,
             probe_rtt: timings.probe_rtt,
-            num_indirect_probes: HELPERS,
+            num_indirect_probes: INDIRECT_PROBES,
             max_transmissions: TRANSMISSIONS,
             suspect_to_down_after: timings.suspicion,
             remove_down_after: Some(REMEMBER_DOWN),
@@ -152,10 +152,10 @@ impl Membership {
             periodic_gossip: None,
         };
         Self {
-            foca: Foca::new(me, config, Choices(IdSource::from_seed(seed)), SwimCodec),
+            foca: Foca::new(me, config, SeededRng(IdSource::from_seed(seed)), SwimCodec),
             timers: Timers::default(),
             packets: VecDeque::new(),
-            notes: Vec::new(),
+            events: Vec::new(),
             spread_at: None,
             spread: timings.spread,
             left: false,
@@ -171,12 +171,12 @@ impl Membership {
     fn drive<R>(
         &mut self,
         now: Timestamp,
-        act: impl FnOnce(&mut Foca<Identity, SwimCodec, Choices, NoCustomBroadcast>, &mut Exit<'_>) -> R,
+        act: impl FnOnce(&mut Foca<Identity, SwimCodec, SeededRng, NoCustomBroadcast>, &mut FocaRuntime<'_>) -> R,
     ) -> R {
-        let Self { foca, timers, packets, notes, .. } = self;
-        let result = act(foca, &mut Exit { now, timers, packets, notes });
-        let news = self.foca.num_members() > 0 && (self.foca.updates_backlog() > 0 || self.has_suspects());
-        if self.spread_at.is_none() && !self.left && news {
+        let Self { foca, timers, packets, events, .. } = self;
+        let result = act(foca, &mut FocaRuntime { now, timers, packets, events });
+        let has_updates = self.foca.num_members() > 0 && (self.foca.updates_backlog() > 0 || self.has_suspects());
+        if self.spread_at.is_none() && !self.left && has_updates {
             self.spread_at = Some(now.plus(self.spread));
         }
         result
@@ -188,7 +188,7 @@ impl Membership {
         if !self.have_room(&identities) {
             return false;
         }
-        match self.drive(now, |foca, exit| foca.handle_data(packet, exit)) {
+        match self.drive(now, |foca, runtime| foca.handle_data(packet, runtime)) {
             // This node sent the packet itself, to the previous holder of its address, on behalf of a member with a
             // stale view.
             Ok(()) | Err(foca::Error::DataFromOurselves) => true,
@@ -201,8 +201,8 @@ impl Membership {
         if known + identities.len() <= limits::MAX_NODES {
             return true;
         }
-        let stranger = |one: &&Identity| self.standing(one.node()).is_none();
-        known + identities.iter().filter(stranger).count() <= limits::MAX_NODES
+        let is_unknown = |one: &&Identity| self.status(one.node()).is_none();
+        known + identities.iter().filter(is_unknown).count() <= limits::MAX_NODES
     }
 
     /// Records that a node is alive or, if `leaves` is set, leaving. Returns whether it is then a live member with
@@ -217,26 +217,26 @@ impl Membership {
         if known && !leaves {
             return true;
         }
-        let _ = self.drive(now, |foca, exit| foca.apply_many(std::iter::once(member), true, exit));
+        let _ = self.drive(now, |foca, runtime| foca.apply_many(std::iter::once(member), true, runtime));
         self.foca.iter_members().any(|member| member.id() == who)
     }
 
     /// Returns our view of a node's state.
-    pub(crate) fn standing(&self, node: NodeId) -> Option<Standing> {
-        self.foca.iter_membership_state().find(|member| member.id().node() == node).map(standing)
+    pub(crate) fn status(&self, node: NodeId) -> Option<MemberStatus> {
+        self.foca.iter_membership_state().find(|member| member.id().node() == node).map(status)
     }
 
     /// Asks a member for some of the members that it knows.
     pub(crate) fn ask_for_members(&mut self, now: Timestamp, of: &Identity) {
-        let _ = self.drive(now, |foca, exit| foca.announce(of.clone(), exit));
+        let _ = self.drive(now, |foca, runtime| foca.announce(of.clone(), runtime));
     }
 
     /// Refutes a member's suspicion of this node, both through gossip and directly to that member.
-    pub(crate) fn object(&mut self, now: Timestamp, to: &Identity, incarnation: u16) {
+    pub(crate) fn refute(&mut self, now: Timestamp, to: &Identity, incarnation: u16) {
         let suspected = Member::new(self.me().clone(), incarnation, State::Suspect);
-        let _ = self.drive(now, |foca, exit| foca.apply_many(std::iter::once(suspected), true, exit));
+        let _ = self.drive(now, |foca, runtime| foca.apply_many(std::iter::once(suspected), true, runtime));
         // foca has no dedicated refutation message, but every message carries the new incarnation.
-        let _ = self.drive(now, |foca, exit| foca.announce(to.clone(), exit));
+        let _ = self.drive(now, |foca, runtime| foca.announce(to.clone(), runtime));
     }
 
     /// Notifies suspects directly. SWIM doesn't guarantee that a suspect learns of the suspicion, because the update
@@ -244,7 +244,7 @@ impl Membership {
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
         let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {
-            let body = Body::Hello { you: Some(standing(member)), answer: false };
+            let body = Body::Hello { you: Some(status(member)), answer: false };
             let payload = wire::frame_payload(&Frame { from: self.foca.identity().clone(), body })?;
             Some((member.id().peer.addr, payload))
         });
@@ -263,25 +263,25 @@ impl Membership {
 
     /// Moves to an epoch later than `seen`, which peers know for this node. Returns whether that started a new
     /// generation.
-    pub(crate) fn renew_beyond(&mut self, now: Timestamp, seen: Life) -> bool {
+    pub(crate) fn renew_beyond(&mut self, now: Timestamp, seen: Epoch) -> bool {
         let mut me = self.me().clone();
-        let old = me.life;
-        me.life = if seen.generation > old.generation {
+        let old = me.epoch;
+        me.epoch = if seen.generation > old.generation {
             let now = u64::try_from(now.as_nanos()).unwrap_or(0);
-            Life { generation: now.max(seen.generation.saturating_add(1)), renewal: 0 }
+            Epoch { generation: now.max(seen.generation.saturating_add(1)), renewal: 0 }
         } else {
-            Life { renewal: seen.renewal.max(old.renewal).saturating_add(1), ..old }
+            Epoch { renewal: seen.renewal.max(old.renewal).saturating_add(1), ..old }
         };
-        if !me.life.is_valid() || me.life <= old || self.left {
+        if !me.epoch.is_valid() || me.epoch <= old || self.left {
             return false;
         }
-        let life = me.life;
-        let _ = self.drive(now, |foca, exit| foca.change_identity(me, exit));
-        life.generation > old.generation
+        let epoch = me.epoch;
+        let _ = self.drive(now, |foca, runtime| foca.change_identity(me, runtime));
+        epoch.generation > old.generation
     }
 
     pub(crate) fn leave(&mut self, now: Timestamp) {
-        let _ = self.drive(now, |foca, exit| foca.leave_cluster(exit));
+        let _ = self.drive(now, |foca, runtime| foca.leave_cluster(runtime));
         self.left = true;
         self.spread_at = None;
         self.timers.due.clear();
@@ -299,13 +299,13 @@ impl Membership {
                 break;
             }
             let event = entry.remove();
-            let _ = self.drive(now, |foca, exit| foca.handle_timer(event, exit));
+            let _ = self.drive(now, |foca, runtime| foca.handle_timer(event, runtime));
         }
         if self.spread_at.is_some_and(|at| at <= now) {
             self.spread_at = None;
             self.warn();
-            let news = self.foca.updates_backlog() > 0;
-            let _ = self.drive(now, |foca, exit| if news { foca.gossip(exit) } else { Ok(()) });
+            let has_updates = self.foca.updates_backlog() > 0;
+            let _ = self.drive(now, |foca, runtime| if has_updates { foca.gossip(runtime) } else { Ok(()) });
         }
     }
 }

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, TryGetError};
 use foca::{Header, Member, Message, State};
 use swarm_types::{NetworkPeer, NodeId};
 
-use crate::identity::{Identity, Life};
+use crate::identity::{Epoch, Identity};
 use crate::limits;
 use crate::wire::Malformed;
 
@@ -30,7 +30,7 @@ impl foca::Codec<Identity> for SwimCodec {
         bytes.put_u16(header.src_incarnation);
         put_identity(&mut bytes, &header.dst);
         put_message(&mut bytes, &header.message);
-        hand_over(&bytes, buffer)
+        put_all(&bytes, buffer)
     }
 
     fn decode_header(&mut self, mut buffer: impl Buf) -> Result<Header<Identity>, Malformed> {
@@ -51,7 +51,7 @@ impl foca::Codec<Identity> for SwimCodec {
             State::Suspect => 1,
             State::Down => 2,
         });
-        hand_over(&bytes, buffer)
+        put_all(&bytes, buffer)
     }
 
     fn decode_member(&mut self, mut buffer: impl Buf) -> Result<Member<Identity>, Malformed> {
@@ -67,7 +67,7 @@ impl foca::Codec<Identity> for SwimCodec {
 }
 
 /// Copies all of `bytes` into `buffer`, or nothing if they don't fit.
-fn hand_over(bytes: &[u8], mut buffer: impl BufMut) -> Result<(), Malformed> {
+fn put_all(bytes: &[u8], mut buffer: impl BufMut) -> Result<(), Malformed> {
     if buffer.remaining_mut() < bytes.len() {
         return Err(Malformed("the packet buffer is too small".into()));
     }
@@ -75,11 +75,11 @@ fn hand_over(bytes: &[u8], mut buffer: impl BufMut) -> Result<(), Malformed> {
     Ok(())
 }
 
-fn put_identity(bytes: &mut Vec<u8>, Identity { peer, life }: &Identity) {
+fn put_identity(bytes: &mut Vec<u8>, Identity { peer, epoch }: &Identity) {
     bytes.put_u128(peer.id.bits());
-    bytes.put_u64(life.generation);
-    bytes.put_u32(life.renewal);
-    let name = limits::cut_node_name(&peer.name);
+    bytes.put_u64(epoch.generation);
+    bytes.put_u32(epoch.renewal);
+    let name = limits::truncate_node_name(&peer.name);
     bytes.put_u8(name.len() as u8); // at most MAX_NODE_NAME
     bytes.put_slice(name.as_bytes());
     put_address(bytes, peer.addr.ip());
@@ -89,12 +89,12 @@ fn put_identity(bytes: &mut Vec<u8>, Identity { peer, life }: &Identity) {
 
 fn identity(buffer: &mut impl Buf) -> Result<Identity, Malformed> {
     let id = NodeId::from_bits(buffer.try_get_u128()?);
-    let life = Life { generation: buffer.try_get_u64()?, renewal: buffer.try_get_u32()? };
+    let epoch = Epoch { generation: buffer.try_get_u64()?, renewal: buffer.try_get_u32()? };
     let mut name = vec![0; buffer.try_get_u8()?.into()];
     buffer.try_copy_to_slice(&mut name)?;
     let name = String::from_utf8(name).map_err(|_| Malformed("node name is not valid UTF-8".into()))?;
     let addr = SocketAddr::new(address(buffer)?, buffer.try_get_u16()?);
-    let identity = Identity { peer: NetworkPeer { id, name, addr, data_path: address(buffer)? }, life };
+    let identity = Identity { peer: NetworkPeer { id, name, addr, data_path: address(buffer)? }, epoch };
     if identity.is_valid() { Ok(identity) } else { Err(Malformed("invalid node identity".into())) }
 }
 
@@ -187,14 +187,14 @@ mod tests {
             (any::<u128>(), "[a-zä]{1,30}", address.clone(), 1..=u16::MAX, address, 1..=1_000_000_u64, 0..9_u32);
         let identity = |(id, name, addr, port, data_path, generation, renewal)| Identity {
             peer: NetworkPeer { id: NodeId::from_bits(id), name, addr: SocketAddr::new(addr, port), data_path },
-            life: Life { generation, renewal },
+            epoch: Epoch { generation, renewal },
         };
         parts.prop_map(identity).prop_filter("valid identity", Identity::is_valid)
     }
 
     proptest! {
         #[test]
-        fn what_is_written_is_read_again(src in identities(), dst in identities(), other in identities(), n: u8, at: u16) {
+        fn headers_and_members_round_trip(src in identities(), dst in identities(), other in identities(), n: u8, at: u16) {
             let messages = [
                 Message::Ping(n), Message::Ack(n), Message::Announce, Message::Feed, Message::Gossip, Message::Broadcast,
                 Message::TurnUndead,

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_types::{EndpointRecord, NetworkId, Timestamp};
 
 use crate::limits;
-use crate::wire::{Delta, Entry, Word, encoded_len};
+use crate::wire::{Delta, Entry, Update, encoded_len};
 
 /// Identifies an endpoint by its network and ID.
 pub(crate) type Key = (NetworkId, String);
@@ -26,7 +26,7 @@ pub(crate) enum Change {
 
 /// The latest known update for one endpoint.
 #[derive(Debug, Clone)]
-struct Held {
+struct StoredEntry {
     generation: u64,
     version: u64,
     /// The record, or `None` for a tombstone.
@@ -44,11 +44,11 @@ struct Fresh {
 }
 
 impl Fresh {
-    fn new(Entry { version, word }: Entry) -> Self {
-        let key = word.key();
-        match word {
-            Word::Here(record) => Self { version, key, bytes: encoded_len(&record), record: Some(record) },
-            Word::Gone(..) => Self { version, key, bytes: 0, record: None },
+    fn new(Entry { version, update }: Entry) -> Self {
+        let key = update.key();
+        match update {
+            Update::Here(record) => Self { version, key, bytes: encoded_len(&record), record: Some(record) },
+            Update::Gone(..) => Self { version, key, bytes: 0, record: None },
         }
     }
 }
@@ -62,7 +62,7 @@ pub(crate) struct Replica {
     floor: u64,
     /// Version ranges that were fully received beyond a gap, as a map from `after` to `through`.
     ahead: BTreeMap<u64, u64>,
-    entries: BTreeMap<Key, Held>,
+    entries: BTreeMap<Key, StoredEntry>,
     bytes: usize,
     /// When to remove the records of earlier generations that the owner hasn't republished.
     sweep_at: Option<Timestamp>,
@@ -74,9 +74,9 @@ pub(crate) enum Applied {
     /// The delta exceeds the per-owner limits and was ignored.
     Refused,
     /// The delta contained nothing new.
-    Known,
+    Unchanged,
     /// The delta contained new data, which caused these visible changes.
-    News(Vec<Change>),
+    Updated(Vec<Change>),
 }
 
 impl Replica {
@@ -112,8 +112,8 @@ impl Replica {
 
     /// Starts a new generation of the owner. Its old records are kept until `sweep_at`, because containers outlive a
     /// daemon restart and should stay reachable.
-    pub(crate) fn begin_life(&mut self, generation: u64, sweep_at: Timestamp) {
-        self.entries.retain(|_, held| held.record.is_some());
+    pub(crate) fn begin_generation(&mut self, generation: u64, sweep_at: Timestamp) {
+        self.entries.retain(|_, stored| stored.record.is_some());
         debug_assert!(generation > self.generation, "generations must increase");
         self.generation = generation;
         (self.complete, self.floor) = (0, 0);
@@ -125,11 +125,11 @@ impl Replica {
     pub(crate) fn sweep(&mut self) -> Vec<Change> {
         self.sweep_at = None;
         let generation = self.generation;
-        self.remove_where(|_, held| held.generation < generation)
+        self.remove_where(|_, stored| stored.generation < generation)
     }
 
     pub(crate) fn records(&self) -> impl Iterator<Item = &EndpointRecord> {
-        self.entries.values().filter_map(|held| held.record.as_ref())
+        self.entries.values().filter_map(|stored| stored.record.as_ref())
     }
 
     /// Applies a delta. The caller must have checked that it belongs to the owner's current generation.
@@ -138,34 +138,34 @@ impl Replica {
         let whole = whole && through > self.complete;
         // A snapshot lists every record that exists as of `through`, so unlisted entries up to that version were
         // removed.
-        let listed: Option<BTreeSet<Key>> = whole.then(|| entries.iter().map(|entry| entry.word.key()).collect());
+        let listed: Option<BTreeSet<Key>> = whole.then(|| entries.iter().map(|entry| entry.update.key()).collect());
         let generation = self.generation;
-        let dead = |key: &Key, held: &Held| {
+        let dead = |key: &Key, stored: &StoredEntry| {
             let unlisted = listed.as_ref().is_some_and(|listed| !listed.contains(key));
-            unlisted && held.generation == generation && held.version <= through
+            unlisted && stored.generation == generation && stored.version <= through
         };
         let fresh: Vec<Fresh> = entries.into_iter().filter(|entry| self.is_fresh(entry)).map(Fresh::new).collect();
         if !self.has_room(&fresh, dead) {
             return Applied::Refused;
         }
         let mut changes = self.remove_where(dead);
-        let mut news = !fresh.is_empty();
-        changes.extend(fresh.into_iter().filter_map(|fresh| self.enter(fresh)));
-        news |= self.advance(if whole { 0 } else { after }, through);
+        let mut updated = !fresh.is_empty();
+        changes.extend(fresh.into_iter().filter_map(|fresh| self.store(fresh)));
+        updated |= self.advance(if whole { 0 } else { after }, through);
         if whole {
             self.forget(through);
         }
-        if news { Applied::News(changes) } else { Applied::Known }
+        if updated { Applied::Updated(changes) } else { Applied::Unchanged }
     }
 
     /// Returns whether an update is newer than the stored state.
     fn is_fresh(&self, entry: &Entry) -> bool {
-        let later = |held: &Held| (held.generation, held.version) < (self.generation, entry.version);
-        entry.version > self.complete && self.entries.get(&entry.word.key()).is_none_or(later)
+        let later = |stored: &StoredEntry| (stored.generation, stored.version) < (self.generation, entry.version);
+        entry.version > self.complete && self.entries.get(&entry.update.key()).is_none_or(later)
     }
 
     /// Returns whether the owner stays within its limits after adding `fresh` and removing the `dead` entries.
-    fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &Held) -> bool) -> bool {
+    fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &StoredEntry) -> bool) -> bool {
         let within = |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;
         let added: usize = fresh.iter().map(|fresh| fresh.bytes).sum();
         if fresh.iter().any(|fresh| fresh.bytes > limits::MAX_RECORD_BYTES) {
@@ -177,34 +177,34 @@ impl Replica {
         // The quick estimate is over the limit, so count exactly. Exclude dead and replaced entries, and those of
         // earlier generations.
         let replaced: BTreeSet<&Key> = fresh.iter().map(|fresh| &fresh.key).collect();
-        let stays = |(key, held): &(&Key, &Held)| {
-            held.generation == self.generation && !dead(key, held) && !replaced.contains(key)
+        let stays = |(key, stored): &(&Key, &StoredEntry)| {
+            stored.generation == self.generation && !dead(key, stored) && !replaced.contains(key)
         };
         let (mut count, mut bytes) = (fresh.len(), added);
-        for (_, held) in self.entries.iter().filter(stays) {
-            (count, bytes) = (count + 1, bytes + held.bytes);
+        for (_, stored) in self.entries.iter().filter(stays) {
+            (count, bytes) = (count + 1, bytes + stored.bytes);
         }
         within(count, bytes)
     }
 
-    fn remove_where(&mut self, gone: impl Fn(&Key, &Held) -> bool) -> Vec<Change> {
+    fn remove_where(&mut self, gone: impl Fn(&Key, &StoredEntry) -> bool) -> Vec<Change> {
         let keys: Vec<Key> =
-            self.entries.iter().filter(|(key, held)| gone(key, held)).map(|(key, _)| key.clone()).collect();
+            self.entries.iter().filter(|(key, stored)| gone(key, stored)).map(|(key, _)| key.clone()).collect();
         let mut changes = Vec::new();
         for key in keys {
-            let Some(held) = self.entries.remove(&key) else { continue };
-            self.bytes -= held.bytes;
-            changes.extend(held.record.map(|_| Change::Removed(key)));
+            let Some(stored) = self.entries.remove(&key) else { continue };
+            self.bytes -= stored.bytes;
+            changes.extend(stored.record.map(|_| Change::Removed(key)));
         }
         changes
     }
 
-    fn enter(&mut self, fresh: Fresh) -> Option<Change> {
+    fn store(&mut self, fresh: Fresh) -> Option<Change> {
         let Fresh { version, key, record, bytes } = fresh;
-        let held = Held { generation: self.generation, version, record: record.clone(), bytes };
-        let before = self.entries.insert(key.clone(), held);
-        self.bytes = self.bytes + bytes - before.as_ref().map_or(0, |held| held.bytes);
-        let before = before.and_then(|held| held.record);
+        let stored = StoredEntry { generation: self.generation, version, record: record.clone(), bytes };
+        let before = self.entries.insert(key.clone(), stored);
+        self.bytes = self.bytes + bytes - before.as_ref().map_or(0, |stored| stored.bytes);
+        let before = before.and_then(|stored| stored.record);
         match (before, record) {
             (before, Some(record)) if before.as_ref() != Some(&record) => Some(Change::Changed(record)),
             (Some(_), None) => Some(Change::Removed(key)),
@@ -227,11 +227,11 @@ impl Replica {
             return new;
         }
         self.complete = through;
-        while let Some(stretch) = self.ahead.first_entry() {
-            if *stretch.key() > self.complete {
+        while let Some(range) = self.ahead.first_entry() {
+            if *range.key() > self.complete {
                 break;
             }
-            self.complete = self.complete.max(stretch.remove());
+            self.complete = self.complete.max(range.remove());
         }
         true
     }
@@ -240,19 +240,20 @@ impl Replica {
     pub(crate) fn forget(&mut self, floor: u64) {
         self.floor = self.floor.max(floor.min(self.complete));
         let (generation, floor) = (self.generation, self.floor);
-        self.entries.retain(|_, held| held.record.is_some() || held.generation < generation || held.version > floor);
+        self.entries
+            .retain(|_, stored| stored.record.is_some() || stored.generation < generation || stored.version > floor);
     }
 
     /// Returns the current generation's updates with versions greater than `after`, in order.
     pub(crate) fn listing(&self, after: u64) -> Vec<Entry> {
-        let later = |held: &&Held| held.generation == self.generation && held.version > after;
+        let later = |stored: &&StoredEntry| stored.generation == self.generation && stored.version > after;
         let mut entries: Vec<Entry> = self
             .entries
             .iter()
-            .filter(|(_, held)| later(held))
-            .map(|((network, id), held)| Entry {
-                version: held.version,
-                word: held.record.clone().map_or_else(|| Word::Gone(*network, id.clone()), Word::Here),
+            .filter(|(_, stored)| later(stored))
+            .map(|((network, id), stored)| Entry {
+                version: stored.version,
+                update: stored.record.clone().map_or_else(|| Update::Gone(*network, id.clone()), Update::Here),
             })
             .collect();
         entries.sort_by_key(|entry| entry.version);

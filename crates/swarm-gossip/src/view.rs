@@ -72,7 +72,7 @@ pub struct NameView {
 }
 
 /// The length of a container's short ID, which also resolves as a name.
-const SHORT_ID: usize = 12;
+const SHORT_ID_LENGTH: usize = 12;
 
 /// Returns node `me`'s view of `network`.
 ///
@@ -85,7 +85,7 @@ pub fn network_view<'a>(
     peers: &BTreeMap<NodeId, NetworkPeer>,
 ) -> NetworkView {
     let mut view = NetworkView::default();
-    let mut services: BTreeMap<ServiceId, Gathered<'a>> = BTreeMap::new();
+    let mut services: BTreeMap<ServiceId, MergedService<'a>> = BTreeMap::new();
     for (owner, record) in records.filter(|(_, record)| record.network == network) {
         if owner != me {
             // The endpoint is unreachable until its node's address is known. The node's `Up` event will trigger a new
@@ -98,40 +98,40 @@ pub fn network_view<'a>(
         }
         let mut names = vec![record.name.clone()];
         names.extend(record.aliases.iter().cloned());
-        names.extend(record.id.get(..SHORT_ID).map(str::to_owned));
+        names.extend(record.id.get(..SHORT_ID_LENGTH).map(str::to_owned));
         names.retain(|name| !name.is_empty());
         names.dedup();
         let reverse = Some(record.name.clone());
         view.names.push(NameView { names, addresses: record.addresses.clone(), reverse });
         if let Some(binding) = &record.service {
-            let gathered = services.entry(binding.id).or_insert_with(|| Gathered::new(binding));
-            gathered.newest(binding);
+            let merged = services.entry(binding.id).or_insert_with(|| MergedService::new(binding));
+            merged.merge(binding);
             if record.serving {
-                gathered.backends.extend(record.addresses.iter().copied());
+                merged.backends.extend(record.addresses.iter().copied());
             }
         }
     }
-    for (id, gathered) in services {
-        gathered.enter(id, &mut view);
+    for (id, merged) in services {
+        merged.add_to(id, &mut view);
     }
     view
 }
 
 /// The merged records of one service on one network.
-struct Gathered<'a> {
+struct MergedService<'a> {
     binding: &'a ServiceBinding,
     ports: BTreeSet<PortConfig>,
     backends: BTreeSet<IpAddr>,
 }
 
-impl<'a> Gathered<'a> {
+impl<'a> MergedService<'a> {
     fn new(binding: &'a ServiceBinding) -> Self {
         Self { binding, ports: BTreeSet::new(), backends: BTreeSet::new() }
     }
 
     /// Merges in another task's binding. Bindings can differ briefly during a service update. The one with more virtual
     /// IPs and aliases wins, regardless of the order in which they are merged.
-    fn newest(&mut self, binding: &'a ServiceBinding) {
+    fn merge(&mut self, binding: &'a ServiceBinding) {
         let rank = |one: &ServiceBinding| (one.virtual_ips.len(), one.aliases.len(), one.virtual_ips.clone());
         if rank(binding) > rank(self.binding) {
             self.binding = binding;
@@ -139,7 +139,7 @@ impl<'a> Gathered<'a> {
         self.ports.extend(binding.ports.iter().cloned());
     }
 
-    fn enter(self, id: ServiceId, view: &mut NetworkView) {
+    fn add_to(self, id: ServiceId, view: &mut NetworkView) {
         let Self { binding, ports, backends } = self;
         let mut names = vec![binding.name.clone()];
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
@@ -232,8 +232,8 @@ mod tests {
         assert_eq!(addresses_of(&seen, "web.b"), [ip("10.0.1.4")]);
         assert_eq!(addresses_of(&seen, "bbbbbbbbbbbb"), [ip("10.0.1.4")], "the short id");
         assert_eq!(seen.services[0].backends, [ip("10.0.1.3"), ip("10.0.1.4")]);
-        let backwards: Vec<&str> = seen.names.iter().filter_map(|entry| entry.reverse.as_deref()).collect();
-        assert_eq!(backwards, ["web.a", "web.b"], "a virtual IP has no reverse entry");
+        let reverse_names: Vec<&str> = seen.names.iter().filter_map(|entry| entry.reverse.as_deref()).collect();
+        assert_eq!(reverse_names, ["web.a", "web.b"], "a virtual IP has no reverse entry");
     }
 
     #[test]

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use swarm_types::{EndpointRecord, NetworkId, NetworkPeer, NodeId};
 
-use crate::identity::{Identity, Life};
+use crate::identity::{Epoch, Identity};
 use crate::limits;
 
 /// The format version. Payloads with any other version are rejected.
@@ -19,7 +19,7 @@ const SWIM: u8 = 0;
 /// The type byte of a [`Frame`].
 const FRAME: u8 = 1;
 /// The size of the payload header (version and type) in bytes.
-pub(crate) const HEAD: usize = 2;
+pub(crate) const HEADER_SIZE: usize = 2;
 /// The maximum nesting depth when decoding. Our messages use less than half of it.
 const MAX_DEPTH: usize = 32;
 
@@ -45,20 +45,21 @@ struct WireIdentity {
     name: String,
     addr: std::net::SocketAddr,
     data_path: std::net::IpAddr,
-    life: Life,
+    #[serde(rename = "life")]
+    epoch: Epoch,
 }
 
 impl Serialize for Identity {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let NetworkPeer { id, name, addr, data_path } = self.peer.clone();
-        WireIdentity { id, name, addr, data_path, life: self.life }.serialize(serializer)
+        WireIdentity { id, name, addr, data_path, epoch: self.epoch }.serialize(serializer)
     }
 }
 
 impl<'de> Deserialize<'de> for Identity {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let WireIdentity { id, name, addr, data_path, life } = WireIdentity::deserialize(deserializer)?;
-        let identity = Self { peer: NetworkPeer { id, name, addr, data_path }, life };
+        let WireIdentity { id, name, addr, data_path, epoch } = WireIdentity::deserialize(deserializer)?;
+        let identity = Self { peer: NetworkPeer { id, name, addr, data_path }, epoch };
         if identity.is_valid() { Ok(identity) } else { Err(serde::de::Error::custom("invalid node identity")) }
     }
 }
@@ -78,7 +79,7 @@ pub(crate) enum Body {
     /// Announces the sender, and reports its view of the receiver if it has one.
     Hello {
         /// The sender's view of the receiver's state.
-        you: Option<Standing>,
+        you: Option<MemberStatus>,
         /// Whether the receiver should reply with a `Hello`.
         answer: bool,
     },
@@ -99,12 +100,13 @@ pub(crate) enum Body {
 
 /// One node's view of another node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Standing {
+pub(crate) struct MemberStatus {
     /// The node being described.
     #[serde(with = "node_id")]
     pub node: NodeId,
     /// The node's latest known epoch.
-    pub life: Life,
+    #[serde(rename = "life")]
+    pub epoch: Epoch,
     /// The node's SWIM incarnation number. A suspect refutes by exceeding it.
     pub incarnation: u16,
     /// The node's presumed state.
@@ -124,7 +126,7 @@ pub(crate) enum MemberState {
 pub(crate) fn members_digest<'a>(members: impl Iterator<Item = &'a Identity>) -> u64 {
     members.fold(0, |sum, member| {
         let bits = member.node().bits();
-        let words = [(bits >> 64) as u64, bits as u64, member.life.generation, member.life.renewal.into()];
+        let words = [(bits >> 64) as u64, bits as u64, member.epoch.generation, member.epoch.renewal.into()];
         let mixed = words.into_iter().fold(0, |state, word| swarm_types::IdSource::from_seed(state ^ word).next_u64());
         sum.wrapping_add(mixed)
     })
@@ -180,19 +182,20 @@ pub(crate) struct Entry {
     /// The version that the owner assigned to the update.
     pub version: u64,
     /// The endpoint's new state.
-    pub word: Word,
+    #[serde(rename = "word")]
+    pub update: Update,
 }
 
 /// An endpoint's state, as published by its owner.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Word {
+pub(crate) enum Update {
     /// The endpoint exists and has this record.
     Here(EndpointRecord),
     /// The endpoint was removed (a tombstone).
     Gone(NetworkId, String),
 }
 
-impl Word {
+impl Update {
     /// Returns the endpoint's network and ID.
     pub(crate) fn key(&self) -> (NetworkId, String) {
         match self {
@@ -211,12 +214,13 @@ impl Word {
 
 impl Delta {
     fn is_valid(&self) -> bool {
-        let bounds = self.after <= self.through && self.through <= Life::LAST_GENERATION && self.floor <= self.through;
+        let bounds = self.after <= self.through && self.through <= Epoch::MAX_GENERATION && self.floor <= self.through;
         let ascending = self.entries.windows(2).all(|pair| pair[0].version < pair[1].version);
         let above = self.entries.first().is_none_or(|entry| entry.version > self.after);
-        let end = self.entries.last().is_none_or(|entry| entry.version <= Life::LAST_GENERATION);
-        let whole = !self.whole || (self.after == 0 && self.entries.iter().all(|e| matches!(e.word, Word::Here(_))));
-        let keys: std::collections::BTreeSet<_> = self.entries.iter().map(|entry| entry.word.key()).collect();
+        let end = self.entries.last().is_none_or(|entry| entry.version <= Epoch::MAX_GENERATION);
+        let whole =
+            !self.whole || (self.after == 0 && self.entries.iter().all(|e| matches!(e.update, Update::Here(_))));
+        let keys: std::collections::BTreeSet<_> = self.entries.iter().map(|entry| entry.update.key()).collect();
         bounds
             && ascending
             && above
@@ -225,19 +229,19 @@ impl Delta {
             && self.hops <= MAX_HOPS
             && self.entries.len() <= limits::MAX_ENTRIES
             && keys.len() == self.entries.len()
-            && self.entries.iter().all(|entry| entry.word.is_valid())
+            && self.entries.iter().all(|entry| entry.update.is_valid())
     }
 }
 
 impl Body {
     fn is_valid(&self) -> bool {
         match self {
-            Self::Hello { you, .. } => you.is_none_or(|you| you.life.is_valid()),
+            Self::Hello { you, .. } => you.is_none_or(|you| you.epoch.is_valid()),
             Self::Bye => true,
             Self::Delta(delta) => delta.is_valid(),
             Self::Digest { summaries, .. } => {
-                let sound = |one: &Summary| one.floor <= one.complete && one.complete <= Life::LAST_GENERATION;
-                let alive = |one: &Summary| (1..=Life::LAST_GENERATION).contains(&one.generation);
+                let sound = |one: &Summary| one.floor <= one.complete && one.complete <= Epoch::MAX_GENERATION;
+                let alive = |one: &Summary| (1..=Epoch::MAX_GENERATION).contains(&one.generation);
                 summaries.len() <= MAX_SUMMARIES && summaries.iter().all(|one| sound(one) && alive(one))
             }
         }
@@ -273,7 +277,7 @@ pub(crate) fn open(payload: &[u8]) -> Result<Payload<'_>, Malformed> {
         [VERSION, SWIM, packet @ ..] => Ok(Payload::Swim(packet)),
         [VERSION, FRAME, frame @ ..] => {
             let (frame, read) = decode::<Frame>(frame)?;
-            if HEAD + read != payload.len() {
+            if HEADER_SIZE + read != payload.len() {
                 return Err(Malformed("trailing bytes after the frame".into()));
             }
             if !frame.body.is_valid() {

@@ -8,8 +8,8 @@ use crate::attributes::{self, Attributes};
 
 /// Register numbers: the first 4-byte register (`NFT_REG32_00`) and the verdict register (`NFT_REG_VERDICT`). The
 /// 16-byte registers are numbered from 1 and alias the 4-byte ones.
-const WORD: u32 = libc::NFT_REG32_00.cast_unsigned();
-const DECISION: u32 = 0;
+const FIRST_REGISTER: u32 = libc::NFT_REG32_00.cast_unsigned();
+const VERDICT_REGISTER: u32 = 0;
 const WORDS_IN_LARGE: u32 = 4;
 
 /// One expression of a rule. Registers (`from`, `to`, `at`) are 4 bytes wide and numbered from 0. Longer values span
@@ -117,7 +117,7 @@ impl Expression {
     }
 
     fn parts(&self) -> (&str, Attributes) {
-        let word = |register: &u32| WORD + register;
+        let word = |register: &u32| FIRST_REGISTER + register;
         match self {
             Self::Meta { key, to } => ("meta", numbers([word(to), *key])),
             Self::Payload { base, offset, length, to } => ("payload", numbers([word(to), *base, *offset, *length])),
@@ -140,11 +140,12 @@ impl Expression {
                 let list = to.iter().fold(list, |list, to| list.network_number(3, word(to)));
                 ("lookup", number.iter().fold(list, |list, number| list.network_number(4, *number)))
             }
-            Self::Choose { map, from } => {
-                ("lookup", Attributes::new().text(1, map).network_number(2, word(from)).network_number(3, DECISION))
-            }
+            Self::Choose { map, from } => (
+                "lookup",
+                Attributes::new().text(1, map).network_number(2, word(from)).network_number(3, VERDICT_REGISTER),
+            ),
             Self::Immediate { to, value: bytes } => ("immediate", numbers([word(to)]).list(2, value(bytes))),
-            Self::Decide(verdict) => ("immediate", numbers([DECISION]).list(2, verdict.attributes())),
+            Self::Decide(verdict) => ("immediate", numbers([VERDICT_REGISTER]).list(2, verdict.attributes())),
             Self::Translate { kind, family, address, port } => {
                 let list = numbers([*kind, *family, word(address)]);
                 ("nat", port.iter().fold(list, |list, port| list.network_number(5, word(port))))
@@ -190,12 +191,12 @@ impl Expression {
             "lookup" if number(5).unwrap_or(0) == 0 => {
                 let (set, from) = (find(1).map(attributes::text)?, register(2)?);
                 match number(3) {
-                    Some(DECISION) => Self::Choose { map: set, from },
+                    Some(VERDICT_REGISTER) => Self::Choose { map: set, from },
                     Some(to) => Self::Lookup { set, number: None, from, to: Some(word_of(to)?) },
                     None => Self::Lookup { set, number: None, from, to: None },
                 }
             }
-            "immediate" if number(1)? == DECISION => {
+            "immediate" if number(1)? == VERDICT_REGISTER => {
                 Self::Decide(Verdict::read(find(2).and_then(|data| attributes::find(data, 2))?)?)
             }
             "immediate" => Self::Immediate { to: register(1)?, value: bytes(2)? },
@@ -220,9 +221,9 @@ const FIB_DESTINATION: u32 = 2;
 /// can.
 fn word_of(register: u32) -> Option<u32> {
     match register {
-        DECISION => None,
+        VERDICT_REGISTER => None,
         large @ 1..=4 => Some((large - 1) * WORDS_IN_LARGE),
-        word => word.checked_sub(WORD).filter(|word| *word < 4 * WORDS_IN_LARGE),
+        word => word.checked_sub(FIRST_REGISTER).filter(|word| *word < 4 * WORDS_IN_LARGE),
     }
 }
 
@@ -277,7 +278,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_was_written_is_read(expression in any_expression()) {
+        fn expressions_round_trip(expression in any_expression()) {
             prop_assert_eq!(Expression::read(expression.attributes().bytes().unwrap()), expression);
         }
 

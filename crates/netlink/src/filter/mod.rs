@@ -67,14 +67,14 @@ const EXCLUSIVE: i32 = libc::NLM_F_EXCL;
 const APPEND: i32 = libc::NLM_F_APPEND;
 
 /// The maximum length of a comment in bytes. The one-byte length field also counts the terminating NUL.
-const LONGEST_COMMENT: usize = 254;
+const MAX_COMMENT_LENGTH: usize = 254;
 
 /// Creates an empty table, or fails if the name is taken. The comment is truncated to 254 bytes.
 pub fn create_table(name: &str, comment: &str) -> Request {
-    let comment = &comment.as_bytes()[..comment.len().min(LONGEST_COMMENT)];
+    let comment = &comment.as_bytes()[..comment.len().min(MAX_COMMENT_LENGTH)];
     // libnftnl encodes user data as type, length and value. Type 0 is a comment.
-    let note = [&[0, comment.len() as u8 + 1], comment, &[0]].concat();
-    request(libc::NFT_MSG_NEWTABLE, CREATE | EXCLUSIVE, Attributes::new().text(1, name).with(6, &note))
+    let user_data = [&[0, comment.len() as u8 + 1], comment, &[0]].concat();
+    request(libc::NFT_MSG_NEWTABLE, CREATE | EXCLUSIVE, Attributes::new().text(1, name).with(6, &user_data))
 }
 
 /// Deletes a table and its contents.
@@ -118,15 +118,15 @@ pub fn create_set(set: &NewSet<'_>) -> Request {
     // as empty.
     let host = matches!(set.key.number, datatype::INTEGER | datatype::IFNAME);
     let order = |network: bool| if network { 2_u32 } else { 1 }.to_ne_bytes();
-    let mut notes = [&[0, 4], order(!host).as_slice()].concat();
+    let mut user_data = [&[0, 4], order(!host).as_slice()].concat();
     if let Some(value) = set.value {
         list = list.network_number(6, value.number);
         if value.length > 0 {
             list = list.network_number(7, value.length);
         }
-        notes.extend([&[1, 4], order(true).as_slice()].concat());
+        user_data.extend([&[1, 4], order(true).as_slice()].concat());
     }
-    list = list.with(13, &notes).network_number(10, set.number);
+    list = list.with(13, &user_data).network_number(10, set.number);
     if let Some(size) = set.size {
         let size = u32::try_from(size).unwrap_or(u32::MAX);
         list = list.list(9, Attributes::new().network_number(1, size));
@@ -187,6 +187,6 @@ impl Socket {
     /// Applies the requests atomically, as one transaction.
     pub fn change_filter(&self, requests: &[Request]) -> Result<(), Error> {
         let frame = |kind: i32| Request::new(kind as u16, 0, [0, 0, 0, SUBSYSTEM as u8], Attributes::new());
-        self.tell_all(&frame(libc::NFNL_MSG_BATCH_BEGIN), requests, &frame(libc::NFNL_MSG_BATCH_END))
+        self.execute_batch(&frame(libc::NFNL_MSG_BATCH_BEGIN), requests, &frame(libc::NFNL_MSG_BATCH_END))
     }
 }

@@ -22,7 +22,7 @@ use crate::{
 use settings::Settings;
 
 /// The default MTU of a new link.
-const ETHERNET: u32 = 1500;
+const DEFAULT_MTU: u32 = 1500;
 
 /// The link types that plans can create.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +62,7 @@ impl Default for ModelNamespace {
     /// Creates a namespace that contains only `lo`, which is down.
     fn default() -> Self {
         let mut made = Self { links: BTreeMap::new(), routes: BTreeMap::new(), settings: Settings::default() };
-        made.appear("lo", Kind::Other, None, 65536);
+        made.insert_link("lo", Kind::Other, None, 65536);
         made
     }
 }
@@ -171,7 +171,7 @@ impl ModelNamespace {
         if self.links.contains_key(name) {
             return Err(format!("link {name} already exists"));
         }
-        self.appear(name, Kind::Other, mac, mtu);
+        self.insert_link(name, Kind::Other, mac, mtu);
         Ok(())
     }
 
@@ -182,7 +182,7 @@ impl ModelNamespace {
             (link.master, link.port) = (None, BridgePort::default());
         }
         self.routes.retain(|_, route| route.dev != name);
-        self.settings.link_gone(name);
+        self.settings.link_deleted(name);
         self.links.remove(name).is_some()
     }
 
@@ -283,7 +283,7 @@ impl ModelNamespace {
         self.links.get_mut(name).ok_or_else(|| format!("link {name} does not exist"))
     }
 
-    fn appear(&mut self, name: &str, kind: Kind, mac: Option<Mac>, mtu: u32) {
+    fn insert_link(&mut self, name: &str, kind: Kind, mac: Option<Mac>, mtu: u32) {
         let link = Link {
             follows_ports: matches!(kind, Kind::Bridge(_)),
             kind,
@@ -296,7 +296,7 @@ impl ModelNamespace {
             neighbors: BTreeMap::new(),
         };
         self.links.insert(name.to_owned(), link);
-        self.settings.link_made(name);
+        self.settings.link_created(name);
     }
 
     fn create(&mut self, plan: &LinkPlan) -> Result<(), String> {
@@ -306,11 +306,11 @@ impl ModelNamespace {
         let (kind, mtu) = match &plan.kind {
             // This kind of link needs no request to the kernel.
             LinkKind::Existing => return Ok(()),
-            LinkKind::Bridge => (Kind::Bridge(BTreeMap::new()), ETHERNET),
-            LinkKind::Veth { .. } => (Kind::Other, plan.mtu.unwrap_or(ETHERNET)),
+            LinkKind::Bridge => (Kind::Bridge(BTreeMap::new()), DEFAULT_MTU),
+            LinkKind::Veth { .. } => (Kind::Other, plan.mtu.unwrap_or(DEFAULT_MTU)),
             LinkKind::Vxlan(vxlan) => (Kind::Vxlan(*vxlan, BTreeMap::new()), plan.mtu.unwrap_or(1450)),
         };
-        self.appear(&plan.name, kind, None, mtu);
+        self.insert_link(&plan.name, kind, None, mtu);
         Ok(())
     }
 
@@ -330,9 +330,9 @@ impl ModelNamespace {
     /// Adjusts a bridge's MTU to its ports, like `br_mtu_auto_adjust`.
     fn follow_ports(&mut self, bridge: &str) {
         let ports = self.links.values().filter(|link| link.master.as_deref() == Some(bridge));
-        let least = ports.map(|link| link.mtu).min().unwrap_or(ETHERNET);
+        let smallest = ports.map(|link| link.mtu).min().unwrap_or(DEFAULT_MTU);
         if let Some(link) = self.links.get_mut(bridge).filter(|link| link.follows_ports) {
-            link.mtu = least;
+            link.mtu = smallest;
         }
     }
 
@@ -367,10 +367,10 @@ impl ModelNamespace {
         let on = |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
         let promoted = cidr.is_ipv6() || on("all") || on(name);
         let link = self.link(name)?;
-        let together = |one: &Cidr| one.prefix == cidr.prefix && one.network() == cidr.network();
-        let first = link.addresses.iter().find(|one| together(one)) == Some(&cidr);
-        let takes_along = first && !promoted;
-        link.addresses.retain(|one| *one != cidr && !(takes_along && together(one)));
+        let same_subnet = |one: &Cidr| one.prefix == cidr.prefix && one.network() == cidr.network();
+        let first = link.addresses.iter().find(|one| same_subnet(one)) == Some(&cidr);
+        let removes_secondaries = first && !promoted;
+        link.addresses.retain(|one| *one != cidr && !(removes_secondaries && same_subnet(one)));
         Ok(())
     }
 

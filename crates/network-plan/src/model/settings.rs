@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Per-link sysctls and their defaults in a new namespace.
-const OF_LINKS: [(&str, &str, &str); 7] = [
+const PER_LINK: [(&str, &str, &str); 7] = [
     ("ipv4", "promote_secondaries", "0"),
     ("ipv4", "route_localnet", "0"),
     ("ipv4", "rp_filter", "0"),
@@ -13,7 +13,7 @@ const OF_LINKS: [(&str, &str, &str); 7] = [
     ("ipv6", "disable_ipv6", "0"),
 ];
 /// Namespace-wide sysctls and their defaults.
-const OF_ALL: [(&str, &str); 5] = [
+const PER_NAMESPACE: [(&str, &str); 5] = [
     ("net/bridge/bridge-nf-call-ip6tables", "1"),
     ("net/bridge/bridge-nf-call-iptables", "1"),
     ("net/ipv4/ip_early_demux", "1"),
@@ -25,7 +25,7 @@ const OF_ALL: [(&str, &str); 5] = [
 pub(super) struct Settings {
     values: BTreeMap<String, String>,
     /// Sysctls that were written explicitly, and so no longer track the default.
-    own: BTreeSet<String>,
+    explicit: BTreeSet<String>,
 }
 
 fn key(family: &str, scope: &str, name: &str) -> String {
@@ -34,11 +34,11 @@ fn key(family: &str, scope: &str, name: &str) -> String {
 
 impl Default for Settings {
     fn default() -> Self {
-        let all = OF_ALL.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let of_links = OF_LINKS.iter().flat_map(|(family, name, value)| {
+        let all = PER_NAMESPACE.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+        let of_links = PER_LINK.iter().flat_map(|(family, name, value)| {
             ["all", "default"].map(|scope| (key(family, scope, name), (*value).to_owned()))
         });
-        Self { values: all.chain(of_links).collect(), own: BTreeSet::new() }
+        Self { values: all.chain(of_links).collect(), explicit: BTreeSet::new() }
     }
 }
 
@@ -50,32 +50,32 @@ impl Settings {
     pub fn set(&mut self, wanted: &str, value: &str) -> Result<(), String> {
         let held = self.values.get_mut(wanted).ok_or_else(|| format!("sysctl {wanted} does not exist"))?;
         value.clone_into(held);
-        self.own.insert(wanted.to_owned());
+        self.explicit.insert(wanted.to_owned());
         // An IPv4 default propagates to existing links (`devinet_copy_dflt_conf`). An IPv6 default doesn't.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
             let of_link = |key: &String| {
                 let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));
                 rest.is_some_and(|(scope, setting)| scope != "all" && setting == name)
             };
-            for (_, held) in self.values.iter_mut().filter(|(key, _)| of_link(key) && !self.own.contains(*key)) {
+            for (_, held) in self.values.iter_mut().filter(|(key, _)| of_link(key) && !self.explicit.contains(*key)) {
                 value.clone_into(held);
             }
         }
         Ok(())
     }
 
-    pub fn link_made(&mut self, link: &str) {
-        for (family, name, value) in OF_LINKS {
+    pub fn link_created(&mut self, link: &str) {
+        for (family, name, value) in PER_LINK {
             let default = self.get(&key(family, "default", name)).unwrap_or(value).to_owned();
             self.values.insert(key(family, link, name), default);
         }
     }
 
-    pub fn link_gone(&mut self, link: &str) {
-        for (family, name, _) in OF_LINKS {
+    pub fn link_deleted(&mut self, link: &str) {
+        for (family, name, _) in PER_LINK {
             let gone = key(family, link, name);
             self.values.remove(&gone);
-            self.own.remove(&gone);
+            self.explicit.remove(&gone);
         }
     }
 }

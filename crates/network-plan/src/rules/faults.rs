@@ -21,7 +21,7 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
         let mut rules = Vec::new();
         for side in sides {
             let loopback = Match::Interface(*side, "lo".into(), false);
-            for matches in faults.iter().flat_map(|fault| losing(fault, *side)) {
+            for matches in faults.iter().flat_map(|fault| drop_matches(fault, *side)) {
                 let rule = Rule::new([vec![loopback.clone()], matches].concat(), Action::Drop);
                 rules.push(rule);
             }
@@ -30,7 +30,7 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     };
     // A forwarded packet is both incoming and outgoing, but each fault must apply to it only once.
     let mut through = chain("forward", Hook::Forward, &[Side::In]);
-    let out = faults.iter().filter(|fault| !alike_both_ways(fault)).flat_map(|fault| losing(fault, Side::Out));
+    let out = faults.iter().filter(|fault| !is_symmetric(fault)).flat_map(|fault| drop_matches(fault, Side::Out));
     through.rules.extend(out.map(|matches| {
         let loopback = Match::Interface(Side::Out, "lo".into(), false);
         Rule::new([vec![loopback], matches].concat(), Action::Drop)
@@ -40,7 +40,7 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
 }
 
 /// Returns whether a fault treats incoming and outgoing packets identically, which requires that it names no peer.
-fn alike_both_ways(fault: &FaultRule) -> bool {
+fn is_symmetric(fault: &FaultRule) -> bool {
     match fault {
         FaultRule::Drop { peer, direction, .. } => peer.is_none() && *direction == Direction::Both,
         FaultRule::Loss { peer, .. } => peer.is_none(),
@@ -48,7 +48,7 @@ fn alike_both_ways(fault: &FaultRule) -> bool {
 }
 
 /// Returns the match lists for one direction. A packet that satisfies any of them is dropped.
-fn losing(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
+fn drop_matches(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
     let end = match side {
         Side::In => End::Source,
         Side::Out => End::Destination,
@@ -63,7 +63,7 @@ fn losing(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
             let drawn = if chances < CHANCES { vec![Match::Chance(chances)] } else { Vec::new() };
             vec![[from(peer), drawn].concat()]
         }
-        FaultRule::Drop { direction, .. } if !goes(*direction, side) => Vec::new(),
+        FaultRule::Drop { direction, .. } if !applies_to(*direction, side) => Vec::new(),
         FaultRule::Drop { peer, protocol, port: None, .. } => {
             let transport = protocol.map(|protocol| Match::Transport(BTreeSet::from([protocol])));
             vec![[from(peer), transport.into_iter().collect()].concat()]
@@ -77,7 +77,7 @@ fn losing(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
     }
 }
 
-fn goes(direction: Direction, side: Side) -> bool {
+fn applies_to(direction: Direction, side: Side) -> bool {
     match side {
         Side::In => direction != Direction::Out,
         Side::Out => direction != Direction::In,

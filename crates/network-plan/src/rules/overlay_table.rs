@@ -16,7 +16,7 @@ use super::{OverlayRules, Protocol, VirtualService};
 /// The table's name.
 pub const TABLE: &str = "swarmlab";
 /// The maximum length of the service name within a chain name. Docker allows 63 characters.
-const NAME_LIMIT: usize = 63;
+const MAX_NAME_LENGTH: usize = 63;
 
 /// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
@@ -26,34 +26,34 @@ const NAME_LIMIT: usize = 63;
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
-    let mut made = Made::default();
+    let mut builder = Builder::default();
     let balancers: BTreeSet<Family> = rules.load_balancer.iter().map(|address| Family::of(*address)).collect();
     for service in services {
-        let name = made.name(&service.name);
+        let name = builder.name(&service.name);
         let backends = |family| {
             let backends: BTreeSet<IpAddr> =
                 service.backends.iter().copied().filter(|backend| Family::of(*backend) == family).collect();
             if balancers.contains(&family) { backends.into_iter().collect() } else { Vec::new() }
         };
-        made.addresses(service, &name, &backends);
+        builder.addresses(service, &name, &backends);
         if rules.ingress_interface.is_some() {
-            made.ports(service, &name, &backends);
+            builder.ports(service, &name, &backends);
         }
     }
-    if made.sets.is_empty() {
+    if builder.sets.is_empty() {
         return None;
     }
     // Always add the NAT chains. They keep conntrack active, so existing connections survive the removal of the last
     // backend.
     let interface = rules.ingress_interface.as_deref();
-    let mut chains = vec![Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, prerouting(&made, interface))];
-    let refused = refused(&made, interface);
+    let mut chains = vec![Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, prerouting(&builder, interface))];
+    let refused = refused(&builder, interface);
     if !refused.is_empty() {
         chains.push(Chain::base("input", false, Hook::Input, FILTER, refused));
     }
     chains.push(Chain::base("postrouting", true, Hook::Postrouting, SRCNAT, postrouting(rules)));
-    chains.append(&mut made.chains);
-    Some(Table { name: TABLE.into(), sets: made.sets, chains })
+    chains.append(&mut builder.chains);
+    Some(Table { name: TABLE.into(), sets: builder.sets, chains })
 }
 
 const PORTS: &str = "ports";
@@ -75,7 +75,7 @@ fn refused_set(family: Family) -> &'static str {
 
 /// The sets and chains of a table under construction.
 #[derive(Default)]
-struct Made {
+struct Builder {
     names: BTreeSet<String>,
     addresses: BTreeSet<IpAddr>,
     taken: BTreeSet<(Protocol, u16)>,
@@ -83,11 +83,11 @@ struct Made {
     chains: Vec<Chain>,
 }
 
-impl Made {
+impl Builder {
     /// Returns a unique, sanitized name for a service's chains.
     fn name(&mut self, service: &str) -> String {
         let plain = |c: char| if c.is_ascii_alphanumeric() || "-_.".contains(c) { c } else { '_' };
-        let wanted: String = service.chars().take(NAME_LIMIT).map(plain).collect();
+        let wanted: String = service.chars().take(MAX_NAME_LENGTH).map(plain).collect();
         let mut name = wanted.clone();
         let mut number = 2;
         while !self.names.insert(name.clone()) {
@@ -98,7 +98,7 @@ impl Made {
     }
 
     fn insert(&mut self, set: &str, key: Vec<Kind>, element: Vec<Datum>, target: Target) {
-        let index = match self.sets.iter().position(|made| made.name == set) {
+        let index = match self.sets.iter().position(|existing| existing.name == set) {
             Some(index) => index,
             None => {
                 let mapped = if target == Target::Nothing { Mapped::Nothing } else { Mapped::Chain };
@@ -106,8 +106,8 @@ impl Made {
                 self.sets.len() - 1
             }
         };
-        if let Some(made) = self.sets.get_mut(index) {
-            made.elements.insert(element, target);
+        if let Some(existing) = self.sets.get_mut(index) {
+            existing.elements.insert(element, target);
         }
     }
 
@@ -168,11 +168,11 @@ impl Made {
     }
 
     fn has(&self, set: &str) -> bool {
-        self.sets.iter().any(|made| made.name == set)
+        self.sets.iter().any(|existing| existing.name == set)
     }
 }
 
-fn everything() -> Match {
+fn any_transport() -> Match {
     Match::Transport(BTreeSet::from([Protocol::Tcp, Protocol::Udp, Protocol::Sctp]))
 }
 
@@ -181,40 +181,40 @@ fn port_fields() -> Vec<Field> {
 }
 
 /// Returns the rules that dispatch a connection to its service's chain.
-fn prerouting(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
+fn prerouting(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     let mut rules = Vec::new();
     if let Some(interface) = ingress
-        && made.has(PORTS)
+        && builder.has(PORTS)
     {
         let from = Match::Interface(Side::In, interface.into(), true);
         rules.push(Rule::new([from], Action::Choose(port_fields(), PORTS.into())));
     }
-    for family in Family::ALL.into_iter().filter(|family| made.has(services_map(*family))) {
+    for family in Family::ALL.into_iter().filter(|family| builder.has(services_map(*family))) {
         let field = Field::Address(family, End::Destination);
-        rules.push(Rule::new([everything()], Action::Choose(vec![field], services_map(family).into())));
+        rules.push(Rule::new([any_transport()], Action::Choose(vec![field], services_map(family).into())));
     }
     rules
 }
 
 /// Returns the rules that reject connections to services without backends. Nothing listens in this namespace, so the
 /// kernel would reject them anyway. Explicit rules are visible in listings, and still apply if something does listen.
-fn refused(made: &Made, ingress: Option<&str>) -> Vec<Rule> {
-    let mut asked = Vec::new();
+fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
+    let mut conditions = Vec::new();
     if let Some(interface) = ingress
-        && made.has(REFUSED_PORTS)
+        && builder.has(REFUSED_PORTS)
     {
         let from = Match::Interface(Side::In, interface.into(), true);
-        asked.push(vec![from, Match::Member(port_fields(), REFUSED_PORTS.into())]);
+        conditions.push(vec![from, Match::Member(port_fields(), REFUSED_PORTS.into())]);
     }
-    for family in Family::ALL.into_iter().filter(|family| made.has(refused_set(*family))) {
+    for family in Family::ALL.into_iter().filter(|family| builder.has(refused_set(*family))) {
         let field = Field::Address(family, End::Destination);
-        asked.push(vec![Match::Member(vec![field], refused_set(family).into())]);
+        conditions.push(vec![Match::Member(vec![field], refused_set(family).into())]);
     }
     let refuse = |matches: &Vec<Match>, protocols: &[Protocol], action| {
         let transport = Match::Transport(protocols.iter().copied().collect());
         Rule::new([matches.clone(), vec![transport]].concat(), action)
     };
-    asked
+    conditions
         .iter()
         .flat_map(|matches| {
             [

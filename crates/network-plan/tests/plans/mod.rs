@@ -18,7 +18,7 @@ use super::plan::*;
 
 pub const BRIDGES: [&str; 2] = ["br0", "br1"];
 pub const VXLANS: [&str; 2] = ["vxlan0", "vxlan1"];
-pub const CABLES: [&str; 3] = ["vetha", "vethb", "vethc"];
+pub const VETHS: [&str; 3] = ["vetha", "vethb", "vethc"];
 
 pub fn a_mac() -> impl Strategy<Value = Mac> + Clone {
     (1..6_u8).prop_map(|n| Mac([2, 0x42, 10, 0, 0, n]))
@@ -67,34 +67,34 @@ pub fn a_plan() -> impl Strategy<Value = NetPlan> {
     let names = (
         subsequence(BRIDGES.to_vec(), 0..=BRIDGES.len()),
         subsequence(VXLANS.to_vec(), 0..=VXLANS.len()),
-        subsequence(CABLES.to_vec(), 0..=CABLES.len()),
+        subsequence(VETHS.to_vec(), 0..=VETHS.len()),
     );
     let vni = (1..3_u32, 1..3_u8, prop_oneof![Just(1400), Just(1450), Just(1500)]);
     let entries = proptest::collection::vec((a_mac(), 0..8_usize, 1..4_u8), 0..12);
     let routes = proptest::collection::btree_map(0..3_u8, 0..7_usize, 0..3);
-    let basics = proptest::collection::vec(basics(), BRIDGES.len() + VXLANS.len() + CABLES.len());
+    let basics = proptest::collection::vec(basics(), BRIDGES.len() + VXLANS.len() + VETHS.len());
     (names, vni, basics, entries, routes, any::<[bool; 2]>()).prop_map(
         |(names, vni, basics, entries, routes, flags)| {
-            let (bridges, vxlans, cables) = names;
+            let (bridges, vxlans, veths) = names;
             let [ipv6, forward] = flags;
             let mut basics = basics.into_iter();
             let mut links = vec![LinkPlan::new("lo", LinkKind::Existing)];
             // VNIs must be unique within a namespace.
             let id = |name: &str| vni.0 + if name == VXLANS[0] { 0 } else { 10 };
             let vxlan = |name: &str| LinkKind::Vxlan(VxlanPlan { vni: id(name), port: 4789, local: ip(192, vni.1) });
-            let cable = |name: &str| LinkKind::Veth {
+            let veth = |name: &str| LinkKind::Veth {
                 peer: format!("{name}-far"),
                 peer_mac: None,
                 peer_namespace: Namespace::Pid(1),
             };
             let wanted = bridges.iter().map(|name| (*name, LinkKind::Bridge));
             let wanted = wanted.chain(vxlans.iter().map(|name| (*name, vxlan(name))));
-            let wanted = wanted.chain(cables.iter().map(|name| (*name, cable(name))));
+            let wanted = wanted.chain(veths.iter().map(|name| (*name, veth(name))));
             for (name, kind) in wanted {
                 links.push(link(name, kind, vni.2, basics.next().unwrap(), ipv6, &bridges));
             }
             let mut plan = NetPlan { links, ..NetPlan::default() };
-            enter_tables(&mut plan, &entries, &vxlans);
+            fill_tables(&mut plan, &entries, &vxlans);
             for (network, dev) in routes {
                 let destination = Cidr { address: ip(11, network), prefix: 32 };
                 if let Some(dev) = plan.links.get(1 + dev) {
@@ -106,7 +106,7 @@ pub fn a_plan() -> impl Strategy<Value = NetPlan> {
                 ("net/ipv4/ip_forward".into(), on(forward)),
                 ("net/ipv4/conf/all/promote_secondaries".into(), "1".into()),
             ];
-            let interfaces = ["default"].into_iter().chain(BRIDGES).chain(VXLANS).chain(CABLES);
+            let interfaces = ["default"].into_iter().chain(BRIDGES).chain(VXLANS).chain(VETHS);
             plan.sysctls_if_present =
                 interfaces.map(|interface| (format!("net/ipv6/conf/{interface}/disable_ipv6"), on(!ipv6))).collect();
             plan
@@ -119,7 +119,7 @@ pub fn ip(net: u8, n: u8) -> IpAddr {
 }
 
 /// Fills the tables of all bridge ports and VXLAN links. An address appears at most once per table.
-fn enter_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]) {
+fn fill_tables(plan: &mut NetPlan, entries: &[(Mac, usize, u8)], vxlans: &[&str]) {
     let ports: Vec<(String, String)> =
         plan.links.iter().filter_map(|link| Some((link.name.clone(), link.master.clone()?))).collect();
     let mut in_bridge: BTreeMap<(String, Mac), String> = BTreeMap::new();

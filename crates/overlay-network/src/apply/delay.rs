@@ -21,7 +21,7 @@ pub fn tap_remedy(why: &str) -> &'static str {
 
 /// The queue length in packets. With the kernel's default of 1000, any fast transfer over a delayed link would lose
 /// packets.
-pub(super) const QUEUE: u32 = 20_000;
+pub(super) const MAX_QUEUED_PACKETS: u32 = 20_000;
 
 /// A packet delay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,14 +40,16 @@ impl NetNamespace {
     pub async fn set_delay(&self, device: &str, delay: Option<Delay>) -> Result<bool, NetError> {
         let what = || format!("delay the packets of {device}");
         let Some(delay) = delay else {
-            return match self.tell_of(device, route::delete_delay) {
+            return match self.execute_on_link(device, route::delete_delay) {
                 Err(error) if !error.is_not_found() => {
                     Err(netlink(format!("remove the packet delay from {device}"))(error))
                 }
                 _ => Ok(true),
             };
         };
-        match self.tell_of(device, |index| route::set_delay(index, delay.mean, delay.jitter, QUEUE)) {
+        match self
+            .execute_on_link(device, |index| route::set_delay(index, delay.mean, delay.jitter, MAX_QUEUED_PACKETS))
+        {
             Ok(()) => Ok(true),
             // The kernel returns these errors for a qdisc that it doesn't have and can't load.
             Err(error) if matches!(error.errno, Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(false),

@@ -19,15 +19,15 @@ use nix::poll::{PollFd, PollFlags, ppoll};
 use nix::sys::time::TimeSpec;
 use swarm_types::IdSource;
 
-use super::delay::QUEUE;
+use super::delay::MAX_QUEUED_PACKETS;
 use super::program::{self, put, take};
 use super::{Delay, NetError, NetNamespace, io};
 use crate::plan::{LinkKind, LinkPlan, NetPlan};
 
 /// The maximum frame size in bytes, including the Ethernet header and a VLAN tag.
-const FRAME: usize = 9200;
+const MAX_FRAME_SIZE: usize = 9200;
 /// The maximum number of frames to read from one device before switching to the other.
-const TURN: usize = 64;
+const BATCH_SIZE: usize = 64;
 
 /// The interface names that a delay line uses. The new ones must be unused in the namespace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct DelayLine {
 }
 
 /// A queued frame: its due time, a serial number that keeps ties in arrival order, and its bytes.
-type Waiting = Reverse<(Instant, u64, Vec<u8>)>;
+type QueuedFrame = Reverse<(Instant, u64, Vec<u8>)>;
 
 impl NetNamespace {
     /// Inserts a delay line between a port and its bridge. The port is disconnected until [`DelayLine::run`] is called.
@@ -114,8 +114,8 @@ impl DelayLine {
     /// Forwards frames until one of the devices fails or is removed, then returns the error. `seed` seeds the jitter.
     pub fn run(mut self, delay: Delay, seed: u64) -> NetError {
         let mut random = IdSource::from_seed(seed);
-        let mut waiting = BinaryHeap::<Waiting>::new();
-        let mut buffer = vec![0; FRAME];
+        let mut waiting = BinaryHeap::<QueuedFrame>::new();
+        let mut buffer = vec![0; MAX_FRAME_SIZE];
         let mut serial = 0;
         loop {
             while let Some(Reverse((due, ..))) = waiting.peek()
@@ -131,9 +131,9 @@ impl DelayLine {
             if let Err(error) = self.wait(timeout) {
                 return error;
             }
-            for _ in 0..TURN {
+            for _ in 0..BATCH_SIZE {
                 match take(&mut self.near, &mut buffer) {
-                    Ok(Some(_)) if waiting.len() >= QUEUE as usize => {}
+                    Ok(Some(_)) if waiting.len() >= MAX_QUEUED_PACKETS as usize => {}
                     Ok(Some(size)) => {
                         serial += 1;
                         let frame = buffer[..size].to_vec();
@@ -143,7 +143,7 @@ impl DelayLine {
                     Err(error) => return error,
                 }
             }
-            for _ in 0..TURN {
+            for _ in 0..BATCH_SIZE {
                 match take(&mut self.far, &mut buffer) {
                     Ok(Some(size)) => {
                         if let Err(error) = put(&mut self.near, &buffer[..size]) {

@@ -37,8 +37,8 @@ pub(super) fn change_neighbors(
     remove: &[Neighbor],
     add: &[Neighbor],
 ) -> Result<(), NetError> {
-    let word = |entry: &Neighbor| format!("neighbour {} ({})", entry.ip, entry.mac);
-    change(socket, link, remove, add, neighbor, word)
+    let label = |entry: &Neighbor| format!("neighbour {} ({})", entry.ip, entry.mac);
+    change(socket, link, remove, add, neighbor, label)
 }
 
 /// Removes and adds a link's FDB entries. Removing a missing entry or adding an existing one isn't an error.
@@ -57,16 +57,16 @@ fn change<T>(
     remove: &[T],
     add: &[T],
     describe: impl Fn(u32, &T) -> route::Neighbor,
-    word: impl Fn(&T) -> String,
+    label: impl Fn(&T) -> String,
 ) -> Result<(), NetError> {
     let index = socket.index_of(link).map_err(netlink(format!("find link {link}")))?;
     for entries in remove.chunks(BATCH) {
         let requests: Vec<_> = entries.iter().map(|entry| describe(index, entry).delete()).collect();
-        let results = socket.tell_each(&requests).map_err(netlink(format!("remove entries of {link}")))?;
+        let results = socket.execute_each(&requests).map_err(netlink(format!("remove entries of {link}")))?;
         for (entry, result) in entries.iter().zip(results) {
             match result {
                 Err(error) if !error.is_not_found() => {
-                    return Err(netlink(format!("remove {} of {link}", word(entry)))(error));
+                    return Err(netlink(format!("remove {} of {link}", label(entry)))(error));
                 }
                 _ => {}
             }
@@ -74,14 +74,14 @@ fn change<T>(
     }
     for entries in add.chunks(BATCH) {
         let requests: Vec<_> = entries.iter().map(|entry| describe(index, entry).create()).collect();
-        let results = socket.tell_each(&requests).map_err(netlink(format!("add entries to {link}")))?;
+        let results = socket.execute_each(&requests).map_err(netlink(format!("add entries to {link}")))?;
         for (entry, result) in entries.iter().zip(results) {
             let result = match result {
                 // Replace an entry that the kernel added itself, such as an address learned on another port.
-                Err(error) if error.is_already_exists() => socket.tell(&describe(index, entry).replace()),
+                Err(error) if error.is_already_exists() => socket.execute(&describe(index, entry).replace()),
                 result => result,
             };
-            result.map_err(netlink(format!("add {} to {link}", word(entry))))?;
+            result.map_err(netlink(format!("add {} to {link}", label(entry))))?;
         }
     }
     Ok(())

@@ -18,26 +18,26 @@ impl NetNamespace {
             Step::Delete(name) => self.delete_link(name).await,
             Step::SetMac(name, mac) => {
                 let request = route::change_link(name, route::of_link(None, Some(mac.0)));
-                self.socket.tell(&request).map_err(netlink(format!("set address of {name} to {mac}")))
+                self.socket.execute(&request).map_err(netlink(format!("set address of {name} to {mac}")))
             }
             Step::SetMtu(name, mtu) => {
                 let request = route::change_link(name, route::of_link(Some(*mtu), None));
-                self.socket.tell(&request).map_err(netlink(format!("set mtu of {name} to {mtu}")))
+                self.socket.execute(&request).map_err(netlink(format!("set mtu of {name} to {mtu}")))
             }
             Step::SetMaster(name, master) => {
                 let what = || format!("attach {name} to bridge {master}");
                 let master = self.socket.index_of(master).map_err(netlink(what()))?;
-                self.socket.tell(&route::change_link(name, route::port_of(master))).map_err(netlink(what()))
+                self.socket.execute(&route::change_link(name, route::port_of(master))).map_err(netlink(what()))
             }
             Step::SetPort(name, port) => {
                 let BridgePort { isolated, learning, flooding, hairpin } = *port;
-                let wish = route::BridgePort { hairpin, learning, flooding, isolated };
-                self.tell_of(name, |index| route::change_port(index, wish))
+                let flags = route::BridgePort { hairpin, learning, flooding, isolated };
+                self.execute_on_link(name, |index| route::change_port(index, flags))
                     .map_err(netlink(format!("set the bridge port flags of {name} to {port:?}")))
             }
             Step::AddAddress(name, cidr) => self.add_address(name, *cidr),
             Step::RemoveAddress(name, cidr) => {
-                match self.tell_of(name, |index| route::delete_address(index, cidr.address, cidr.prefix)) {
+                match self.execute_on_link(name, |index| route::delete_address(index, cidr.address, cidr.prefix)) {
                     Err(error) if error.errno != Errno::EADDRNOTAVAIL => {
                         Err(netlink(format!("remove {cidr} from {name}"))(error))
                     }
@@ -55,14 +55,18 @@ impl NetNamespace {
     }
 
     /// Executes a request that needs the link's index.
-    pub(super) fn tell_of(&self, link: &str, request: impl FnOnce(u32) -> Request) -> Result<(), netlink::Error> {
-        self.socket.tell(&request(self.socket.index_of(link)?))
+    pub(super) fn execute_on_link(
+        &self,
+        link: &str,
+        request: impl FnOnce(u32) -> Request,
+    ) -> Result<(), netlink::Error> {
+        self.socket.execute(&request(self.socket.index_of(link)?))
     }
 
     fn add_address(&self, name: &str, cidr: Cidr) -> Result<(), NetError> {
         // IPv6 subnets and IPv4 /31 and /32 subnets have no broadcast address.
         let broadcast = Some(cidr.range().1).filter(|last| last.is_ipv4() && cidr.prefix < 31);
-        self.tell_of(name, |index| route::set_address(index, cidr.address, cidr.prefix, broadcast))
+        self.execute_on_link(name, |index| route::set_address(index, cidr.address, cidr.prefix, broadcast))
             .map_err(netlink(format!("add {cidr} to {name}")))
     }
 
@@ -74,7 +78,7 @@ impl NetNamespace {
                 "{what}: the next hop {via:?} is in a different address family than the destination"
             )));
         }
-        self.tell_of(dev, |index| route::set_route(destination.address, destination.prefix, *via, index))
+        self.execute_on_link(dev, |index| route::set_route(destination.address, destination.prefix, *via, index))
             .map_err(netlink(what))
     }
 
@@ -83,11 +87,11 @@ impl NetNamespace {
         let common = || route::of_link(link.mtu, None);
         let result = match &link.kind {
             LinkKind::Existing => return Ok(()),
-            LinkKind::Bridge => self.socket.tell(&route::create_bridge(&link.name)),
+            LinkKind::Bridge => self.socket.execute(&route::create_bridge(&link.name)),
             LinkKind::Veth { peer, peer_mac, peer_namespace } => {
                 let of_peer = route::of_link(link.mtu, peer_mac.map(|mac| mac.0));
                 let pair = |there: Attributes| {
-                    self.socket.tell(&route::create_pair(&link.name, common(), peer, of_peer.and(there)))
+                    self.socket.execute(&route::create_pair(&link.name, common(), peer, of_peer.and(there)))
                 };
                 match peer_namespace {
                     Namespace::Pid(pid) => pair(route::in_namespace_of(*pid)),
@@ -118,7 +122,7 @@ impl NetNamespace {
             Some(file) => common.and(route::in_namespace(file.as_fd())),
             None => common,
         };
-        underlay.socket.tell(&route::create_vxlan(name, common, &vxlan))
+        underlay.socket.execute(&route::create_vxlan(name, common, &vxlan))
     }
 }
 

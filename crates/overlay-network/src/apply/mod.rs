@@ -29,7 +29,7 @@ use crate::plan::{NetPlan, Step, diff};
 
 /// The timeout of [`wait_until`]. The kernel processes link state changes at least once a second
 /// (`linkwatch_schedule_work`).
-const BY_ITSELF: Duration = Duration::from_secs(2);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An error while reading or changing the kernel's network state.
 #[derive(Debug, thiserror::Error)]
@@ -142,7 +142,7 @@ impl NetNamespace {
 
     /// Deletes a link and, for a veth, its peer. Does nothing if the link doesn't exist.
     pub async fn delete_link(&self, name: &str) -> Result<(), NetError> {
-        match self.socket.tell(&route::delete_link(name)) {
+        match self.socket.execute(&route::delete_link(name)) {
             Err(error) if !error.is_not_found() => Err(netlink(format!("delete link {name}"))(error)),
             _ => Ok(()),
         }
@@ -161,20 +161,20 @@ impl NetNamespace {
     /// Brings a link up or down, independently of any plan.
     pub async fn set_up(&self, name: &str, up: bool) -> Result<(), NetError> {
         let what = format!("set {name} {}", if up { "up" } else { "down" });
-        self.socket.tell(&route::set_up(name, up)).map_err(netlink(what))
+        self.socket.execute(&route::set_up(name, up)).map_err(netlink(what))
     }
 
     /// Waits until `links` are operational and `addresses` accept packets.
     ///
     /// The kernel reacts asynchronously when both ends of a veth come up or a link gets an IPv6 address, and silently
     /// drops packets until then. That can take a long time on a busy machine.
-    pub(crate) async fn operate(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
+    pub(crate) async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
             let operates = || self.socket.link(name).map(|link| link.operates);
-            soon(&format!("link {name} is operational"), operates).await?;
+            wait_until(&format!("link {name} is operational"), operates).await?;
         }
         for ip in addresses.iter().map(|cidr| cidr.address).filter(IpAddr::is_ipv6) {
-            soon(&format!("{ip} receives packets"), || self.socket.receives(ip)).await?;
+            wait_until(&format!("{ip} receives packets"), || self.socket.receives(ip)).await?;
         }
         Ok(())
     }
@@ -190,7 +190,7 @@ impl NetNamespace {
                 &own
             }
         };
-        self.socket.tell(&route::move_link(name, file.as_fd())).map_err(netlink(what))
+        self.socket.execute(&route::move_link(name, file.as_fd())).map_err(netlink(what))
     }
 
     /// Runs `f` in this namespace.
@@ -204,11 +204,11 @@ impl NetNamespace {
 
 /// Polls until the kernel has finished an asynchronous change. On timeout, logs a warning and returns `Ok`, so that the
 /// caller is never blocked for good.
-async fn soon(what: &str, is_so: impl Fn() -> Result<bool, netlink::Error>) -> Result<(), NetError> {
-    let deadline = tokio::time::Instant::now() + BY_ITSELF;
-    while !is_so().map_err(netlink(format!("check whether {what}")))? {
+async fn wait_until(what: &str, condition: impl Fn() -> Result<bool, netlink::Error>) -> Result<(), NetError> {
+    let deadline = tokio::time::Instant::now() + SETTLE_TIMEOUT;
+    while !condition().map_err(netlink(format!("check whether {what}")))? {
         if tokio::time::Instant::now() > deadline {
-            tracing::warn!("timed out after {BY_ITSELF:?} waiting until {what}");
+            tracing::warn!("timed out after {SETTLE_TIMEOUT:?} waiting until {what}");
             break;
         }
         tokio::time::sleep(Duration::from_millis(1)).await;

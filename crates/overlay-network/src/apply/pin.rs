@@ -86,8 +86,8 @@ impl NetNamespace {
 /// Creates a network namespace owned by the given user namespace. Only a single-threaded process can enter a user
 /// namespace, so a forked child does it and waits until we have opened the namespace file.
 fn owned_by(users: &File) -> Result<File, Error> {
-    let (made, made_write) = pipe2(OFlag::O_CLOEXEC)?;
-    let (had, had_write) = pipe2(OFlag::O_CLOEXEC)?;
+    let (status_read, status_write) = pipe2(OFlag::O_CLOEXEC)?;
+    let (done_read, done_write) = pipe2(OFlag::O_CLOEXEC)?;
     // SAFETY: The child of a multithreaded process may only make async-signal-safe calls, and this one only makes
     // system calls.
     let child = match unsafe { fork() }? {
@@ -96,21 +96,21 @@ fn owned_by(users: &File) -> Result<File, Error> {
             let entered =
                 libc::setns(users.as_raw_fd(), libc::CLONE_NEWUSER) == 0 && libc::unshare(libc::CLONE_NEWNET) == 0;
             let errno = if entered { 0 } else { *libc::__errno_location() }.to_ne_bytes();
-            libc::write(made_write.as_raw_fd(), errno.as_ptr().cast(), errno.len());
+            libc::write(status_write.as_raw_fd(), errno.as_ptr().cast(), errno.len());
             // Block until the parent closes the pipe or exits.
-            libc::close(had_write.as_raw_fd());
-            libc::read(had.as_raw_fd(), [0u8; 1].as_mut_ptr().cast(), 1);
+            libc::close(done_write.as_raw_fd());
+            libc::read(done_read.as_raw_fd(), [0u8; 1].as_mut_ptr().cast(), 1);
             libc::_exit(0)
         },
     };
-    drop(made_write);
+    drop(status_write);
     let mut errno = [0; 4];
-    let read = File::from(made).read_exact(&mut errno);
+    let read = File::from(status_read).read_exact(&mut errno);
     let file = match i32::from_ne_bytes(errno) {
         0 => read.and_then(|()| File::open(format!("/proc/{child}/ns/net"))),
         errno => Err(Error::from_raw_os_error(errno)),
     };
-    drop(had_write);
+    drop(done_write);
     let _ = nix::sys::wait::waitpid(child, None);
     file
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use swarm_types::Cidr;
 
-use super::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointWish};
+use super::{BridgeDriver, BridgeNetwork, EndpointInfo, EndpointRequest};
 use crate::apply::NetError;
 use crate::plan::AddressPool;
 
@@ -26,15 +26,15 @@ impl BridgeDriver {
     /// Reserves the ingress namespace's address, which is the first one after the gateway (usually 172.18.0.2). Call
     /// this right after creating the bridge, before a container can take the address. Idempotent.
     pub fn reserve_ingress(&mut self, network: &str) -> Result<EndpointInfo, NetError> {
-        let wish = self.networks().find(|known| known.id == network).map(first_after_gateway).unwrap_or_default();
-        self.reserve(network, INGRESS_ENDPOINT, &wish)
+        let request = self.networks().find(|known| known.id == network).map(first_after_gateway).unwrap_or_default();
+        self.reserve(network, INGRESS_ENDPOINT, &request)
     }
 }
 
-fn first_after_gateway(network: &BridgeNetwork) -> EndpointWish {
+fn first_after_gateway(network: &BridgeNetwork) -> EndpointRequest {
     let ipv4 = network.pools.first().and_then(|pool| match pool.gateway {
         IpAddr::V4(ip) => Some(u32::from(ip).saturating_add(1).into()),
         IpAddr::V6(_) => None,
     });
-    EndpointWish { ipv4, ..EndpointWish::default() }
+    EndpointRequest { ipv4, ..EndpointRequest::default() }
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use swarm_types::Cidr;
 
-use super::network::{BridgeNetwork, EndpointInfo, EndpointWish};
+use super::network::{BridgeNetwork, EndpointInfo, EndpointRequest};
 use crate::apply::NetError;
 use crate::plan::{Ipam, IpamError, Mac};
 
@@ -18,11 +18,11 @@ use crate::plan::{Ipam, IpamError, Mac};
 #[derive(Debug)]
 pub(super) struct Leases {
     file: PathBuf,
-    held: Held,
+    state: LeaseState,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Held {
+struct LeaseState {
     /// One allocator per address pool, in the network's order.
     pools: Vec<Ipam>,
     /// Explicitly requested MAC addresses, by endpoint.
@@ -37,33 +37,33 @@ impl Leases {
         let old = match std::fs::read_to_string(&file) {
             Ok(text) => parse(&text).unwrap_or_else(|| {
                 tracing::warn!(file = %file.display(), "the address lease file is corrupt; starting with no leases");
-                Held::default()
+                LeaseState::default()
             }),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Held::default(),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => LeaseState::default(),
             Err(source) => return Err(NetError::Io { what: format!("read {}", file.display()), source }),
         };
-        let mut held = Held { pools: network.pools.iter().cloned().map(Ipam::new).collect(), macs: old.macs };
+        let mut state = LeaseState { pools: network.pools.iter().cloned().map(Ipam::new).collect(), macs: old.macs };
         for (owner, lease) in old.pools.iter().flat_map(Ipam::leases) {
-            for pool in held.pools.iter_mut().filter(|pool| pool.pool().contains(lease.ip)) {
+            for pool in state.pools.iter_mut().filter(|pool| pool.pool().contains(lease.ip)) {
                 let _ = pool.lease_exactly(owner, lease.ip);
             }
         }
-        Ok(Self { file, held })
+        Ok(Self { file, state })
     }
 
     /// Leases one address from each pool to the endpoint. An existing lease is kept unless a different address is
     /// requested.
-    pub(super) fn lease(&mut self, endpoint: &str, wish: &EndpointWish) -> Result<(), NetError> {
-        let known = self.held.pools.iter().all(|pool| {
+    pub(super) fn lease(&mut self, endpoint: &str, request: &EndpointRequest) -> Result<(), NetError> {
+        let known = self.state.pools.iter().all(|pool| {
             let has = pool.of(endpoint);
-            has.is_some() && wish.address(pool.pool()).is_none_or(|wanted| has == Some(wanted))
+            has.is_some() && request.address(pool.pool()).is_none_or(|wanted| has == Some(wanted))
         });
-        if known && self.held.macs.get(endpoint) == wish.mac.as_ref() {
+        if known && self.state.macs.get(endpoint) == request.mac.as_ref() {
             return Ok(());
         }
         let mut change = || -> Result<(), IpamError> {
-            for pool in &mut self.held.pools {
-                match wish.address(pool.pool()) {
+            for pool in &mut self.state.pools {
+                match request.address(pool.pool()) {
                     Some(ip) => pool.lease_exactly(endpoint, ip)?,
                     None => pool.lease(endpoint)?,
                 };
@@ -75,9 +75,9 @@ impl Leases {
             self.forget(endpoint);
             return Err(error.into());
         }
-        match wish.mac {
-            Some(mac) => self.held.macs.insert(endpoint.to_owned(), mac),
-            None => self.held.macs.remove(endpoint),
+        match request.mac {
+            Some(mac) => self.state.macs.insert(endpoint.to_owned(), mac),
+            None => self.state.macs.remove(endpoint),
         };
         self.save()
     }
@@ -86,20 +86,20 @@ impl Leases {
     pub(super) fn get(&self, endpoint: &str, network: &BridgeNetwork) -> Option<EndpointInfo> {
         let mut addresses = Vec::new();
         let mut gateways = Vec::new();
-        for pool in &self.held.pools {
+        for pool in &self.state.pools {
             addresses.push(on_interface(pool.of(endpoint)?, pool.pool().subnet));
             if !network.internal {
                 gateways.push(pool.pool().gateway);
             }
         }
         let own = addresses.first().map(|cidr: &Cidr| Mac::of_ip(cidr.address));
-        let mac = self.held.macs.get(endpoint).copied().or(own)?;
+        let mac = self.state.macs.get(endpoint).copied().or(own)?;
         Some(EndpointInfo { addresses, gateways, mac })
     }
 
     /// Returns the IDs of all endpoints that hold a lease.
     pub(super) fn owners(&self) -> Vec<String> {
-        let owners = self.held.pools.first().map(|pool| pool.leases().map(|(owner, _)| owner.to_owned()).collect());
+        let owners = self.state.pools.first().map(|pool| pool.leases().map(|(owner, _)| owner.to_owned()).collect());
         owners.unwrap_or_default()
     }
 
@@ -109,9 +109,9 @@ impl Leases {
     }
 
     fn forget(&mut self, endpoint: &str) -> bool {
-        self.held.macs.remove(endpoint);
+        self.state.macs.remove(endpoint);
         // Use `count` rather than `any`, which would stop after the first pool.
-        self.held.pools.iter_mut().filter_map(|pool| pool.release(endpoint).then_some(())).count() > 0
+        self.state.pools.iter_mut().filter_map(|pool| pool.release(endpoint).then_some(())).count() > 0
     }
 
     /// Removes the file.
@@ -121,21 +121,23 @@ impl Leases {
 
     fn save(&self) -> Result<(), NetError> {
         let io = |source| NetError::Io { what: format!("write {}", self.file.display()), source };
-        let json = serde_json::to_string(&self.held).map_err(|error| io(error.into()))?;
+        let json = serde_json::to_string(&self.state).map_err(|error| io(error.into()))?;
         let next = self.file.with_extension("next");
-        std::fs::write(&next, format!("{:016x}\n{json}", sum(json.as_bytes()))).map_err(io)?;
+        std::fs::write(&next, format!("{:016x}\n{json}", checksum(json.as_bytes()))).map_err(io)?;
         std::fs::rename(&next, &self.file).map_err(io)
     }
 }
 
-fn parse(text: &str) -> Option<Held> {
+fn parse(text: &str) -> Option<LeaseState> {
     let (expected, json) = text.split_once('\n')?;
-    (expected == format!("{:016x}", sum(json.as_bytes()))).then(|| serde_json::from_str(json).ok())?
+    (expected == format!("{:016x}", checksum(json.as_bytes()))).then(|| serde_json::from_str(json).ok())?
 }
 
 /// Computes the FNV-1a hash of `bytes`. That is enough to detect torn or edited files, the only risks here.
-pub(super) fn sum(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |sum, byte| (sum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
+pub(super) fn checksum(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0xcbf2_9ce4_8422_2325, |checksum, byte| (checksum ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// Returns `ip` with the subnet's prefix length, as it is assigned to an interface.

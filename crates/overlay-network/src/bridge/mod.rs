@@ -24,10 +24,10 @@ mod ports;
 mod proxy;
 
 pub use gateway::{GATEWAY_BRIDGE, INGRESS_ENDPOINT};
-pub use network::{BridgeNetwork, EndpointInfo, EndpointWish};
+pub use network::{BridgeNetwork, EndpointInfo, EndpointRequest};
 pub use ports::{HostPorts, PortAllocator, PortError, protocol_name};
 
-use leases::{Leases, on_interface, sum};
+use leases::{Leases, checksum, on_interface};
 
 /// The driver for a node's local bridge networks. Use one instance per node.
 pub struct BridgeDriver {
@@ -125,9 +125,14 @@ impl BridgeDriver {
     }
 
     /// Reserves the endpoint's addresses, so that they are known before the container exists. Idempotent.
-    pub fn reserve(&mut self, network: &str, endpoint: &str, wish: &EndpointWish) -> Result<EndpointInfo, NetError> {
+    pub fn reserve(
+        &mut self,
+        network: &str,
+        endpoint: &str,
+        request: &EndpointRequest,
+    ) -> Result<EndpointInfo, NetError> {
         let known = self.networks.get_mut(network).ok_or_else(|| unknown(network))?;
-        known.leases.lease(endpoint, wish)?;
+        known.leases.lease(endpoint, request)?;
         known.leases.get(endpoint, &known.network).ok_or_else(|| unknown(network))
     }
 
@@ -139,25 +144,25 @@ impl BridgeDriver {
         &mut self,
         network: &str,
         endpoint: &str,
-        wish: &EndpointWish,
+        request: &EndpointRequest,
         pid: u32,
         interface: &str,
     ) -> Result<EndpointInfo, NetError> {
-        let info = self.reserve(network, endpoint, wish)?;
+        let info = self.reserve(network, endpoint, request)?;
         let known = self.networks.get(network).ok_or_else(|| unknown(network))?;
         let inside = NetNamespace::of_pid(pid)?;
-        let here = cable_name(network, endpoint);
+        let here = veth_name(network, endpoint);
         if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
             // Delete any stale veth whose peer belonged to a previous process of this container.
             self.namespace.delete_link(&here).await?;
         }
         let kind =
             LinkKind::Veth { peer: interface.into(), peer_mac: Some(info.mac), peer_namespace: Namespace::Pid(pid) };
-        let mut cable = LinkPlan::new(&here, kind);
-        cable.mtu = Some(known.network.mtu);
-        cable.master = Some(known.network.bridge.clone());
-        cable.port.isolated = !known.network.icc;
-        self.namespace.apply(&NetPlan { links: vec![cable], ..NetPlan::default() }).await?;
+        let mut veth = LinkPlan::new(&here, kind);
+        veth.mtu = Some(known.network.mtu);
+        veth.master = Some(known.network.bridge.clone());
+        veth.port.isolated = !known.network.icc;
+        self.namespace.apply(&NetPlan { links: vec![veth], ..NetPlan::default() }).await?;
         let mut far = LinkPlan::new(interface, LinkKind::Existing);
         far.mac = Some(info.mac);
         far.mtu = Some(known.network.mtu);
@@ -168,14 +173,14 @@ impl BridgeDriver {
         let off = if info.ipv6().is_some() { "0" } else { "1" };
         let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
         inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;
-        inside.operate(&[interface], &info.addresses).await?;
-        self.namespace.operate(&[&here, &known.network.bridge], &[]).await?;
+        inside.wait_operational(&[interface], &info.addresses).await?;
+        self.namespace.wait_operational(&[&here, &known.network.bridge], &[]).await?;
         Ok(info)
     }
 
     /// Deletes the endpoint's veth pair and releases its addresses. Idempotent.
     pub async fn detach(&mut self, network: &str, endpoint: &str) -> Result<(), NetError> {
-        self.namespace.delete_link(&cable_name(network, endpoint)).await?;
+        self.namespace.delete_link(&veth_name(network, endpoint)).await?;
         match self.networks.get_mut(network) {
             Some(known) => known.leases.release(endpoint),
             None => Ok(()),
@@ -216,6 +221,6 @@ fn default_route(via: IpAddr, interface: &str) -> RoutePlan {
 
 /// Returns the name of an endpoint's veth: `veth` plus 11 hex digits of a hash, to fit the 15-byte limit. The name is
 /// deterministic, so a restarted daemon can find the link again.
-fn cable_name(network: &str, endpoint: &str) -> String {
-    format!("veth{:011x}", sum(format!("{network}/{endpoint}").as_bytes()) >> 20)
+fn veth_name(network: &str, endpoint: &str) -> String {
+    format!("veth{:011x}", checksum(format!("{network}/{endpoint}").as_bytes()) >> 20)
 }

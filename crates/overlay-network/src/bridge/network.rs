@@ -47,7 +47,7 @@ impl BridgeNetwork {
 
 /// The addresses requested for an endpoint. Any that aren't set are assigned automatically.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct EndpointWish {
+pub struct EndpointRequest {
     /// The requested IPv4 address (`--ip`).
     pub ipv4: Option<Ipv4Addr>,
     /// The requested IPv6 address (`--ip6`).
@@ -56,7 +56,7 @@ pub struct EndpointWish {
     pub mac: Option<Mac>,
 }
 
-impl EndpointWish {
+impl EndpointRequest {
     /// Returns the requested address in the pool's family.
     pub(super) fn address(&self, pool: &AddressPool) -> Option<IpAddr> {
         match pool.gateway {

@@ -60,13 +60,13 @@ pub struct PortAllocator(Arc<Mutex<Ports>>);
 
 #[derive(Default)]
 struct Ports {
-    held: Vec<Held>,
+    held: Vec<Reservation>,
     /// The last port allocated from each range. The next search starts after it, so that a port isn't reused while
     /// clients may still be trying to reach the previous container.
     last: BTreeMap<(u16, u16), u16>,
 }
 
-struct Held {
+struct Reservation {
     owner: String,
     protocol: PortProtocol,
     address: SocketAddr,
@@ -182,7 +182,7 @@ impl Ports {
         let mut taken = Vec::new();
         for ip in addresses {
             let address = SocketAddr::new(*ip, port);
-            if self.held.iter().any(|held| held.protocol == protocol && clash(held.address, address)) {
+            if self.held.iter().any(|held| held.protocol == protocol && conflicts(held.address, address)) {
                 return Err(PortError::Allocated(address));
             }
             let socket = open(protocol, address).map_err(|errno| PortError::Bind {
@@ -193,7 +193,7 @@ impl Ports {
                     other => other.desc().to_lowercase(),
                 },
             })?;
-            taken.push(Held { owner: owner.to_owned(), protocol, address, socket, forwarder: None });
+            taken.push(Reservation { owner: owner.to_owned(), protocol, address, socket, forwarder: None });
         }
         self.held.append(&mut taken);
         Ok(())
@@ -202,7 +202,7 @@ impl Ports {
 
 /// Returns whether two addresses conflict: they have the same port and family, and their IPs are equal or one is a
 /// wildcard.
-fn clash(one: SocketAddr, other: SocketAddr) -> bool {
+fn conflicts(one: SocketAddr, other: SocketAddr) -> bool {
     one.port() == other.port()
         && one.is_ipv4() == other.is_ipv4()
         && (one.ip() == other.ip() || one.ip().is_unspecified() || other.ip().is_unspecified())
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_held_by_a_socket_until_its_owner_lets_go() {
+    fn a_port_is_held_by_a_socket_until_it_is_released() {
         let (ports, port) = (PortAllocator::default(), free());
         assert_eq!(ports.reserve("a", TCP, &LOCAL, one(port)), Ok(port));
         assert!(
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_of_another_program_is_refused_and_passed_over_in_a_range() {
+    fn a_port_in_use_by_another_program_is_refused_or_skipped() {
         let other = std::net::TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = other.local_addr().unwrap().port();
         let ports = PortAllocator::default();
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_left_open_go_upwards_and_are_not_given_again_at_once() {
+    fn automatic_ports_ascend_and_are_not_reused_immediately() {
         let ports = PortAllocator::default();
         let (first, last) = ephemeral();
         let one = ports.reserve("a", TCP, &LOCAL, HostPorts::Any).unwrap();
@@ -298,11 +298,11 @@ mod tests {
     }
 
     #[test]
-    fn all_addresses_of_the_node_clash_with_one_of_them() {
+    fn a_wildcard_address_conflicts_with_a_specific_one() {
         let (any, local) = (SocketAddr::from(([0, 0, 0, 0], 80)), SocketAddr::from(([127, 0, 0, 1], 80)));
         let six = SocketAddr::new(Ipv6Addr::UNSPECIFIED.into(), 80);
-        assert!(clash(any, local) && clash(local, any) && !clash(any, six));
-        assert!(!clash(local, SocketAddr::from(([127, 0, 0, 2], 80))));
+        assert!(conflicts(any, local) && conflicts(local, any) && !conflicts(any, six));
+        assert!(!conflicts(local, SocketAddr::from(([127, 0, 0, 2], 80))));
     }
 
     #[test]
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_comes_to_a_forwarded_port_reaches_its_target_and_the_answer_comes_back() {
+    async fn a_forwarded_port_proxies_in_both_directions() {
         use tokio::io::{AsyncReadExt, AsyncWriteExt};
         let target = tokio::net::TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let ports = PortAllocator::default();

@@ -16,16 +16,16 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
 /// The maximum number of concurrent connections per listener. Further connections wait in the kernel's backlog.
-const CONNECTIONS: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 
 /// The maximum number of clients tracked per UDP socket. Datagrams from further clients are dropped.
-const SENDERS: usize = 256;
+const MAX_UDP_CLIENTS: usize = 256;
 
 /// How long a UDP client is remembered without a reply. Docker uses the same value.
-const UDP_PATIENCE: Duration = Duration::from_secs(90);
+const UDP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The maximum size of a datagram.
-const DATAGRAM: usize = 65535;
+const MAX_DATAGRAM: usize = 65535;
 
 /// A socket that its owner can close synchronously while a task is polling it, so that a released port is free
 /// immediately.
@@ -78,22 +78,22 @@ pub(super) fn start(socket: OwnedFd, protocol: PortProtocol, target: SocketAddr)
     match protocol {
         PortProtocol::Tcp => {
             let socket = Shared::new(TcpListener::from_std(socket.into())?);
-            let task = tokio::spawn(streams(socket.clone(), target));
+            let task = tokio::spawn(proxy_tcp(socket.clone(), target));
             Ok(Forwarder { task, close: Box::new(move || socket.close()) })
         }
         PortProtocol::Udp => {
             let socket = Shared::new(UdpSocket::from_std(socket.into())?);
-            let task = tokio::spawn(datagrams(socket.clone(), target));
+            let task = tokio::spawn(proxy_udp(socket.clone(), target));
             Ok(Forwarder { task, close: Box::new(move || socket.close()) })
         }
         PortProtocol::Sctp => Err(std::io::ErrorKind::Unsupported.into()),
     }
 }
 
-async fn streams(listener: Shared<TcpListener>, target: SocketAddr) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
+async fn proxy_tcp(listener: Shared<TcpListener>, target: SocketAddr) {
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
-        let Ok(permit) = room.clone().acquire_owned().await else { return };
+        let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Some(accepted) = listener.wait(|socket, context| socket.poll_accept(context)).await else { return };
         match accepted {
             Ok((mut client, _)) => drop(tokio::spawn(async move {
@@ -109,9 +109,9 @@ async fn streams(listener: Shared<TcpListener>, target: SocketAddr) {
     }
 }
 
-async fn datagrams(socket: Shared<UdpSocket>, target: SocketAddr) {
+async fn proxy_udp(socket: Shared<UdpSocket>, target: SocketAddr) {
     let mut senders: HashMap<SocketAddr, (Arc<UdpSocket>, JoinHandle<()>)> = HashMap::new();
-    let mut buffer = vec![0; DATAGRAM];
+    let mut buffer = vec![0; MAX_DATAGRAM];
     loop {
         let received = socket.wait(|socket, context| {
             let mut read = ReadBuf::new(&mut buffer);
@@ -119,15 +119,15 @@ async fn datagrams(socket: Shared<UdpSocket>, target: SocketAddr) {
         });
         let Some(received) = received.await else { return };
         let Ok((length, from)) = received else { continue };
-        senders.retain(|_, (_, answers)| !answers.is_finished());
+        senders.retain(|_, (_, task)| !task.is_finished());
         let out = match senders.get(&from) {
             Some((out, _)) => out.clone(),
-            None if senders.len() >= SENDERS => continue,
+            None if senders.len() >= MAX_UDP_CLIENTS => continue,
             None => {
                 let Ok(out) = connected(target).await else { continue };
                 let out = Arc::new(out);
-                let answers = tokio::spawn(answers(out.clone(), socket.clone(), from));
-                senders.insert(from, (out.clone(), answers));
+                let task = tokio::spawn(relay_replies(out.clone(), socket.clone(), from));
+                senders.insert(from, (out.clone(), task));
                 out
             }
         };
@@ -142,9 +142,9 @@ async fn connected(target: SocketAddr) -> std::io::Result<UdpSocket> {
     Ok(socket)
 }
 
-async fn answers(from: Arc<UdpSocket>, to: Shared<UdpSocket>, client: SocketAddr) {
-    let mut buffer = vec![0; DATAGRAM];
-    while let Ok(Ok(length)) = tokio::time::timeout(UDP_PATIENCE, from.recv(&mut buffer)).await {
+async fn relay_replies(from: Arc<UdpSocket>, to: Shared<UdpSocket>, client: SocketAddr) {
+    let mut buffer = vec![0; MAX_DATAGRAM];
+    while let Ok(Ok(length)) = tokio::time::timeout(UDP_TIMEOUT, from.recv(&mut buffer)).await {
         match &*to.lock() {
             // If the send buffer is full, drop the datagram.
             Some(socket) => drop(socket.try_send_to(&buffer[..length], client)),

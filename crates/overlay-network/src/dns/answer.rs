@@ -13,17 +13,17 @@ const TTL: u32 = 600;
 /// The length of a message header (RFC 1035, 4.1.1).
 const HEADER: usize = 12;
 /// The maximum size of a UDP reply without EDNS (RFC 1035, 2.3.4).
-const SMALL_UDP: u16 = 512;
+const DEFAULT_UDP_SIZE: u16 = 512;
 /// The maximum size of a UDP reply, even if the client advertises more. Longer replies need TCP.
-const LARGEST_UDP: u16 = 4096;
+const MAX_UDP_SIZE: u16 = 4096;
 /// The maximum length of a name in wire format, in bytes (RFC 1035, 2.3.4).
-const LONGEST_NAME: usize = 255;
+const MAX_NAME_LENGTH: usize = 255;
 /// The length of an OPT record without options (RFC 6891, 6.1.2).
 const OPT: usize = 11;
 /// A compression pointer to the question's name, which directly follows the header (RFC 1035, 4.1.4).
 const POINTER_TO_QUESTION: [u8; 2] = [0xc0, HEADER as u8];
 /// The length of the fields before a record's data: name pointer, type, class, TTL and data length.
-const BEFORE_DATA: usize = 12;
+const RECORD_HEADER: usize = 12;
 /// The flag in the header's third byte that marks a message as a response.
 const QR: u8 = 0x80;
 
@@ -49,18 +49,18 @@ pub enum Answer {
 
 /// Answers one query from the names on the view's networks.
 pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport, rotation: &mut Rotation) -> Answer {
-    let asked = match parse(query) {
-        Ok(asked) => asked,
+    let parsed = match parse(query) {
+        Ok(parsed) => parsed,
         Err(answer) => return answer,
     };
-    let Some(question) = asked.queries.first() else { return Answer::Ignore };
-    if asked.edns.as_ref().is_some_and(|edns| edns.version() != 0) {
-        return reply(&asked, query, ResponseCode::BADVERS, &[], transport);
+    let Some(question) = parsed.queries.first() else { return Answer::Ignore };
+    if parsed.edns.as_ref().is_some_and(|edns| edns.version() != 0) {
+        return reply(&parsed, query, ResponseCode::BADVERS, &[], transport);
     }
     match records(names, view, question, rotation) {
-        Some(records) => reply(&asked, query, ResponseCode::NoError, &records, transport),
+        Some(records) => reply(&parsed, query, ResponseCode::NoError, &records, transport),
         None if view.forward && !view.upstream.is_empty() => Answer::Forward,
-        None => reply(&asked, query, ResponseCode::ServFail, &[], transport),
+        None => reply(&parsed, query, ResponseCode::ServFail, &[], transport),
     }
 }
 
@@ -81,7 +81,7 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
     }
     let opcode = (header[2] >> 3) & 0xf;
     if opcode != u8::from(OpCode::Query) {
-        return Err(Answer::Reply(bare(header, ResponseCode::NotImp)));
+        return Err(Answer::Reply(header_only(header, ResponseCode::NotImp)));
     }
     let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
     // A query has no answer or authority records. It may have two additional records: EDNS and a signature.
@@ -92,11 +92,11 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
     {
         return Ok(message);
     }
-    Err(Answer::Reply(bare(header, ResponseCode::FormErr)))
+    Err(Answer::Reply(header_only(header, ResponseCode::FormErr)))
 }
 
 /// Builds a header-only reply, for a message whose body can't be trusted.
-fn bare(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
+fn header_only(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
     let mut reply = [0; HEADER];
     reply[..2].copy_from_slice(&header[..2]);
     // Set QR, and copy the opcode and RD from the query.
@@ -165,19 +165,19 @@ fn wire_name(text: &str) -> Option<Vec<u8>> {
         wire.extend(label.as_bytes());
     }
     wire.push(0);
-    (wire.len() <= LONGEST_NAME).then_some(wire)
+    (wire.len() <= MAX_NAME_LENGTH).then_some(wire)
 }
 
 /// Builds a reply from the header, the original question, as many records as fit, and an OPT record if the query had
 /// one.
-fn reply(asked: &Message, query: &[u8], code: ResponseCode, records: &[Data], transport: Transport) -> Answer {
+fn reply(parsed: &Message, query: &[u8], code: ResponseCode, records: &[Data], transport: Transport) -> Answer {
     let Some((name, kind)) = forward::question(query) else { return Answer::Ignore };
-    let edns = asked.edns.as_ref();
+    let edns = parsed.edns.as_ref();
     let limit = match transport {
         Transport::Tcp => u16::MAX,
-        Transport::Udp => edns.map_or(SMALL_UDP, Edns::max_payload).clamp(SMALL_UDP, LARGEST_UDP),
+        Transport::Udp => edns.map_or(DEFAULT_UDP_SIZE, Edns::max_payload).clamp(DEFAULT_UDP_SIZE, MAX_UDP_SIZE),
     };
-    let mut reply = Vec::with_capacity(SMALL_UDP.into());
+    let mut reply = Vec::with_capacity(DEFAULT_UDP_SIZE.into());
     reply.extend([0; HEADER]);
     reply.extend(name);
     reply.extend(kind);
@@ -185,7 +185,7 @@ fn reply(asked: &Message, query: &[u8], code: ResponseCode, records: &[Data], tr
     let mut written = 0_u16;
     let mut truncated = false;
     for Data(kind, data) in records {
-        if reply.len() + BEFORE_DATA + data.len() > room {
+        if reply.len() + RECORD_HEADER + data.len() > room {
             truncated = true;
             break;
         }
@@ -203,13 +203,13 @@ fn reply(asked: &Message, query: &[u8], code: ResponseCode, records: &[Data], tr
         // and no options.
         reply.push(0);
         reply.extend(u16::from(RecordType::OPT).to_be_bytes());
-        reply.extend(LARGEST_UDP.to_be_bytes());
+        reply.extend(MAX_UDP_SIZE.to_be_bytes());
         reply.extend([code.high(), 0, u8::from(edns.flags().dnssec_ok) << 7, 0, 0, 0]);
     }
-    reply[..2].copy_from_slice(&asked.metadata.id.to_be_bytes());
-    reply[2] = QR | (u8::from(truncated) << 1) | u8::from(asked.metadata.recursion_desired);
+    reply[..2].copy_from_slice(&parsed.metadata.id.to_be_bytes());
+    reply[2] = QR | (u8::from(truncated) << 1) | u8::from(parsed.metadata.recursion_desired);
     let recursion_available = u8::from(code == ResponseCode::NoError) << 7;
-    reply[3] = recursion_available | (u8::from(asked.metadata.checking_disabled) << 4) | code.low();
+    reply[3] = recursion_available | (u8::from(parsed.metadata.checking_disabled) << 4) | code.low();
     reply[5] = 1;
     reply[6..8].copy_from_slice(&written.to_be_bytes());
     reply[11] = u8::from(edns.is_some());

@@ -16,9 +16,9 @@ use super::Transport;
 use super::answer::failure;
 
 /// The timeout for one server.
-const TRY: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of servers to try. `resolv.conf` and Docker have the same limit.
-const MOST_SERVERS: usize = 3;
+const MAX_SERVERS: usize = 3;
 const HEADER: usize = 12;
 
 /// Returns a message's raw question: the encoded name, and then its type and class. Returns `None` if the message is
@@ -41,7 +41,7 @@ pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
 }
 
 /// Returns whether `reply` answers `query`, which was sent with this ID.
-fn answers(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
+fn is_reply_to(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
     let (Some(header), Some((asked, kind))) = (reply.first_chunk::<HEADER>(), question(query)) else { return false };
     let is_reply = header[2] & 0x80 != 0;
     let same_question = match question(reply) {
@@ -57,14 +57,14 @@ fn answers(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
 /// As in Docker, SERVFAIL and REFUSED move on to the next server. All other replies are passed through, including
 /// NXDOMAIN and truncated ones, which the client retries over TCP.
 pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[SocketAddr]) -> Option<Vec<u8>> {
-    for server in servers.iter().take(MOST_SERVERS) {
+    for server in servers.iter().take(MAX_SERVERS) {
         let exchange = async {
             match transport {
-                Transport::Udp => by_udp(query, *server).await,
-                Transport::Tcp => by_tcp(query, *server).await,
+                Transport::Udp => query_udp(query, *server).await,
+                Transport::Tcp => query_tcp(query, *server).await,
             }
         };
-        match tokio::time::timeout(TRY, exchange).await {
+        match tokio::time::timeout(TIMEOUT, exchange).await {
             Ok(Ok(mut reply)) => {
                 let code = reply.get(3).map_or(0, |byte| byte & 0xf);
                 if code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low() {
@@ -83,7 +83,7 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
 }
 
 /// Returns a copy of the query with a new random ID, and that ID.
-fn under_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
+fn with_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
     let id = Message::query().metadata.id.to_be_bytes();
     let mut query = query.to_vec();
     if let Some(field) = query.get_mut(..2) {
@@ -92,7 +92,7 @@ fn under_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
     (query, id)
 }
 
-pub(super) async fn by_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
+pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
     let any: IpAddr = match server {
         SocketAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
         SocketAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
@@ -105,13 +105,13 @@ pub(super) async fn by_udp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
     };
-    let (sent, id) = under_new_id(query);
+    let (sent, id) = with_new_id(query);
     socket.send(&sent).await?;
     loop {
         // An ICMP error doesn't make the socket readable, so wait for errors too.
         let ready = socket.ready(Interest::READABLE | Interest::ERROR).await?;
         match received(&socket) {
-            Ok(reply) if answers(&reply, query, id) => return Ok(reply),
+            Ok(reply) if is_reply_to(&reply, query, id) => return Ok(reply),
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::WouldBlock && !ready.is_error() => {}
             Err(error) => return Err(socket.take_error()?.unwrap_or(error)),
@@ -126,15 +126,15 @@ fn received(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     Ok(buffer[..length].to_vec())
 }
 
-pub(super) async fn by_tcp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
+pub(super) async fn query_tcp(query: &[u8], server: SocketAddr) -> io::Result<Vec<u8>> {
     let mut stream = TcpStream::connect(server).await?;
-    let (sent, id) = under_new_id(query);
+    let (sent, id) = with_new_id(query);
     stream.write_all(&framed(&sent)).await?;
     let mut length = [0; 2];
     stream.read_exact(&mut length).await?;
     let mut reply = vec![0; usize::from(u16::from_be_bytes(length))];
     stream.read_exact(&mut reply).await?;
-    if answers(&reply, query, id) {
+    if is_reply_to(&reply, query, id) {
         return Ok(reply);
     }
     Err(io::Error::new(io::ErrorKind::InvalidData, "the DNS reply does not match the query"))
@@ -155,13 +155,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_that_is_not_there_is_given_up_at_once() {
+    fn a_closed_upstream_port_fails_immediately() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let reply = runtime.block_on(async {
             let free = [UdpSocket::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap()];
             // A raw A query for `nosuch`.
             let query = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x06nosuch\0\0\x01\0\x01";
-            let asked = tokio::time::timeout(TRY / 2, forward(query, Transport::Udp, &free));
+            let asked = tokio::time::timeout(TIMEOUT / 2, forward(query, Transport::Udp, &free));
             asked.await.expect("a closed port should fail before the timeout")
         });
         assert_eq!(reply.unwrap()[3] & 0xf, ResponseCode::ServFail.low());

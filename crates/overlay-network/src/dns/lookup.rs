@@ -7,12 +7,12 @@ use std::time::Duration;
 use hickory_proto::op::{Message, Query, ResponseCode};
 use hickory_proto::rr::{Name, RData, RecordType};
 
-use super::forward::{by_tcp, by_udp};
+use super::forward::{query_tcp, query_udp};
 
 /// The timeout for one attempt.
-const TRY: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of attempts, since a datagram may be lost.
-const TRIES: usize = 2;
+const ATTEMPTS: usize = 2;
 
 /// The record type to query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,18 +61,18 @@ fn absolute(name: &str) -> Result<Name, String> {
 /// Sends a query over UDP, and retries over TCP if the reply is truncated.
 async fn ask(server: SocketAddr, query: &[u8]) -> Result<Vec<u8>, String> {
     let mut why = String::new();
-    for _ in 0..TRIES {
-        match tokio::time::timeout(TRY, by_udp(query, server)).await {
+    for _ in 0..ATTEMPTS {
+        match tokio::time::timeout(TIMEOUT, query_udp(query, server)).await {
             // Check the TC (truncated) flag (RFC 1035, 4.1.1).
             Ok(Ok(reply)) if reply.get(2).is_some_and(|byte| byte & 0x02 != 0) => {
-                return match tokio::time::timeout(TRY, by_tcp(query, server)).await {
+                return match tokio::time::timeout(TIMEOUT, query_tcp(query, server)).await {
                     Ok(reply) => reply.map_err(|error| format!("{server}: {error}")),
-                    Err(_) => Err(format!("{server}: no answer within {} s over TCP", TRY.as_secs())),
+                    Err(_) => Err(format!("{server}: no answer within {} s over TCP", TIMEOUT.as_secs())),
                 };
             }
             Ok(Ok(reply)) => return Ok(reply),
             Ok(Err(error)) => why = format!("{server}: {error}"),
-            Err(_) => why = format!("{server}: no answer within {} s", TRY.as_secs()),
+            Err(_) => why = format!("{server}: no answer within {} s", TIMEOUT.as_secs()),
         }
     }
     Err(why)
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn addresses_come_in_the_server_s_order_and_an_unknown_name_has_none() {
+    fn addresses_keep_the_servers_order_and_an_unknown_name_has_none() {
         run(async {
             let at = server(ResponseCode::NoError, &[[10, 0, 1, 4], [10, 0, 1, 3]]).await;
             assert_eq!(lookup(at, "tasks.web", Wanted::A).await.unwrap(), ["10.0.1.4", "10.0.1.3"]);

@@ -113,7 +113,7 @@ impl Names {
 }
 
 /// The maximum number of rotation counters per server.
-const MOST_TURNS: usize = 256;
+const MAX_COUNTERS: usize = 256;
 
 /// One container's round-robin counters for names that have several addresses.
 ///
@@ -122,19 +122,19 @@ const MOST_TURNS: usize = 256;
 #[derive(Debug, Default)]
 pub struct Rotation {
     start: usize,
-    turns: BTreeMap<(String, Family), usize>,
+    counters: BTreeMap<(String, Family), usize>,
 }
 
 impl Rotation {
     /// Creates counters that begin at index `start`, modulo the number of addresses. Giving each container a different
     /// start spreads the load from clients that resolve only once.
     pub fn new(start: usize) -> Self {
-        Self { start, turns: BTreeMap::new() }
+        Self { start, counters: BTreeMap::new() }
     }
 
     #[cfg(test)]
     pub(super) fn remembered(&self) -> usize {
-        self.turns.len()
+        self.counters.len()
     }
 
     /// Rotates `addresses` and advances the name's counter. Lists of fewer than two addresses don't need a counter.
@@ -143,10 +143,10 @@ impl Rotation {
             return;
         }
         let key = (name.to_owned(), family);
-        if self.turns.len() >= MOST_TURNS && !self.turns.contains_key(&key) {
-            self.turns.clear();
+        if self.counters.len() >= MAX_COUNTERS && !self.counters.contains_key(&key) {
+            self.counters.clear();
         }
-        let turn = self.turns.entry(key).or_insert(self.start);
+        let turn = self.counters.entry(key).or_insert(self.start);
         addresses.rotate_left(*turn % addresses.len());
         *turn = turn.wrapping_add(1);
     }

@@ -25,17 +25,17 @@ use crate::apply::{NetError, NetNamespace};
 pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 const PORT: u16 = 53;
 /// The maximum number of pending upstream queries per container. Further queries are refused.
-const MOST_OUTSTANDING: usize = 64;
+const MAX_OUTSTANDING: usize = 64;
 /// The maximum number of TCP connections per container. Further connections are closed.
-const MOST_CONNECTIONS: usize = 16;
+const MAX_CONNECTIONS: usize = 16;
 /// The maximum length of a query. A name takes at most 255 bytes, and the rest leaves room for options.
-const LONGEST_QUERY: usize = 4096;
+const MAX_QUERY_SIZE: usize = 4096;
 /// The number of datagrams to answer before yielding to other tasks.
 const BATCH: usize = 32;
 /// How long a TCP connection may be idle between queries.
-const IDLE: Duration = Duration::from_secs(8);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for reading or writing one message over TCP.
-const TRANSFER: Duration = Duration::from_secs(2);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A handle to all of a node's DNS servers. The servers stop when the last clone is dropped.
 #[derive(Clone)]
@@ -47,17 +47,17 @@ struct Shared {
     names: Arc<Mutex<Names>>,
     servers: Mutex<BTreeMap<String, Server>>,
     /// Aborted tasks, which hold their sockets until the runtime drops them.
-    ending: Mutex<Vec<(String, JoinHandle<()>)>>,
+    stopping: Mutex<Vec<(String, JoinHandle<()>)>>,
     started: AtomicUsize,
 }
 
 struct Server {
-    desk: Arc<Desk>,
+    state: Arc<ServerState>,
     task: JoinHandle<()>,
 }
 
 /// The state shared by the tasks of one container's server.
-struct Desk {
+struct ServerState {
     names: Arc<Mutex<Names>>,
     view: Mutex<Arc<DnsView>>,
     rotation: Mutex<Rotation>,
@@ -83,7 +83,7 @@ impl DnsServers {
             shared: Arc::new(Shared {
                 names: Arc::default(),
                 servers: Mutex::default(),
-                ending: Mutex::default(),
+                stopping: Mutex::default(),
                 started: AtomicUsize::new(start),
             }),
         }
@@ -106,7 +106,7 @@ impl DnsServers {
     /// Fails if the process no longer exists, or if something in the container already listens on port 53.
     pub async fn start(&self, container: &str, pid: u32, view: DnsView) -> Result<(), NetError> {
         self.stop(container);
-        for task in self.take_ending(container) {
+        for task in self.take_stopping(container) {
             // The task was aborted, so a cancellation error is expected.
             let _ = task.await;
         }
@@ -117,21 +117,21 @@ impl DnsServers {
         let (udp, tcp) = namespace.within(bind)?.map_err(io)?;
         let udp = UdpSocket::from_std(udp).map_err(io)?;
         let tcp = TcpListener::from_std(tcp).map_err(io)?;
-        let desk = Arc::new(Desk {
+        let state = Arc::new(ServerState {
             names: Arc::clone(&self.shared.names),
             view: Mutex::new(Arc::new(view)),
             rotation: Mutex::new(Rotation::new(self.shared.started.fetch_add(1, Ordering::Relaxed))),
-            outstanding: Semaphore::new(MOST_OUTSTANDING),
+            outstanding: Semaphore::new(MAX_OUTSTANDING),
         });
-        let task = tokio::spawn(serve(udp, tcp, Arc::clone(&desk)));
-        lock(&self.shared.servers).insert(container.to_owned(), Server { desk, task });
+        let task = tokio::spawn(serve(udp, tcp, Arc::clone(&state)));
+        lock(&self.shared.servers).insert(container.to_owned(), Server { state, task });
         Ok(())
     }
 
     /// Replaces a container's networks and upstream servers. Does nothing if it has no server.
     pub fn change(&self, container: &str, view: DnsView) {
         if let Some(server) = lock(&self.shared.servers).get(container) {
-            *lock(&server.desk.view) = Arc::new(view);
+            *lock(&server.state.view) = Arc::new(view);
         }
     }
 
@@ -139,15 +139,15 @@ impl DnsServers {
     pub fn stop(&self, container: &str) {
         let Some(server) = lock(&self.shared.servers).remove(container) else { return };
         server.task.abort();
-        let mut ending = lock(&self.shared.ending);
-        ending.retain(|(_, task)| !task.is_finished());
-        ending.push((container.to_owned(), server.task));
+        let mut stopping = lock(&self.shared.stopping);
+        stopping.retain(|(_, task)| !task.is_finished());
+        stopping.push((container.to_owned(), server.task));
     }
 
-    fn take_ending(&self, container: &str) -> Vec<JoinHandle<()>> {
-        let mut ending = lock(&self.shared.ending);
-        let (mine, others) = std::mem::take(&mut *ending).into_iter().partition(|(owner, _)| owner == container);
-        *ending = others;
+    fn take_stopping(&self, container: &str) -> Vec<JoinHandle<()>> {
+        let mut stopping = lock(&self.shared.stopping);
+        let (mine, others) = std::mem::take(&mut *stopping).into_iter().partition(|(owner, _)| owner == container);
+        *stopping = others;
         mine.into_iter().map(|(_, task): (String, _)| task).collect()
     }
 }
@@ -170,11 +170,11 @@ fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
     Ok((udp, tcp))
 }
 
-async fn serve(udp: UdpSocket, tcp: TcpListener, desk: Arc<Desk>) {
-    tokio::join!(serve_udp(Arc::new(udp), &desk), serve_tcp(&tcp, &desk));
+async fn serve(udp: UdpSocket, tcp: TcpListener, state: Arc<ServerState>) {
+    tokio::join!(serve_udp(Arc::new(udp), &state), serve_tcp(&tcp, &state));
 }
 
-async fn serve_udp(socket: Arc<UdpSocket>, desk: &Arc<Desk>) {
+async fn serve_udp(socket: Arc<UdpSocket>, state: &Arc<ServerState>) {
     let mut forwards = JoinSet::new();
     loop {
         tokio::select! {
@@ -185,19 +185,19 @@ async fn serve_udp(socket: Arc<UdpSocket>, desk: &Arc<Desk>) {
                 }
                 for _ in 0..BATCH {
                     let Ok((query, from)) = received(&socket) else { break };
-                    match desk.answer(&query, Transport::Udp) {
+                    match state.answer(&query, Transport::Udp) {
                         // If the send buffer is full, drop the reply. The client will retry.
                         Answer::Reply(reply) => drop(socket.try_send_to(&reply, from)),
                         Answer::Ignore => {}
-                        Answer::Forward if forwards.len() >= MOST_OUTSTANDING => {
+                        Answer::Forward if forwards.len() >= MAX_OUTSTANDING => {
                             if let Some(reply) = failure(&query, ResponseCode::Refused) {
                                 let _ = socket.try_send_to(&reply, from);
                             }
                         }
                         Answer::Forward => {
-                            let (socket, desk) = (Arc::clone(&socket), Arc::clone(desk));
+                            let (socket, state) = (Arc::clone(&socket), Arc::clone(state));
                             forwards.spawn(async move {
-                                if let Some(reply) = desk.forward(&query, Transport::Udp).await {
+                                if let Some(reply) = state.forward(&query, Transport::Udp).await {
                                     let _ = socket.send_to(&reply, from).await;
                                 }
                             });
@@ -212,19 +212,19 @@ async fn serve_udp(socket: Arc<UdpSocket>, desk: &Arc<Desk>) {
 
 /// Reads one datagram into a stack buffer, so that an idle server holds no buffer.
 fn received(socket: &UdpSocket) -> io::Result<(Vec<u8>, SocketAddr)> {
-    let mut buffer = [0; LONGEST_QUERY];
+    let mut buffer = [0; MAX_QUERY_SIZE];
     let (length, from) = socket.try_recv_from(&mut buffer)?;
     Ok((buffer[..length].to_vec(), from))
 }
 
-async fn serve_tcp(listener: &TcpListener, desk: &Arc<Desk>) {
+async fn serve_tcp(listener: &TcpListener, state: &Arc<ServerState>) {
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             Some(_) = connections.join_next(), if !connections.is_empty() => {}
             accepted = listener.accept() => match accepted {
-                Ok((stream, _)) if connections.len() < MOST_CONNECTIONS => {
-                    connections.spawn(serve_connection(stream, Arc::clone(desk)));
+                Ok((stream, _)) if connections.len() < MAX_CONNECTIONS => {
+                    connections.spawn(serve_connection(stream, Arc::clone(state)));
                 }
                 Ok(_) => {}
                 Err(error) => {
@@ -239,26 +239,26 @@ async fn serve_tcp(listener: &TcpListener, desk: &Arc<Desk>) {
 }
 
 /// Answers queries in sequence until the client closes the connection, goes idle or sends an invalid message.
-async fn serve_connection(mut stream: TcpStream, desk: Arc<Desk>) {
+async fn serve_connection(mut stream: TcpStream, state: Arc<ServerState>) {
     let mut length = [0; 2];
-    while let Ok(Ok(_)) = timeout(IDLE, stream.read_exact(&mut length)).await {
+    while let Ok(Ok(_)) = timeout(IDLE_TIMEOUT, stream.read_exact(&mut length)).await {
         let length = usize::from(u16::from_be_bytes(length));
-        if length > LONGEST_QUERY {
+        if length > MAX_QUERY_SIZE {
             return;
         }
         let mut query = vec![0; length];
-        let Ok(Ok(_)) = timeout(TRANSFER, stream.read_exact(&mut query)).await else { return };
-        let reply = match desk.answer(&query, Transport::Tcp) {
+        let Ok(Ok(_)) = timeout(TRANSFER_TIMEOUT, stream.read_exact(&mut query)).await else { return };
+        let reply = match state.answer(&query, Transport::Tcp) {
             Answer::Reply(reply) => Some(reply),
-            Answer::Forward => desk.forward(&query, Transport::Tcp).await,
+            Answer::Forward => state.forward(&query, Transport::Tcp).await,
             Answer::Ignore => None,
         };
         let Some(reply) = reply else { return };
-        let Ok(Ok(())) = timeout(TRANSFER, stream.write_all(&framed(&reply))).await else { return };
+        let Ok(Ok(())) = timeout(TRANSFER_TIMEOUT, stream.write_all(&framed(&reply))).await else { return };
     }
 }
 
-impl Desk {
+impl ServerState {
     fn view(&self) -> Arc<DnsView> {
         Arc::clone(&lock(&self.view))
     }

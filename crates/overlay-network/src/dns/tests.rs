@@ -64,7 +64,7 @@ fn ask_message(message: &Message, transport: Transport, rotation: &mut Rotation)
 /// Returns the outcome of a query as text, such as `NoError 10.0.1.2` or `Forward`.
 fn ask_as(view: &DnsView, name: &str, kind: RecordType) -> String {
     match answer(&names(), view, &question(name, kind).to_vec().unwrap(), Transport::Udp, &mut Rotation::new(0)) {
-        Answer::Reply(bytes) => words(&Message::from_vec(&bytes).unwrap()),
+        Answer::Reply(bytes) => describe(&Message::from_vec(&bytes).unwrap()),
         other => format!("{other:?}"),
     }
 }
@@ -73,10 +73,10 @@ fn ask(name: &str, kind: RecordType) -> String {
     ask_as(&view(), name, kind)
 }
 
-fn words(reply: &Message) -> String {
-    let mut words = vec![format!("{:?}", reply.metadata.response_code)];
-    words.extend(reply.answers.iter().map(|record| record.data.to_string()));
-    words.join(" ")
+fn describe(reply: &Message) -> String {
+    let mut describe = vec![format!("{:?}", reply.metadata.response_code)];
+    describe.extend(reply.answers.iter().map(|record| record.data.to_string()));
+    describe.join(" ")
 }
 
 use RecordType::{A, AAAA, ANY, MX, PTR, TXT};
@@ -85,9 +85,9 @@ use RecordType::{A, AAAA, ANY, MX, PTR, TXT};
 fn the_first_network_that_has_the_name_answers() {
     assert_eq!(ask("web.", A), "NoError 10.0.1.2");
     assert_eq!(ask("WeB.", A), "NoError 10.0.1.2");
-    let mut turned = view();
-    turned.networks.reverse();
-    assert_eq!(ask_as(&turned, "web.", A), "NoError 10.0.2.2");
+    let mut reversed = view();
+    reversed.networks.reverse();
+    assert_eq!(ask_as(&reversed, "web.", A), "NoError 10.0.2.2");
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn names_of_other_networks_are_unknown() {
 }
 
 #[test]
-fn unknown_names_fail_where_nobody_may_be_asked() {
+fn unknown_names_fail_when_forwarding_is_impossible() {
     let internal = DnsView { forward: false, ..view() };
     assert_eq!(ask_as(&internal, "example.com.", A), "ServFail");
     assert_eq!(ask_as(&internal, "web.", A), "NoError 10.0.1.2");
@@ -141,7 +141,7 @@ fn unknown_names_fail_where_nobody_may_be_asked() {
 }
 
 #[test]
-fn addresses_have_names() {
+fn ptr_queries_return_container_names() {
     assert_eq!(ask("3.1.0.10.in-addr.arpa.", PTR), "NoError web.1.abc.back.");
     assert_eq!(ask("9.2.0.10.IN-ADDR.arpa.", PTR), "NoError api.v1.front.");
     let v6 = format!("3.{}1.0.0.0.0.0.d.f.ip6.arpa.", "0.".repeat(23));
@@ -180,7 +180,7 @@ fn every_address_is_first_equally_often_even_when_both_families_are_asked_for() 
 }
 
 #[test]
-fn a_rotation_forgets_rather_than_grows() {
+fn rotation_state_is_bounded() {
     let mut rotation = Rotation::new(0);
     let mut names = Names::default();
     let many = (0..1000).map(|n| entry(&[&format!("n{n}")], &["10.0.0.1", "10.0.0.2"], None));
@@ -194,7 +194,7 @@ fn a_rotation_forgets_rather_than_grows() {
 
 /// Checks the exact wire format of a reply.
 #[test]
-fn an_answer_is_these_bytes() {
+fn a_reply_has_the_expected_wire_format() {
     let Answer::Reply(bytes) = ask_message(&question("Web.", A), Transport::Udp, &mut Rotation::new(0)) else {
         panic!("not a reply");
     };
@@ -205,7 +205,7 @@ fn an_answer_is_these_bytes() {
 }
 
 #[test]
-fn a_long_answer_is_cut_to_what_the_asker_takes() {
+fn a_long_reply_is_truncated_to_the_clients_limit() {
     let mut names = Names::default();
     let addresses: Vec<IpAddr> = (0..6000_u32).map(|n| IpAddr::V4((0x0a00_0000 + n).into())).collect();
     names.set_network("net1", vec![NameEntry { names: vec!["many".into()], addresses, reverse: None }]);
@@ -237,7 +237,7 @@ fn a_long_answer_is_cut_to_what_the_asker_takes() {
 }
 
 #[test]
-fn an_answer_that_just_fits_is_whole() {
+fn a_reply_that_just_fits_is_not_truncated() {
     let mut names = Names::default();
     let addresses: Vec<IpAddr> = (0..30_u32).map(|n| IpAddr::V4((0x0a00_0000 + n).into())).collect();
     names.set_network("net1", vec![NameEntry { names: vec!["many".into()], addresses, reverse: None }]);
@@ -265,21 +265,21 @@ fn an_unknown_version_of_edns_is_refused_as_rfc_6891_says() {
 }
 
 #[test]
-fn other_classes_are_not_ours() {
+fn other_classes_are_forwarded() {
     let mut query = question("web.", A);
     query.queries[0].set_query_class(DNSClass::CH);
     assert_eq!(ask_message(&query, Transport::Udp, &mut Rotation::new(0)), Answer::Forward);
 }
 
 #[test]
-fn a_dot_within_a_label_is_not_one_between_labels() {
+fn a_dot_within_a_label_is_not_a_separator() {
     let mut query = question("x.", A);
     query.queries[0].set_name(Name::from_labels([b"api.v1".as_slice()]).unwrap());
     assert_eq!(ask_message(&query, Transport::Udp, &mut Rotation::new(0)), Answer::Forward);
 }
 
 #[test]
-fn what_is_no_question_is_refused_or_ignored() {
+fn invalid_queries_are_rejected_or_ignored() {
     let code = |bytes: &[u8]| match answer(&names(), &view(), bytes, Transport::Udp, &mut Rotation::new(0)) {
         Answer::Reply(reply) => {
             assert_eq!((reply.len(), &reply[..2], reply[2] & 0x80), (12, &bytes[..2], 0x80));
@@ -400,7 +400,7 @@ proptest! {
     }
 
     #[test]
-    fn the_question_is_found_in_any_bytes_or_not(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+    fn question_parsing_handles_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
         if let Some((name, kind)) = forward::question(&bytes) {
             prop_assert!(name.len() <= 255 && name.last() == Some(&0));
             prop_assert_eq!(&bytes[12 + name.len()..16 + name.len()], kind);

@@ -17,11 +17,11 @@ use ring::hkdf;
 use ring::rand::{SecureRandom, SystemRandom};
 use swarm_types::SecretBytes;
 
-use super::packet::{Association, KEY, RESERVED_SPIS, SALT, Window, names};
+use super::packet::{Association, KEY, RESERVED_SPIS, SALT, Window, spi_and_sequence};
 
 /// The maximum number of incoming associations kept per node. A node needs one, plus one for each restart between key
 /// rotations.
-const MOST: usize = 64;
+const MAX_INCOMING: usize = 64;
 
 /// The security associations between this node and all others.
 pub(super) struct Associations {
@@ -68,9 +68,9 @@ impl Associations {
     /// Encrypts the payload in `buffer` into a packet for node `to`; see [`Association::seal`]. Also returns `None` if
     /// there is no secret.
     pub fn seal(&mut self, to: IpAddr, protocol: u8, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
-        let used_up = self.to.get(&to).is_none_or(|one| one.sequence == u32::MAX);
-        if used_up {
-            let new = self.begin(to)?;
+        let exhausted = self.to.get(&to).is_none_or(|one| one.sequence == u32::MAX);
+        if exhausted {
+            let new = self.new_outgoing(to)?;
             self.to.insert(to, new);
         }
         let one = self.to.get_mut(&to)?;
@@ -79,7 +79,7 @@ impl Associations {
         one.association.seal(one.sequence, one.iv, protocol, buffer, payload)
     }
 
-    fn begin(&self, to: IpAddr) -> Option<Outgoing> {
+    fn new_outgoing(&self, to: IpAddr) -> Option<Outgoing> {
         let secret = self.secrets.first()?;
         let mut drawn = [0; 12];
         let spi = loop {
@@ -96,11 +96,11 @@ impl Associations {
     /// Decrypts a packet in place, and returns the payload's protocol and position; see [`Association::open`]. Also
     /// returns `None` for a replayed packet.
     pub fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
-        let (spi, sequence) = names(packet)?;
+        let (spi, sequence) = spi_and_sequence(packet)?;
         let known = self.from.get_mut(&from).into_iter().flatten().find(|one| one.association.spi() == spi);
         if let Some(one) = known {
             let opened = one.window.is_new(sequence).then(|| one.association.open(packet))??;
-            one.window.note(sequence);
+            one.window.mark_seen(sequence);
             return Some(opened);
         }
         let mut window = Window::default();
@@ -116,11 +116,11 @@ impl Associations {
             Some((opened, (association, secret.clone()), tried))
         })?;
         packet.copy_from_slice(&right);
-        window.note(sequence);
+        window.mark_seen(sequence);
         let (association, secret) = incoming;
         let known = self.from.entry(from).or_default();
         known.push_front(Incoming { association, secret, window });
-        known.truncate(MOST);
+        known.truncate(MAX_INCOMING);
         Some(opened)
     }
 }
@@ -141,8 +141,8 @@ fn derive(secret: &SecretBytes, from: IpAddr, to: IpAddr, spi: u32) -> Option<As
     };
     let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab esp 1").extract(&secret.0);
     let mut drawn = [0; KEY + SALT];
-    let about = [&octets(from)[..], &octets(to), &spi.to_be_bytes()];
-    root.expand(&about, Length(KEY + SALT)).ok()?.fill(&mut drawn).ok()?;
+    let info = [&octets(from)[..], &octets(to), &spi.to_be_bytes()];
+    root.expand(&info, Length(KEY + SALT)).ok()?.fill(&mut drawn).ok()?;
     Association::new(spi, drawn.first_chunk()?, *drawn.last_chunk()?)
 }
 
@@ -151,7 +151,7 @@ fn derive(secret: &SecretBytes, from: IpAddr, to: IpAddr, spi: u32) -> Option<As
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::super::packet::{HEAD, TAIL};
+    use super::super::packet::{HEADER_SIZE, MAX_TRAILER_SIZE};
     use super::*;
 
     fn ip(n: u8) -> IpAddr {
@@ -167,8 +167,8 @@ mod tests {
     }
 
     fn seal(by: &mut Associations, to: u8) -> Vec<u8> {
-        let mut buffer = vec![b'x'; HEAD + 5 + TAIL];
-        let packet = by.seal(ip(to), 17, &mut buffer, HEAD..HEAD + 5).unwrap();
+        let mut buffer = vec![b'x'; HEADER_SIZE + 5 + MAX_TRAILER_SIZE];
+        let packet = by.seal(ip(to), 17, &mut buffer, HEADER_SIZE..HEADER_SIZE + 5).unwrap();
         buffer[packet].to_vec()
     }
 
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_packet_opens_once_and_only_where_it_was_sent_to() {
+    fn a_packet_decrypts_once_and_only_at_its_destination() {
         let (mut one, mut two, mut three) = (node(1, &[1]), node(2, &[1]), node(3, &[1]));
         let packet = seal(&mut one, 2);
         assert!(!opens(&mut three, 1, &packet), "the packet is for another node");
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rotation_loses_no_packet_whoever_hears_of_it_first() {
+    fn a_rotation_loses_no_packet_whichever_side_rotates_first() {
         // As in the managers' key ring, the second-newest secret encrypts and the newest isn't used yet.
         let (before, after) = ([2, 3, 1], [3, 4, 2]);
         let (mut one, mut two) = (node(1, &before), node(2, &before));
@@ -208,30 +208,30 @@ mod tests {
     }
 
     #[test]
-    fn no_two_starts_seal_with_the_same_key() {
-        let heads: BTreeSet<Vec<u8>> = (0..100).map(|_| seal(&mut node(1, &[1]), 2)[..HEAD].to_vec()).collect();
+    fn no_two_starts_use_the_same_key() {
+        let heads: BTreeSet<Vec<u8>> = (0..100).map(|_| seal(&mut node(1, &[1]), 2)[..HEADER_SIZE].to_vec()).collect();
         assert_eq!(heads.len(), 100);
         let mut two = node(2, &[1]);
         assert!(
             (0..100).all(|_| opens(&mut two, 1, &seal(&mut node(1, &[1]), 2))),
             "every restarted sender should be accepted immediately"
         );
-        assert_eq!(two.from[&ip(1)].len(), MOST);
+        assert_eq!(two.from[&ip(1)].len(), MAX_INCOMING);
     }
 
     #[test]
-    fn a_new_association_begins_where_sequence_numbers_end() {
+    fn a_new_association_starts_when_sequence_numbers_run_out() {
         let (mut one, mut two) = (node(1, &[1]), node(2, &[1]));
         let first = seal(&mut one, 2);
         one.to.get_mut(&ip(2)).unwrap().sequence = u32::MAX;
         let next = seal(&mut one, 2);
-        assert_ne!(names(&first).unwrap().0, names(&next).unwrap().0);
-        assert_eq!(names(&next).unwrap().1, 1);
+        assert_ne!(spi_and_sequence(&first).unwrap().0, spi_and_sequence(&next).unwrap().0);
+        assert_eq!(spi_and_sequence(&next).unwrap().1, 1);
         assert!(opens(&mut two, 1, &first) && opens(&mut two, 1, &next));
     }
 
     #[test]
-    fn without_a_secret_nothing_leaves() {
+    fn nothing_is_sent_without_a_secret() {
         assert!(node(1, &[]).seal(ip(2), 17, &mut [0; 200], 50..60).is_none());
     }
 }

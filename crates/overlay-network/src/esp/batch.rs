@@ -10,12 +10,12 @@ use nix::libc;
 use nix::sys::socket::{SockaddrLike, SockaddrStorage};
 
 /// The maximum number of packets per system call.
-const MOST: usize = 64;
+const MAX_BATCH: usize = 64;
 /// The maximum size of a packet.
-const LONGEST: usize = 65536;
+const MAX_PACKET: usize = 65536;
 
 /// The stride between receive slots. A power of two would map all slots to the same few CPU cache sets.
-const SLOT: usize = LONGEST + 2048 + 64;
+const SLOT: usize = MAX_PACKET + 2048 + 64;
 
 /// Builds the `mmsghdr` for one packet from its buffer and peer address.
 fn message(part: &mut libc::iovec, name: *mut libc::c_void, length: libc::socklen_t) -> libc::mmsghdr {
@@ -29,28 +29,28 @@ fn message(part: &mut libc::iovec, name: *mut libc::c_void, length: libc::sockle
 }
 
 /// A batch of outgoing packets.
-pub(super) struct Leaving {
+pub(super) struct SendBatch {
     bytes: Vec<u8>,
     filled: usize,
     packets: Vec<(Range<usize>, SockaddrStorage)>,
 }
 
-impl Leaving {
+impl SendBatch {
     pub fn new() -> Self {
-        Self { bytes: vec![0; 4 * LONGEST], filled: 0, packets: Vec::with_capacity(MOST) }
+        Self { bytes: vec![0; 4 * MAX_PACKET], filled: 0, packets: Vec::with_capacity(MAX_BATCH) }
     }
 
     /// Gives `make` a buffer of `room` bytes to write a packet into, and queues the packet unless it returns `None`.
     /// Flushes the batch first if it is full.
     pub fn add(
         &mut self,
-        cable: &UdpSocket,
+        socket: &UdpSocket,
         to: IpAddr,
         room: usize,
         make: impl FnOnce(&mut [u8]) -> Option<Range<usize>>,
     ) {
-        if self.packets.len() == MOST || self.filled + room > self.bytes.len() {
-            self.send(cable);
+        if self.packets.len() == MAX_BATCH || self.filled + room > self.bytes.len() {
+            self.send(socket);
         }
         let start = self.filled;
         let Some(free) = self.bytes.get_mut(start..start + room) else { return };
@@ -61,7 +61,7 @@ impl Leaving {
     }
 
     /// Sends all queued packets. Packets that can't be sent are dropped.
-    pub fn send(&mut self, cable: &UdpSocket) {
+    pub fn send(&mut self, socket: &UdpSocket) {
         let mut parts: Vec<libc::iovec> = Vec::with_capacity(self.packets.len());
         for (range, _) in &self.packets {
             let bytes = &mut self.bytes[range.clone()];
@@ -74,7 +74,7 @@ impl Leaving {
         while !rest.is_empty() {
             // SAFETY: The messages point to iovecs, addresses and bytes that outlive the call. The kernel only writes
             // each `msg_len`.
-            let sent = unsafe { libc::sendmmsg(cable.as_raw_fd(), rest.as_mut_ptr(), rest.len() as u32, 0) };
+            let sent = unsafe { libc::sendmmsg(socket.as_raw_fd(), rest.as_mut_ptr(), rest.len() as u32, 0) };
             let done = Errno::result(sent).unwrap_or_else(|error| {
                 tracing::debug!(%error, "failed to send an ESP packet");
                 1
@@ -87,7 +87,7 @@ impl Leaving {
 }
 
 /// A batch of received packets.
-pub(super) struct Arrived {
+pub(super) struct ReceiveBatch {
     /// One slot per packet. The kernel only allocates the pages that are written to.
     bytes: Vec<u8>,
     names: Vec<libc::sockaddr_in6>,
@@ -95,11 +95,11 @@ pub(super) struct Arrived {
     messages: Vec<libc::mmsghdr>,
 }
 
-impl Arrived {
+impl ReceiveBatch {
     pub fn new() -> Self {
-        let mut bytes = vec![0; MOST * SLOT];
+        let mut bytes = vec![0; MAX_BATCH * SLOT];
         // SAFETY: `sockaddr_in6` is plain data, for which all zeros is valid.
-        let mut names: Vec<libc::sockaddr_in6> = vec![unsafe { std::mem::zeroed() }; MOST];
+        let mut names: Vec<libc::sockaddr_in6> = vec![unsafe { std::mem::zeroed() }; MAX_BATCH];
         let slots = bytes.chunks_exact_mut(SLOT);
         let mut parts: Vec<_> =
             slots.map(|slot| libc::iovec { iov_base: slot.as_mut_ptr().cast(), iov_len: slot.len() }).collect();
@@ -109,15 +109,16 @@ impl Arrived {
     }
 
     /// Receives the waiting packets and returns their number. Fails with `WouldBlock` if there are none.
-    pub fn receive(&mut self, cable: &UdpSocket) -> io::Result<usize> {
+    pub fn receive(&mut self, socket: &UdpSocket) -> io::Result<usize> {
         for message in &mut self.messages {
             message.msg_hdr.msg_namelen = size_of::<libc::sockaddr_in6>() as u32;
         }
         let (messages, flags) = (self.messages.as_mut_ptr(), libc::MSG_DONTWAIT as _); // the flags' type differs between C libraries
-        debug_assert_eq!(self.parts.len(), MOST);
+        debug_assert_eq!(self.parts.len(), MAX_BATCH);
         // SAFETY: The messages point to iovecs, addresses and slots that `self` owns, with the stated lengths. The
         // timeout is null.
-        let count = unsafe { libc::recvmmsg(cable.as_raw_fd(), messages, MOST as u32, flags, std::ptr::null_mut()) };
+        let count =
+            unsafe { libc::recvmmsg(socket.as_raw_fd(), messages, MAX_BATCH as u32, flags, std::ptr::null_mut()) };
         Ok(Errno::result(count)?.unsigned_abs() as usize)
     }
 

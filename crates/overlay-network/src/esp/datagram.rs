@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::ops::Range;
 
 /// The headroom needed for the largest IP header that we prepend.
-pub(super) const ROOM: usize = V6;
+pub(super) const HEADROOM: usize = V6;
 const V4: usize = 20;
 const V6: usize = 40;
 /// The kernel's default TTL.
@@ -91,11 +91,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_that_is_written_is_read_the_same() {
+    fn headers_round_trip() {
         for (from, to) in [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")] {
             let (from, to) = (from.parse().unwrap(), to.parse().unwrap());
-            let mut buffer = [vec![0; ROOM], b"payload".to_vec()].concat();
-            let packet = write(from, to, &mut buffer, ROOM..ROOM + 7).unwrap();
+            let mut buffer = [vec![0; HEADROOM], b"payload".to_vec()].concat();
+            let packet = write(from, to, &mut buffer, HEADROOM..HEADROOM + 7).unwrap();
             let (seen, payload) = read(&buffer[packet.clone()]).unwrap();
             assert_eq!((seen, &buffer[packet][payload]), (to, &b"payload"[..]));
         }
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn a_header_sums_up_to_nothing() {
+    fn the_checksum_matches_a_known_example() {
         // The example from Wikipedia's "Internet checksum" article.
         let header = [0x45, 0, 0, 0x73, 0, 0, 0x40, 0, 0x40, 0x11, 0, 0, 0xc0, 0xa8, 0, 1, 0xc0, 0xa8, 0, 0xc7];
         assert_eq!(checksum(&header), 0xb861);

@@ -12,11 +12,11 @@
 
 mod associations;
 mod batch;
-mod carrier;
 mod datagram;
 mod packet;
-mod sealed;
 mod segments;
+mod tunnel;
+mod worker;
 
-pub(crate) use sealed::Sealed;
-pub use sealed::{PIN, can_encrypt};
+pub(crate) use tunnel::EspTunnel;
+pub use tunnel::{PIN, can_encrypt};

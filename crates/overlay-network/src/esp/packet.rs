@@ -12,9 +12,9 @@ use std::ops::Range;
 use ring::aead::{AES_128_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 
 /// The size of the ESP header before the payload, including the IV.
-pub(super) const HEAD: usize = AUTHENTICATED + IV;
+pub(super) const HEADER_SIZE: usize = AUTHENTICATED + IV;
 /// The maximum number of bytes that ESP appends to the payload.
-pub(super) const TAIL: usize = ALIGNMENT - 1 + TRAILER + ICV;
+pub(super) const MAX_TRAILER_SIZE: usize = ALIGNMENT - 1 + TRAILER + ICV;
 
 /// The size of the SPI and sequence number, which are authenticated but not encrypted.
 const AUTHENTICATED: usize = 8;
@@ -69,9 +69,9 @@ impl Association {
     ) -> Option<Range<usize>> {
         let padding = (ALIGNMENT - (payload.len() + TRAILER) % ALIGNMENT) % ALIGNMENT;
         let sealed = payload.len() + padding + TRAILER;
-        let start = payload.start.checked_sub(HEAD)?;
-        let range = start..start + HEAD + sealed + ICV;
-        let (head, rest) = buffer.get_mut(range.clone())?.split_at_mut_checked(HEAD)?;
+        let start = payload.start.checked_sub(HEADER_SIZE)?;
+        let range = start..start + HEADER_SIZE + sealed + ICV;
+        let (head, rest) = buffer.get_mut(range.clone())?.split_at_mut_checked(HEADER_SIZE)?;
         let iv = iv.to_be_bytes();
         head[..4].copy_from_slice(&self.spi.to_be_bytes());
         head[4..AUTHENTICATED].copy_from_slice(&sequence.to_be_bytes());
@@ -89,17 +89,17 @@ impl Association {
     /// Decrypts a packet in place, and returns the payload's protocol and position. Returns `None` if authentication
     /// fails, in which case the packet's contents are garbage.
     pub fn open(&self, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
-        let (head, sealed) = packet.split_at_mut_checked(HEAD)?;
+        let (head, sealed) = packet.split_at_mut_checked(HEADER_SIZE)?;
         let iv = head.last_chunk::<IV>()?;
         let opened = self.key.open_in_place(self.nonce(*iv), Aad::from(&head[..AUTHENTICATED]), sealed).ok()?;
         let (&[padding, protocol], rest) = opened.split_last_chunk::<TRAILER>().map(|(rest, last)| (last, rest))?;
         let length = rest.len().checked_sub(usize::from(padding))?;
-        Some((protocol, HEAD..HEAD + length))
+        Some((protocol, HEADER_SIZE..HEADER_SIZE + length))
     }
 }
 
 /// Returns a packet's SPI and sequence number, without authenticating them.
-pub(super) fn names(packet: &[u8]) -> Option<(u32, u32)> {
+pub(super) fn spi_and_sequence(packet: &[u8]) -> Option<(u32, u32)> {
     let (spi, rest) = packet.split_first_chunk::<4>()?;
     Some((u32::from_be_bytes(*spi), u32::from_be_bytes(*rest.first_chunk()?)))
 }
@@ -123,7 +123,7 @@ impl Window {
     }
 
     /// Marks a [new](Self::is_new) sequence number as seen. Only call this after authenticating the packet.
-    pub fn note(&mut self, sequence: u32) {
+    pub fn mark_seen(&mut self, sequence: u32) {
         match self.newest.checked_sub(sequence) {
             Some(back) => self.seen |= 1u64.checked_shl(back).unwrap_or(0),
             None => {
@@ -161,22 +161,22 @@ mod tests {
              deb22cd9 b07c72c1 6e3a65be eb8df304 a5a5897d 33ae530f 1ba76d5d 114d2a5c 3de81827 c10e9a4f 51330d0e ec416642
              cfbb85a5 b47e48a4 ec3b9ba9 5d918bd1 83b70d3a a8bc6ee4 c309e9d8 5a41ad4a",
         );
-        let mut buffer = [vec![0; HEAD], payload.clone(), vec![0; TAIL]].concat();
-        let range = HEAD..HEAD + payload.len();
+        let mut buffer = [vec![0; HEADER_SIZE], payload.clone(), vec![0; MAX_TRAILER_SIZE]].concat();
+        let range = HEADER_SIZE..HEADER_SIZE + payload.len();
         let packet = association.seal(10, 0xfaced_baddecaf888, 1, &mut buffer, range.clone()).unwrap();
         assert_eq!(buffer[packet.clone()], expected);
-        assert_eq!(names(&buffer[packet.clone()]), Some((0xa5f8, 10)));
+        assert_eq!(spi_and_sequence(&buffer[packet.clone()]), Some((0xa5f8, 10)));
         assert_eq!(association.open(&mut buffer[packet]), Some((1, range.clone())));
         assert_eq!(buffer[range], payload);
     }
 
     #[test]
-    fn no_sequence_number_is_taken_twice() {
+    fn replayed_sequence_numbers_are_rejected() {
         let mut window = Window::default();
         let mut take = |sequence| {
             let new = window.is_new(sequence);
             if new {
-                window.note(sequence);
+                window.mark_seen(sequence);
             }
             new
         };
@@ -188,15 +188,15 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_payload_comes_back_and_any_damage_is_noticed(
+        fn payloads_round_trip_and_corruption_is_detected(
             payload in proptest::collection::vec(any::<u8>(), 0..100),
             at in any::<proptest::sample::Index>(),
             by in 1..=255u8,
         ) {
             let association = Association::new(700, &[7; KEY], [9; SALT]).unwrap();
-            let mut buffer = [vec![0; HEAD], payload.clone(), vec![0; TAIL]].concat();
-            let packet = association.seal(1, 2, 17, &mut buffer, HEAD..HEAD + payload.len()).unwrap();
-            prop_assert_eq!((packet.len() - HEAD) % ALIGNMENT, 0);
+            let mut buffer = [vec![0; HEADER_SIZE], payload.clone(), vec![0; MAX_TRAILER_SIZE]].concat();
+            let packet = association.seal(1, 2, 17, &mut buffer, HEADER_SIZE..HEADER_SIZE + payload.len()).unwrap();
+            prop_assert_eq!((packet.len() - HEADER_SIZE) % ALIGNMENT, 0);
             let packet = buffer[packet].to_vec();
             let mut same = packet.clone();
             let (protocol, range) = association.open(&mut same).unwrap();

@@ -1,4 +1,4 @@
-//! Applies one overlay network's desired state to its namespace on this node. [`OverlayWish`] computes the plans.
+//! Applies one overlay network's desired state to its namespace on this node. [`DesiredOverlay`] computes the plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -8,14 +8,14 @@ use std::sync::Arc;
 
 use crate::apply::{NetError, NetNamespace, io};
 use crate::overlay_config::OverlayConfig;
-use crate::plan::overlay::{self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, cable_name, ingress_cable_name};
-use crate::plan::{NetPlan, Observed, OverlayWish, diff};
+use crate::plan::overlay::{self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, ingress_veth_name, veth_name};
+use crate::plan::{DesiredOverlay, NetPlan, Observed, diff};
 use crate::rules::conntrack::only_adds_backends;
 use crate::rules::{OverlayRules, Protocol};
 
 /// An overlay network that this node has joined.
 pub(super) struct Joined {
-    pub wish: OverlayWish,
+    pub desired: DesiredOverlay,
     pub namespace: NetNamespace,
     /// The namespace that carries the VXLAN packets: the node's own, or the ESP tunnel's if the network is encrypted.
     pub underlay: Arc<NetNamespace>,
@@ -39,20 +39,20 @@ fn namespace_id(pid: u32) -> Result<NamespaceId, NetError> {
 
 impl Joined {
     pub fn new(network: OverlayNetwork, namespace: NetNamespace, underlay: Arc<NetNamespace>, pin: PathBuf) -> Self {
-        let wish = OverlayWish::new(network);
-        Self { wish, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new(), applied: None }
+        let desired = DesiredOverlay::new(network);
+        Self { desired, namespace, underlay, pin, inside: BTreeMap::new(), backends: BTreeSet::new(), applied: None }
     }
 
     /// Returns the plan for the namespace, including the containers' veth pairs.
     pub fn plan(&self, config: &OverlayConfig) -> NetPlan {
-        self.wish.plan(config.underlay())
+        self.desired.plan(config.underlay())
     }
 
     /// Applies the plan, except for missing veth pairs, whose containers may have exited.
     pub async fn settle(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.plan(config);
-        let observed = self.namespace.observe(&plan).await.map_err(self.named())?;
-        self.make(plan, &observed).await
+        let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
+        self.execute_plan(plan, &observed).await
     }
 
     /// Like [`Self::settle`], but only updates tables and addresses.
@@ -60,31 +60,31 @@ impl Joined {
     /// Reading sysctls needs a new thread, which on a busy machine would delay traffic to a new task. [`Self::settle`]
     /// handles them, and runs first whenever the network's configuration changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
-        let plan = self.wish.tables(config.underlay());
-        let observed = self.namespace.observe(&plan).await.map_err(self.named())?;
-        if OverlayWish::has_its_links(&observed) {
-            self.make(plan, &observed).await
+        let plan = self.desired.tables(config.underlay());
+        let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
+        if DesiredOverlay::has_its_links(&observed) {
+            self.execute_plan(plan, &observed).await
         } else {
             // The links were deleted externally. Recreating them requires the sysctls too.
             self.settle(config).await
         }
     }
 
-    async fn make(&self, plan: NetPlan, observed: &Observed) -> Result<(), NetError> {
-        let plan = self.wish.without_missing_cables(plan, observed);
-        self.namespace.execute_all(&diff(observed, &plan), &self.underlay).await.map_err(self.named())
+    async fn execute_plan(&self, plan: NetPlan, observed: &Observed) -> Result<(), NetError> {
+        let plan = self.desired.without_missing_veths(plan, observed);
+        self.namespace.execute_all(&diff(observed, &plan), &self.underlay).await.map_err(self.context())
     }
 
     /// Repairs what [`Self::settle`] leaves out: the firewall rules, and veth pairs that are missing or have no
     /// carrier.
     pub async fn repair(&mut self, config: &OverlayConfig, node: &NetNamespace) -> Result<(), NetError> {
         self.apply_rules().await?;
-        if self.wish.ingress.is_some() {
+        if self.desired.ingress.is_some() {
             self.connect_ingress(node).await?;
         }
-        let near = self.namespace.observe(&NetPlan::default()).await.map_err(self.named())?;
-        let carries = |endpoint: &str| near.links.get(&cable_name(endpoint)).is_some_and(|link| link.carrier);
-        let broken = self.wish.ports.values().filter(|port| !carries(&port.endpoint));
+        let near = self.namespace.observe(&NetPlan::default()).await.map_err(self.context())?;
+        let has_carrier = |endpoint: &str| near.links.get(&veth_name(endpoint)).is_some_and(|link| link.carrier);
+        let broken = self.desired.ports.values().filter(|port| !has_carrier(&port.endpoint));
         let alive = |port: &&OverlayPort| namespace_id(port.pid).ok().as_ref() == self.inside.get(&port.endpoint);
         let broken: Vec<OverlayPort> = broken.filter(alive).cloned().collect();
         for port in broken {
@@ -97,11 +97,11 @@ impl Joined {
     }
 
     pub async fn apply_rules(&mut self) -> Result<(), NetError> {
-        let Some(rules) = self.wish.rules() else { return Ok(()) };
+        let Some(rules) = self.desired.rules() else { return Ok(()) };
         let before = self.applied.take();
-        let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.named())?;
+        let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.context())?;
         if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
-            let connected = self.namespace.forget_past_backends(&rules).map_err(self.named())?;
+            let connected = self.namespace.flush_stale_backends(&rules).map_err(self.context())?;
             // A backend that no longer serves gets no new connections.
             let serves = |backend| rules.services.iter().any(|service| service.backends.contains(&backend));
             self.backends.retain(|backend| connected.contains(backend) || serves(*backend));
@@ -112,24 +112,24 @@ impl Joined {
 
     /// Deletes the conntrack entries of backends that no longer exist, so that clients get a reset instead of a
     /// timeout. A backend that has only stopped serving keeps its connections until it is removed.
-    pub async fn forget_gone(&mut self) -> Result<(), NetError> {
+    pub async fn flush_removed_backends(&mut self) -> Result<(), NetError> {
         let serving: BTreeSet<IpAddr> =
-            self.wish.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
-        let peers = self.wish.peers.iter().flatten().flat_map(|peer| peer.addresses.iter().copied());
-        let ports = self.wish.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
+            self.desired.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
+        let peers = self.desired.peers.iter().flatten().flat_map(|peer| peer.addresses.iter().copied());
+        let ports = self.desired.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
         let there: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
         let gone: BTreeSet<IpAddr> = self.backends.difference(&there).copied().collect();
-        self.namespace.forget_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.named())?;
+        self.namespace.flush_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.context())?;
         self.backends.retain(|backend| !gone.contains(backend));
         self.backends.extend(serving);
         Ok(())
     }
 
     pub async fn attach(&mut self, config: &OverlayConfig, port: &OverlayPort) -> Result<(), NetError> {
-        check(port).map_err(|error| NetError::Invalid(format!("network {}: {error}", self.wish.network.id)))?;
+        check(port).map_err(|error| NetError::Invalid(format!("network {}: {error}", self.desired.network.id)))?;
         let inside = NetNamespace::of_pid(port.pid)?;
         let identity = namespace_id(port.pid)?;
-        let name = cable_name(&port.endpoint);
+        let name = veth_name(&port.endpoint);
         let near = self.namespace.observe(&NetPlan::default()).await?;
         let far = inside.observe(&NetPlan::default()).await?;
         if !is_pair(&near, &name, &far, &port.interface) {
@@ -137,30 +137,30 @@ impl Joined {
                 let (interface, pid) = (&port.interface, port.pid);
                 return Err(NetError::Invalid(format!(
                     "network {}: the container of process {pid} already has another interface named {interface}",
-                    self.wish.network.id
+                    self.desired.network.id
                 )));
             }
             // Delete any stale veth whose peer was renamed or belonged to a previous process.
             self.namespace.delete_link(&name).await?;
         }
-        self.namespace.apply(&overlay::cable(&self.wish.network, port)).await.map_err(self.named())?;
-        inside.apply(&overlay::interface(&self.wish.network, port)).await.map_err(self.named())?;
-        inside.operate(&[&port.interface], &port.addresses).await.map_err(self.named())?;
-        self.namespace.operate(&[&name, BRIDGE], &[]).await.map_err(self.named())?;
+        self.namespace.apply(&overlay::veth(&self.desired.network, port)).await.map_err(self.context())?;
+        inside.apply(&overlay::interface(&self.desired.network, port)).await.map_err(self.context())?;
+        inside.wait_operational(&[&port.interface], &port.addresses).await.map_err(self.context())?;
+        self.namespace.wait_operational(&[&name, BRIDGE], &[]).await.map_err(self.context())?;
         self.inside.insert(port.endpoint.clone(), identity);
-        let before = self.wish.ports.insert(port.endpoint.clone(), port.clone());
-        let was_there = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
-        if !was_there && self.wish.is_claimed(port) {
+        let before = self.desired.ports.insert(port.endpoint.clone(), port.clone());
+        let unchanged = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
+        if !unchanged && self.desired.is_claimed(port) {
             self.settle(config).await?;
         }
         Ok(())
     }
 
     pub async fn detach(&mut self, config: &OverlayConfig, endpoint: &str) -> Result<(), NetError> {
-        self.namespace.delete_link(&cable_name(endpoint)).await.map_err(self.named())?;
+        self.namespace.delete_link(&veth_name(endpoint)).await.map_err(self.context())?;
         self.inside.remove(endpoint);
-        if let Some(gone) = self.wish.ports.remove(endpoint)
-            && self.wish.is_claimed(&gone)
+        if let Some(gone) = self.desired.ports.remove(endpoint)
+            && self.desired.is_claimed(&gone)
         {
             self.settle(config).await?;
         }
@@ -168,8 +168,8 @@ impl Joined {
     }
 
     pub async fn connect_ingress(&self, node: &NetNamespace) -> Result<(), NetError> {
-        let Some(ingress) = &self.wish.ingress else { return Ok(()) };
-        let name = ingress_cable_name(&self.wish.network.id);
+        let Some(ingress) = &self.desired.ingress else { return Ok(()) };
+        let name = ingress_veth_name(&self.desired.network.id);
         let near = node.observe(&NetPlan::default()).await?;
         let far = self.namespace.observe(&NetPlan::default()).await?;
         if !is_pair(&near, &name, &far, INGRESS) {
@@ -177,15 +177,15 @@ impl Joined {
             // We own the whole namespace, so it is safe to delete whichever link has this name.
             self.namespace.delete_link(INGRESS).await?;
         }
-        node.apply(&overlay::ingress_cable(&self.wish.network, ingress, &self.pin)).await.map_err(self.named())?;
-        self.namespace.apply(&overlay::ingress_interface(ingress)).await.map_err(self.named())?;
-        self.namespace.operate(&[INGRESS], &[]).await.map_err(self.named())?;
-        node.operate(&[&name, &ingress.bridge], &[]).await.map_err(self.named())
+        node.apply(&overlay::ingress_veth(&self.desired.network, ingress, &self.pin)).await.map_err(self.context())?;
+        self.namespace.apply(&overlay::ingress_interface(ingress)).await.map_err(self.context())?;
+        self.namespace.wait_operational(&[INGRESS], &[]).await.map_err(self.context())?;
+        node.wait_operational(&[&name, &ingress.bridge], &[]).await.map_err(self.context())
     }
 
     /// Returns a function that adds the network's ID to an error.
-    fn named(&self) -> impl Fn(NetError) -> NetError {
-        let network = self.wish.network.id.clone();
+    fn context(&self) -> impl Fn(NetError) -> NetError {
+        let network = self.desired.network.id.clone();
         move |error| match error {
             NetError::Netlink { what, why, code } => {
                 NetError::Netlink { what: format!("network {network}: {what}"), why, code }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use swarm_types::SecretBytes;
 
 use crate::apply::{NetError, NetNamespace, io};
-use crate::esp::{self, Sealed};
+use crate::esp::{self, EspTunnel};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::NetPlan;
 use crate::plan::overlay::{BRIDGE, INGRESS, VXLAN, pin_name};
@@ -28,7 +28,7 @@ use joined::Joined;
 pub use crate::plan::overlay::{IngressLink, OverlayNetwork, OverlayPort, RemotePort, Subnet};
 
 /// How long to wait for a VXLAN ID to become free. The kernel destroys namespaces asynchronously.
-const RELEASE: Duration = Duration::from_secs(2);
+const VNI_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The driver for a node's overlay networks. Use one instance per node.
 pub struct OverlayDriver {
@@ -38,7 +38,7 @@ pub struct OverlayDriver {
     /// The secrets for encrypted networks. The first one encrypts and all of them decrypt.
     secrets: Vec<SecretBytes>,
     /// The ESP tunnel, which exists while this node has an encrypted network.
-    sealed: Option<Sealed>,
+    tunnel: Option<EspTunnel>,
 }
 
 impl OverlayDriver {
@@ -54,7 +54,7 @@ impl OverlayDriver {
         }
         // Open the namespace by its file, so that it is the same one on every thread.
         let node = Arc::new(NetNamespace::at(Path::new("/proc/thread-self/ns/net"))?);
-        Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), sealed: None })
+        Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), tunnel: None })
     }
 
     /// Sets the secrets for encrypted networks. The first one encrypts and all of them decrypt. Encrypted networks
@@ -63,8 +63,8 @@ impl OverlayDriver {
         if self.secrets == secrets {
             return;
         }
-        if let Some(sealed) = &self.sealed {
-            sealed.rotate(secrets.clone());
+        if let Some(tunnel) = &self.tunnel {
+            tunnel.rotate(secrets.clone());
         }
         self.secrets = secrets;
     }
@@ -79,23 +79,23 @@ impl OverlayDriver {
                 "the network is encrypted and this node has no key yet; the managers send one once they have a leader";
             return Err(NetError::Invalid(why.into()));
         }
-        if let Some(sealed) = self.sealed.as_ref().filter(|sealed| sealed.is_running()) {
-            sealed.settle().await?;
-            return Ok(sealed.namespace());
+        if let Some(tunnel) = self.tunnel.as_ref().filter(|tunnel| tunnel.is_running()) {
+            tunnel.settle().await?;
+            return Ok(tunnel.namespace());
         }
         // Drop the old tunnel first, because its TUN device has the same name as the new one.
-        self.sealed = None;
-        let sealed = Sealed::start(&self.config, &self.node, self.secrets.clone()).await?;
-        Ok(self.sealed.insert(sealed).namespace())
+        self.tunnel = None;
+        let tunnel = EspTunnel::start(&self.config, &self.node, self.secrets.clone()).await?;
+        Ok(self.tunnel.insert(tunnel).namespace())
     }
 
     /// Removes the ESP tunnel if no encrypted network is left.
-    fn end_sealing(&mut self) -> Result<(), NetError> {
-        if self.joined.values().any(|joined| joined.wish.network.encrypted) {
+    fn remove_unused_tunnel(&mut self) -> Result<(), NetError> {
+        if self.joined.values().any(|joined| joined.desired.network.encrypted) {
             return Ok(());
         }
-        match self.sealed.take() {
-            Some(sealed) => sealed.remove(),
+        match self.tunnel.take() {
+            Some(tunnel) => tunnel.remove(),
             None => Ok(()),
         }
     }
@@ -110,7 +110,7 @@ impl OverlayDriver {
             Some(mut joined) => {
                 // The pin may have been removed externally. Our handle kept the namespace alive, so pin it again.
                 joined.namespace.pin(&pin)?;
-                joined.wish.network = network.clone();
+                joined.desired.network = network.clone();
                 joined.underlay = underlay;
                 joined
             }
@@ -122,7 +122,7 @@ impl OverlayDriver {
         let mut result = joined.settle(&self.config).await;
         if result.as_ref().is_err_and(NetError::is_already_exists) {
             self.free_vni(network).await?;
-            let deadline = tokio::time::Instant::now() + RELEASE;
+            let deadline = tokio::time::Instant::now() + VNI_RELEASE_TIMEOUT;
             result = joined.settle(&self.config).await;
             while result.as_ref().is_err_and(NetError::is_already_exists) && tokio::time::Instant::now() < deadline {
                 tokio::time::sleep(Duration::from_millis(10)).await;
@@ -158,7 +158,7 @@ impl OverlayDriver {
     /// Replaces the network's set of endpoints on other nodes.
     pub async fn set_peers(&mut self, network: &str, peers: &BTreeSet<RemotePort>) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
-        joined.wish.peers = Some(peers.clone());
+        joined.desired.peers = Some(peers.clone());
         joined.settle_tables(config).await
     }
 
@@ -169,20 +169,20 @@ impl OverlayDriver {
     /// call [`set_peers`](Self::set_peers) first.
     pub async fn set_services(&mut self, network: &str, services: &[VirtualService]) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
-        joined.wish.services = Some(services.to_vec());
+        joined.desired.services = Some(services.to_vec());
         // Install the rules before the virtual IPs, so that a connection to a new IP already has backends.
         joined.apply_rules().await?;
         joined.settle_tables(config).await?;
-        joined.forget_gone().await
+        joined.flush_removed_backends().await
     }
 
     /// Connects the ingress network's namespace to the node's bridge, so that it receives external traffic.
     pub async fn connect_ingress(&mut self, network: &str, link: &IngressLink) -> Result<(), NetError> {
         let (joined, _, node) = self.joined(network)?;
-        if !joined.wish.network.ingress {
+        if !joined.desired.network.ingress {
             return Err(NetError::Invalid(format!("network {network} is not the ingress network")));
         }
-        joined.wish.ingress = Some(link.clone());
+        joined.desired.ingress = Some(link.clone());
         joined.connect_ingress(node).await?;
         joined.apply_rules().await
     }
@@ -196,9 +196,9 @@ impl OverlayDriver {
         let keep: BTreeSet<String> = keep.iter().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)?.into_iter().filter(|name| !keep.contains(name)) {
             tracing::info!(pin = name, "removing the namespace of a network that this node no longer uses");
-            take_apart(&self.config.netns_dir.join(name), None).await?;
+            tear_down(&self.config.netns_dir.join(name), None).await?;
         }
-        if self.sealed.is_none() {
+        if self.tunnel.is_none() {
             // Clean up after a previous daemon that crashed while it had encrypted networks.
             NetNamespace::unpin(&self.config.netns_dir.join(esp::PIN))?;
         }
@@ -208,8 +208,8 @@ impl OverlayDriver {
     /// Removes a network's namespace and its links. Does nothing if it doesn't exist.
     pub async fn remove(&mut self, network: &str) -> Result<(), NetError> {
         let namespace = self.joined.remove(network).map(|joined| joined.namespace);
-        take_apart(&self.pin(network), namespace).await?;
-        self.end_sealing()
+        tear_down(&self.pin(network), namespace).await?;
+        self.remove_unused_tunnel()
     }
 
     /// Returns the current plan for a network's namespace, for inspection and tests. Returns `None` before
@@ -247,7 +247,7 @@ impl OverlayDriver {
                     vni = network.vni,
                     "removing a stale namespace that holds another network's VXLAN ID"
                 );
-                take_apart(&pin, None).await?;
+                tear_down(&pin, None).await?;
             }
         }
         Ok(())
@@ -276,7 +276,7 @@ fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
 
 /// Deletes a namespace's links and then its pin. The links are deleted explicitly, because another process may keep the
 /// namespace alive.
-async fn take_apart(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), NetError> {
+async fn tear_down(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), NetError> {
     let namespace = match namespace {
         Some(namespace) => Some(namespace),
         None if NetNamespace::is_pinned(pin) => Some(NetNamespace::at(pin)?),

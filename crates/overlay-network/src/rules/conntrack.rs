@@ -20,26 +20,26 @@ use crate::apply::{NetError, NetNamespace, netlink};
 
 /// A flow's destination before and after NAT.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Conversation {
+struct Flow {
     /// The address and port that the client sent to.
-    asked: (IpAddr, u16),
+    original: (IpAddr, u16),
     /// The address and port after DNAT. Equal to `original` if the flow wasn't translated.
-    answers: (IpAddr, u16),
+    translated: (IpAddr, u16),
 }
 
-impl Conversation {
+impl Flow {
     fn of(connection: &Connection) -> Self {
-        Self { asked: connection.asked.destination, answers: connection.answer.source }
+        Self { original: connection.asked.destination, translated: connection.answer.source }
     }
 
-    fn handed_on(&self) -> bool {
-        self.asked != self.answers
+    fn is_translated(&self) -> bool {
+        self.original != self.translated
     }
 
     /// Returns whether an overlay's rules would no longer send this flow to its current destination.
-    fn past_backend(&self, rules: &OverlayRules) -> bool {
-        let (asked, port) = self.asked;
-        let virtual_ip = rules.services.iter().find(|service| service.virtual_ips.contains(&asked));
+    fn is_stale_in_overlay(&self, rules: &OverlayRules) -> bool {
+        let (original, port) = self.original;
+        let virtual_ip = rules.services.iter().find(|service| service.virtual_ips.contains(&original));
         let by_port = || {
             rules.ingress_interface.as_ref()?;
             let udp =
@@ -47,21 +47,21 @@ impl Conversation {
             rules.services.iter().find(|service| service.ports.iter().any(udp))
         };
         match virtual_ip.or_else(by_port) {
-            Some(service) => !service.backends.contains(&self.answers.0),
+            Some(service) => !service.backends.contains(&self.translated.0),
             // No service matches, so a translated flow belongs to one that was removed.
-            None => self.handed_on(),
+            None => self.is_translated(),
         }
     }
 
     /// Returns whether a node's rules would send this flow somewhere else.
-    fn past_port(&self, rules: &NodeRules) -> bool {
-        let (asked, port) = self.asked;
-        let fits = |host: Option<IpAddr>| host.is_none_or(|host| host.is_unspecified() || host == asked);
+    fn is_stale_on_node(&self, rules: &NodeRules) -> bool {
+        let (original, port) = self.original;
+        let fits = |host: Option<IpAddr>| host.is_none_or(|host| host.is_unspecified() || host == original);
         let mut targets = rules
             .published
             .iter()
             .filter(|published| published.protocol == Protocol::Udp && published.host_port == port)
-            .filter(|published| fits(published.host_ip) && published.to.is_ipv4() == asked.is_ipv4())
+            .filter(|published| fits(published.host_ip) && published.to.is_ipv4() == original.is_ipv4())
             .map(|published| (published.to.ip(), published.to.port()));
         let mesh = rules.ingress.iter().filter(|ingress| ingress.ports.contains(&(Protocol::Udp, port)));
         let mut mesh = mesh.flat_map(|ingress| &ingress.to);
@@ -69,14 +69,14 @@ impl Conversation {
             let subnets = rules.bridges.iter().flat_map(|bridge| &bridge.subnets);
             subnets.into_iter().any(|subnet| subnet.contains(address))
         };
-        if self.handed_on() {
-            let kept = targets.any(|target| target == self.answers) || mesh.any(|to| (*to, port) == self.answers);
-            !kept && ours(self.answers.0)
+        if self.is_translated() {
+            let kept = targets.any(|target| target == self.translated) || mesh.any(|to| (*to, port) == self.translated);
+            !kept && ours(self.translated.0)
         } else {
             // The flow is stale if it began before the port was published. Flows that are merely routed through the
             // node are kept.
             let published = targets.next().is_some() || mesh.next().is_some();
-            published && !ours(asked)
+            published && !ours(original)
         }
     }
 }
@@ -86,43 +86,43 @@ impl NetNamespace {
     /// Returns the number deleted.
     ///
     /// [`NetNamespace::apply_overlay_rules`] does this for backends that were removed from a service.
-    pub async fn flush_udp_conntrack(&self, left: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
-        self.flush_conntrack(Protocol::Udp, left).await
+    pub async fn flush_udp_conntrack(&self, backends: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
+        self.flush_conntrack(Protocol::Udp, backends).await
     }
 
     /// Deletes the conntrack entries of one protocol's flows to these backends. Returns the number deleted. TCP clients
     /// of a removed container then get a reset instead of a timeout.
-    pub async fn flush_conntrack(&self, protocol: Protocol, left: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
-        self.forget_backends(&[protocol], left).await
+    pub async fn flush_conntrack(&self, protocol: Protocol, backends: &BTreeSet<IpAddr>) -> Result<usize, NetError> {
+        self.flush_backends(&[protocol], backends).await
     }
 
     /// Like [`Self::flush_conntrack`], but handles several protocols with one listing.
-    pub(crate) async fn forget_backends(
+    pub(crate) async fn flush_backends(
         &self,
         protocols: &[Protocol],
-        left: &BTreeSet<IpAddr>,
+        backends: &BTreeSet<IpAddr>,
     ) -> Result<usize, NetError> {
-        let open = self.open_connections(left.iter().copied())?;
-        self.forget(&open, protocols, |conversation| conversation.handed_on() && left.contains(&conversation.answers.0))
+        let open = self.open_connections(backends.iter().copied())?;
+        self.forget(&open, protocols, |flow| flow.is_translated() && backends.contains(&flow.translated.0))
     }
 
     /// Deletes the UDP flows that these rules would send elsewhere. Returns the backends that still have connections.
-    pub(crate) fn forget_past_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
+    pub(crate) fn flush_stale_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
         // Only address families with a load balancer address can have translated flows.
         let open = self.open_connections(rules.load_balancer.iter().copied())?;
-        self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_backend(rules))?;
+        self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_in_overlay(rules))?;
         let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));
-        Ok(connected.map(|one| Conversation::of(one).answers.0).collect())
+        Ok(connected.map(|one| Flow::of(one).translated.0).collect())
     }
 
-    pub(super) fn forget_past_ports(&self, rules: &NodeRules) -> Result<usize, NetError> {
+    pub(super) fn flush_stale_ports(&self, rules: &NodeRules) -> Result<usize, NetError> {
         let subnets = rules.bridges.iter().flat_map(|bridge| &bridge.subnets);
         let open = self.open_connections(subnets.map(|subnet| subnet.address))?;
-        self.forget(&open, &[Protocol::Udp], |conversation| conversation.past_port(rules))
+        self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_on_node(rules))
     }
 
     /// Returns the number of conntrack entries in this namespace, or `u64::MAX` if it is unknown.
-    fn conversations(&self) -> Result<u64, NetError> {
+    fn conntrack_count(&self) -> Result<u64, NetError> {
         let count = self.within(|| std::fs::read_to_string("/proc/sys/net/netfilter/nf_conntrack_count"))?;
         Ok(count.ok().and_then(|count| count.trim().parse().ok()).unwrap_or(u64::MAX))
     }
@@ -134,7 +134,7 @@ impl NetNamespace {
     fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
         let families: BTreeSet<Family> = addresses.map(Family::of).collect();
         let mut open = Vec::new();
-        if families.is_empty() || self.conversations()? == 0 {
+        if families.is_empty() || self.conntrack_count()? == 0 {
             return Ok(open);
         }
         for family in families {
@@ -152,20 +152,20 @@ impl NetNamespace {
         &self,
         open: &[Connection],
         protocols: &[Protocol],
-        past: impl Fn(&Conversation) -> bool,
+        is_stale: impl Fn(&Flow) -> bool,
     ) -> Result<usize, NetError> {
-        let mut forgotten = 0;
+        let mut deleted = 0;
         let chosen =
             open.iter().filter(|one| protocols.iter().any(|protocol| one.protocol == protocol_number(*protocol)));
-        for connection in chosen.filter(|connection| past(&Conversation::of(connection))) {
-            match self.filter()?.tell(&connection.forget()) {
-                Ok(()) => forgotten += 1,
+        for connection in chosen.filter(|connection| is_stale(&Flow::of(connection))) {
+            match self.filter()?.execute(&connection.forget()) {
+                Ok(()) => deleted += 1,
                 // The entry expired in the meantime.
                 Err(error) if error.is_not_found() => {}
                 Err(error) => return Err(netlink("delete conntrack entry")(error)),
             }
         }
-        Ok(forgotten)
+        Ok(deleted)
     }
 }
 
@@ -185,13 +185,13 @@ mod tests {
     use super::*;
     use crate::rules::{IngressRules, PublishedPort, ServicePort, VirtualService};
 
-    fn conversation(asked: &str, answers: &str) -> Conversation {
+    fn flow(original: &str, translated: &str) -> Flow {
         let end = |text: &str| text.parse::<std::net::SocketAddr>().map(|at| (at.ip(), at.port())).unwrap();
-        Conversation { asked: end(asked), answers: end(answers) }
+        Flow { original: end(original), translated: end(translated) }
     }
 
     #[test]
-    fn a_backend_is_past_when_its_service_has_it_no_more() {
+    fn a_flow_is_stale_when_its_backend_is_removed() {
         let port = |protocol, published| ServicePort { protocol, published, target: 53 };
         let rules = OverlayRules {
             services: vec![VirtualService {
@@ -203,21 +203,21 @@ mod tests {
             ingress_interface: Some("eth1".into()),
             ..OverlayRules::default()
         };
-        let past = |asked, answers| conversation(asked, answers).past_backend(&rules);
-        assert!(!past("10.0.0.2:53", "10.0.0.5:53"));
-        assert!(past("10.0.0.2:53", "10.0.0.6:53"), "the destination is not a backend");
-        assert!(past("10.0.0.2:53", "10.0.0.2:53"), "the flow began while there was no backend");
-        assert!(past("10.0.0.3:53", "10.0.0.5:53"), "the service was removed");
-        assert!(!past("172.18.0.2:5353", "10.0.0.5:53"));
-        assert!(past("172.18.0.2:5353", "10.0.0.6:53"));
-        assert!(past("172.18.0.2:8080", "10.0.0.5:53"), "the port is only published for TCP");
-        assert!(!past("10.0.0.7:53", "10.0.0.7:53"), "the flow is unrelated to any service");
+        let is_stale = |original, translated| flow(original, translated).is_stale_in_overlay(&rules);
+        assert!(!is_stale("10.0.0.2:53", "10.0.0.5:53"));
+        assert!(is_stale("10.0.0.2:53", "10.0.0.6:53"), "the destination is not a backend");
+        assert!(is_stale("10.0.0.2:53", "10.0.0.2:53"), "the flow began while there was no backend");
+        assert!(is_stale("10.0.0.3:53", "10.0.0.5:53"), "the service was removed");
+        assert!(!is_stale("172.18.0.2:5353", "10.0.0.5:53"));
+        assert!(is_stale("172.18.0.2:5353", "10.0.0.6:53"));
+        assert!(is_stale("172.18.0.2:8080", "10.0.0.5:53"), "the port is only published for TCP");
+        assert!(!is_stale("10.0.0.7:53", "10.0.0.7:53"), "the flow is unrelated to any service");
         let inside = OverlayRules { ingress_interface: None, ..rules.clone() };
-        assert!(conversation("172.18.0.2:5353", "10.0.0.5:53").past_backend(&inside));
+        assert!(flow("172.18.0.2:5353", "10.0.0.5:53").is_stale_in_overlay(&inside));
     }
 
     #[test]
-    fn only_a_further_backend_leaves_conversations_alone() {
+    fn only_adding_a_backend_leaves_flows_alone() {
         let rules = |backends: &[u8]| OverlayRules {
             services: vec![VirtualService {
                 name: "dns".into(),
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_is_past_when_it_leads_elsewhere() {
+    fn a_flow_is_stale_when_its_port_leads_elsewhere() {
         let bridge = crate::rules::BridgeRules {
             name: "docker0".into(),
             subnets: vec!["172.17.0.0/16".parse().unwrap(), "172.18.0.0/16".parse().unwrap()],
@@ -262,18 +262,18 @@ mod tests {
                 ports: [(Protocol::Udp, 30000), (Protocol::Tcp, 30001)].into(),
             }),
         };
-        let past = |asked, answers| conversation(asked, answers).past_port(&rules);
-        assert!(!past("192.0.2.1:53", "172.17.0.2:53"));
-        assert!(past("192.0.2.1:53", "172.17.0.3:53"), "the port belongs to another container");
-        assert!(past("192.0.2.1:53", "192.0.2.1:53"), "the flow began before the port was published");
-        assert!(past("192.0.2.1:54", "172.17.0.3:53") && !past("127.0.0.1:54", "172.17.0.3:53"));
-        assert!(!past("192.0.2.1:55", "172.17.0.4:53"));
-        assert!(past("192.0.2.1:56", "172.17.0.2:53"), "the port is no longer published");
-        assert!(!past("192.0.2.1:30000", "172.18.0.2:30000") && past("192.0.2.1:30001", "172.18.0.2:30001"));
+        let is_stale = |original, translated| flow(original, translated).is_stale_on_node(&rules);
+        assert!(!is_stale("192.0.2.1:53", "172.17.0.2:53"));
+        assert!(is_stale("192.0.2.1:53", "172.17.0.3:53"), "the port belongs to another container");
+        assert!(is_stale("192.0.2.1:53", "192.0.2.1:53"), "the flow began before the port was published");
+        assert!(is_stale("192.0.2.1:54", "172.17.0.3:53") && !is_stale("127.0.0.1:54", "172.17.0.3:53"));
+        assert!(!is_stale("192.0.2.1:55", "172.17.0.4:53"));
+        assert!(is_stale("192.0.2.1:56", "172.17.0.2:53"), "the port is no longer published");
+        assert!(!is_stale("192.0.2.1:30000", "172.18.0.2:30000") && is_stale("192.0.2.1:30001", "172.18.0.2:30001"));
         assert!(
-            !past("192.0.2.1:56", "192.0.2.1:56") && !past("172.17.0.2:53", "172.17.0.2:53"),
+            !is_stale("192.0.2.1:56", "192.0.2.1:56") && !is_stale("172.17.0.2:53", "172.17.0.2:53"),
             "the flows are unrelated to published ports"
         );
-        assert!(!past("192.0.2.1:99", "203.0.113.9:99"), "another program translated the flow");
+        assert!(!is_stale("192.0.2.1:99", "203.0.113.9:99"), "another program translated the flow");
     }
 }

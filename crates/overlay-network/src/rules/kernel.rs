@@ -25,13 +25,13 @@ use super::{
 use crate::apply::{NetError, NetNamespace, netlink};
 
 /// The prefix of our tables' comments. It identifies the creator and the version of [`lower`].
-const MARK: &str = "swarmlab 1";
+const COMMENT_PREFIX: &str = "swarmlab 1";
 /// The suffix of a node table's comment if the table publishes UDP ports.
 const UDP: &str = " udp";
 /// The name suffix of the temporary table used during a replacement.
-const PASSING: &str = "-next";
+const TEMPORARY_SUFFIX: &str = "-next";
 /// The number of attempts if another process changes the tables between our listing and our transaction.
-const TRIES: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 impl NetNamespace {
     /// Replaces the rules of an overlay's namespace. Returns whether they changed.
@@ -41,7 +41,7 @@ impl NetNamespace {
     pub async fn apply_overlay_rules(&self, rules: &OverlayRules) -> Result<bool, NetError> {
         let changed = self.replace_overlay_rules(rules).await?;
         if changed {
-            self.forget_past_backends(rules)?;
+            self.flush_stale_backends(rules)?;
         }
         Ok(changed)
     }
@@ -56,7 +56,7 @@ impl NetNamespace {
     ///
     /// Call this after creating the bridges, because the sysctls of missing bridges are skipped.
     pub async fn apply_node_rules(&self, rules: &NodeRules) -> Result<bool, NetError> {
-        self.set(&node_settings(rules))?;
+        self.set_sysctls(&node_settings(rules))?;
         // Listing conntrack entries takes milliseconds, so record whether UDP ports are published and skip it if none
         // ever were, as at boot.
         let note = if rules.has_udp_ports() { UDP } else { "" };
@@ -64,7 +64,7 @@ impl NetNamespace {
             return Ok(false);
         };
         if rules.has_udp_ports() || former.ends_with(UDP) {
-            self.forget_past_ports(rules)?;
+            self.flush_stale_ports(rules)?;
         }
         Ok(true)
     }
@@ -80,12 +80,12 @@ impl NetNamespace {
     }
 
     /// Creates a table, which must not exist yet.
-    pub(crate) fn make_table(&self, table: &Table) -> Result<(), NetError> {
+    pub(crate) fn create_table(&self, table: &Table) -> Result<(), NetError> {
         let requests = lower::create(table, "")?;
         self.filter()?.change_filter(&requests).map_err(netlink(format!("create nftables table {}", table.name)))
     }
 
-    fn set(&self, settings: &[(String, String)]) -> Result<(), NetError> {
+    fn set_sysctls(&self, settings: &[(String, String)]) -> Result<(), NetError> {
         if settings.is_empty() {
             return Ok(());
         }
@@ -113,28 +113,28 @@ impl NetNamespace {
     /// no table.
     async fn replace(&self, name: &str, table: Option<&Table>, note: &str) -> Result<Option<String>, NetError> {
         let what = || format!("change nftables table {name}");
-        let comment = table.map(|table| format!("{MARK} {:032x}{note}", digest(&table.to_string())));
+        let comment = table.map(|table| format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())));
         let socket = self.filter()?;
-        let passing = format!("{name}{PASSING}");
-        for last in (0..TRIES).map(|tried| tried + 1 == TRIES) {
+        let temporary = format!("{name}{TEMPORARY_SUFFIX}");
+        for last in (0..MAX_ATTEMPTS).map(|tried| tried + 1 == MAX_ATTEMPTS) {
             let tables = socket.tables().map_err(netlink("list nftables tables"))?;
             let find = |name: &str| tables.iter().find(|table| table.family == INET && table.name == name);
-            let (there, left_over) = (find(name), find(&passing).is_some());
+            let (there, left_over) = (find(name), find(&temporary).is_some());
             let steps = match (there, table) {
                 (there, _) if !left_over && there.map(|there| &there.comment) == table.map(|_| &comment) => {
                     return Ok(None);
                 }
                 (Some(_), Some(table)) => {
-                    let over = Table { name: passing.clone(), ..table.clone() };
-                    let mut first = Step::create(over);
-                    first.delete.extend(left_over.then(|| passing.clone()));
-                    let mut second = Step::create(table.clone());
+                    let over = Table { name: temporary.clone(), ..table.clone() };
+                    let mut first = Transaction::create(over);
+                    first.delete.extend(left_over.then(|| temporary.clone()));
+                    let mut second = Transaction::create(table.clone());
                     second.delete.push(name.to_owned());
-                    vec![first, second, Step { delete: vec![passing.clone()], create: None }]
+                    vec![first, second, Transaction { delete: vec![temporary.clone()], create: None }]
                 }
                 (there, table) => {
-                    let delete = there.iter().map(|_| name.to_owned()).chain(left_over.then(|| passing.clone()));
-                    vec![Step { delete: delete.collect(), create: table.cloned() }]
+                    let delete = there.iter().map(|_| name.to_owned()).chain(left_over.then(|| temporary.clone()));
+                    vec![Transaction { delete: delete.collect(), create: table.cloned() }]
                 }
             };
             let comment = comment.as_deref().unwrap_or_default();
@@ -151,12 +151,12 @@ impl NetNamespace {
 }
 
 /// One nftables transaction.
-struct Step {
+struct Transaction {
     delete: Vec<String>,
     create: Option<Table>,
 }
 
-impl Step {
+impl Transaction {
     fn create(table: Table) -> Self {
         Self { delete: Vec::new(), create: Some(table) }
     }

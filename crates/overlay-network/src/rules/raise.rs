@@ -15,7 +15,7 @@ use super::lower::expressions::{
 use super::table::*;
 
 /// The elements of anonymous sets, by set name. The names start with [`ANONYMOUS`].
-pub type Within = BTreeMap<String, Vec<Element>>;
+pub type AnonymousSets = BTreeMap<String, Vec<Element>>;
 
 /// The prefix of an anonymous set's name.
 pub const ANONYMOUS: &str = "__";
@@ -42,23 +42,23 @@ const SOURCE: u32 = libc::NFT_NAT_SNAT.cast_unsigned();
 const DESTINATION: u32 = libc::NFT_NAT_DNAT.cast_unsigned();
 
 /// Decompiles a rule. Returns `None` if the expressions aren't recognized.
-pub fn rule(expressions: &[Expression], within: &Within) -> Option<Rule> {
+pub fn rule(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rule> {
     // Ignore counters, which don't affect what a rule does.
     let counter = Expression::Other("counter".to_owned());
     let expressions: Vec<Expression> = expressions.iter().filter(|one| **one != counter).cloned().collect();
     let (mut matches, mut rest) = (Vec::new(), expressions.as_slice());
     loop {
-        if let Some(action) = action(rest, within) {
+        if let Some(action) = action(rest, anonymous) {
             return Some(Rule { matches, action });
         }
-        let (matched, count) = matched(rest, within)?;
+        let (matched, count) = matched(rest, anonymous)?;
         matches.push(matched);
         rest = rest.get(count..)?;
     }
 }
 
 /// Parses the match at the start of `rest`. Returns it with the number of expressions consumed.
-fn matched(rest: &[Expression], within: &Within) -> Option<(Match, usize)> {
+fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usize)> {
     use Expression::{Compare, Connection, DestinationType, Lookup, Mask, NetworkOrder, Number};
     Some(match rest {
         [Connection { key: STATE, .. }, Mask { mask, .. }, Compare { operator: UNEQUAL, .. }, ..]
@@ -85,7 +85,7 @@ fn matched(rest: &[Expression], within: &Within) -> Option<(Match, usize)> {
         [first, Lookup { set, to: None, .. }, ..]
             if set.starts_with(ANONYMOUS) && field(first) == Some(Field::Protocol) =>
         {
-            let protocols = within.get(set)?.iter().map(|member| protocol(&member.key));
+            let protocols = anonymous.get(set)?.iter().map(|member| protocol(&member.key));
             (Match::Transport(protocols.collect::<Option<BTreeSet<_>>>()?), 2)
         }
         [first, Compare { operator, value, .. }, more @ ..] => match (field(first), *operator) {
@@ -135,7 +135,7 @@ fn member(rest: &[Expression]) -> Option<(Match, usize)> {
 }
 
 /// Parses all of `rest` as an action.
-fn action(rest: &[Expression], within: &Within) -> Option<Action> {
+fn action(rest: &[Expression], anonymous: &AnonymousSets) -> Option<Action> {
     use Expression::{Choose, Decide, Immediate, Lookup, Masquerade, Number, Reject, Translate, Untracked};
     Some(match rest {
         [Decide(Verdict::Accept)] => Action::Accept,
@@ -153,7 +153,7 @@ fn action(rest: &[Expression], within: &Within) -> Option<Action> {
             Action::Destination(attributes::ip(value)?)
         }
         [Number { kind: INCREMENTAL, .. }, Lookup { set, to: Some(_), .. }, Translate { port: None, .. }] => {
-            Action::Balance(backends(within.get(set)?)?, None)
+            Action::Balance(backends(anonymous.get(set)?)?, None)
         }
         [
             Number { kind: INCREMENTAL, .. },
@@ -162,7 +162,7 @@ fn action(rest: &[Expression], within: &Within) -> Option<Action> {
             Translate { .. },
         ] => {
             let port = value.as_slice().try_into().ok().map(u16::from_be_bytes)?;
-            Action::Balance(backends(within.get(set)?)?, Some(port))
+            Action::Balance(backends(anonymous.get(set)?)?, Some(port))
         }
         _ => {
             let (fields, count) = key(rest)?;

@@ -20,17 +20,17 @@ const MARK: &str = "OVERLAY_TEST_INSIDE";
 const ORDINARY_USER: u32 = 65534;
 
 /// How long a test waits for an expected result. It is generous because the machine may be busy.
-const SOON: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs `inside` in new namespaces as an unprivileged user and, if the caller is root, also as root. The two runs are
 /// parallel, because they mostly wait for the kernel to release links and namespaces.
 pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
-    if is_inside(inside) {
+    if run_if_child(inside) {
         return;
     }
     let users = users(test);
     let failed: Vec<String> = std::thread::scope(|scope| {
-        let tried: Vec<_> = users.iter().map(|ordinary| scope.spawn(|| again(test, *ordinary))).collect();
+        let tried: Vec<_> = users.iter().map(|ordinary| scope.spawn(|| reexec(test, *ordinary))).collect();
         tried.into_iter().filter_map(|one| one.join().unwrap().err()).collect()
     });
     assert!(failed.is_empty(), "{}", failed.join("\n"));
@@ -38,13 +38,13 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
 
 /// Like [`in_namespaces`], but runs sequentially, for benchmarks.
 pub fn in_namespaces_in_turn(test: &str, inside: impl AsyncFnOnce()) {
-    if !is_inside(inside) {
-        users(test).into_iter().for_each(|ordinary| again(test, ordinary).unwrap());
+    if !run_if_child(inside) {
+        users(test).into_iter().for_each(|ordinary| reexec(test, ordinary).unwrap());
     }
 }
 
 /// Runs `inside` and returns `true` if this is the re-executed child process.
-fn is_inside(inside: impl AsyncFnOnce()) -> bool {
+fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
     if std::env::var_os(MARK).is_none() {
         return false;
     }
@@ -64,11 +64,11 @@ fn users(test: &str) -> Vec<bool> {
     vec![true]
 }
 
-fn again(test: &str, ordinary: bool) -> Result<(), String> {
+fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
     // Use `/proc/self/exe`, because an unprivileged user may not have access to the binary's directory, such as root's
     // home.
-    let mut again = Command::new("/proc/self/exe");
-    again
+    let mut reexec = Command::new("/proc/self/exe");
+    reexec
         .args(["--exact", test, "--nocapture", "--include-ignored", "--test-threads=1"])
         .env(MARK, "1")
         .current_dir("/");
@@ -88,7 +88,7 @@ fn again(test: &str, ordinary: bool) -> Result<(), String> {
     };
     // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
-        again.pre_exec(move || {
+        reexec.pre_exec(move || {
             if !ordinary {
                 return check(libc::unshare(libc::CLONE_NEWNET | libc::CLONE_NEWNS));
             }
@@ -112,7 +112,7 @@ fn again(test: &str, ordinary: bool) -> Result<(), String> {
         });
     }
     let who = if ordinary { "an ordinary user" } else { "root" };
-    let output = again.output().unwrap();
+    let output = reexec.output().unwrap();
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     if !output.status.success() {
         return Err(format!("as {who}:\n{out}{err}"));
@@ -169,10 +169,10 @@ pub fn within<T: Send>(namespace: &Path, f: impl FnOnce() -> T + Send) -> T {
 }
 
 /// Polls until the condition holds, and panics on timeout.
-pub fn until(what: &str, mut so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + SOON;
-    while !so() {
-        assert!(Instant::now() < deadline, "timed out after {SOON:?} waiting until {what}");
+pub fn until(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?} waiting until {what}");
         std::thread::sleep(Duration::from_millis(5));
     }
 }
@@ -190,8 +190,8 @@ pub fn tcp_echo(server: &Path, client: &Path, at: IpAddr) -> Result<(), String> 
     });
     let result = within(client, || {
         let mut stream =
-            TcpStream::connect_timeout(&address, SOON).map_err(|error| format!("connect to {address}: {error}"))?;
-        stream.set_read_timeout(Some(SOON)).unwrap();
+            TcpStream::connect_timeout(&address, TIMEOUT).map_err(|error| format!("connect to {address}: {error}"))?;
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         let mut line = [0; 5];
         stream.write_all(b"hello").and_then(|()| stream.read_exact(&mut line)).map_err(|error| error.to_string())
     });
@@ -234,8 +234,8 @@ impl Drop for Server {
 /// Connects to a [`Server`], and returns its word and the client address that it saw.
 pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
     within(client, || {
-        let mut stream = TcpStream::connect_timeout(&at, SOON)?;
-        stream.set_read_timeout(Some(SOON))?;
+        let mut stream = TcpStream::connect_timeout(&at, TIMEOUT)?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
         let mut text = String::new();
         stream.read_to_string(&mut text)?;
         let (word, from) = text.split_once(' ').ok_or_else(|| std::io::Error::other(format!("answer {text:?}")))?;
@@ -246,11 +246,11 @@ pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
 /// Echoes a UDP datagram of the given size, with fragmentation disabled.
 pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Result<(), String> {
     let answering = within(server, || UdpSocket::bind((at, 0))).map_err(|error| format!("bind {at}: {error}"))?;
-    answering.set_read_timeout(Some(SOON)).unwrap();
+    answering.set_read_timeout(Some(TIMEOUT)).unwrap();
     let address = answering.local_addr().unwrap();
     let any: SocketAddr = if at.is_ipv4() { "0.0.0.0:0".parse().unwrap() } else { "[::]:0".parse().unwrap() };
     let asking = within(client, || UdpSocket::bind(any)).map_err(|error| error.to_string())?;
-    asking.set_read_timeout(Some(SOON)).unwrap();
+    asking.set_read_timeout(Some(TIMEOUT)).unwrap();
     for socket in [&answering, &asking] {
         let (level, name, value) = match at {
             IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DO),
@@ -271,7 +271,7 @@ pub fn udp_echo(server: &Path, client: &Path, at: IpAddr, bytes: usize) -> Resul
 
 /// Sends one ping and waits for the reply.
 pub fn ping(client: &Path, to: IpAddr) -> Result<(), String> {
-    ping_within(client, to, SOON)
+    ping_within(client, to, TIMEOUT)
 }
 
 /// Returns whether a ping goes unanswered for 100 ms.

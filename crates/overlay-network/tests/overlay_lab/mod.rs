@@ -37,9 +37,9 @@ impl Lab {
         let inside = NetNamespace::pinned(&namespace, None).unwrap();
         let kind =
             LinkKind::Veth { peer: "eth0".into(), peer_mac: None, peer_namespace: Namespace::Path(namespace.clone()) };
-        let mut cable = LinkPlan::new(format!("port{number}"), kind);
-        cable.master = Some("lab0".into());
-        let plan = NetPlan { links: vec![cable], ..NetPlan::default() };
+        let mut veth = LinkPlan::new(format!("port{number}"), kind);
+        veth.master = Some("lab0".into());
+        let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
         NetNamespace::current().unwrap().apply(&plan).await.unwrap();
         let address = Ipv4Addr::new(10, 99, 0, number);
         let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use overlay_network::rules::{OverlayRules, Protocol};
 
-use super::namespaces::{NEVER, SOON, ask, has, in_namespaces};
+use super::namespaces::{SILENCE_TIMEOUT, TIMEOUT, ask, has, in_namespaces};
 use super::overlay::*;
 
 /// Counts the occurrences of each name.
@@ -28,11 +28,11 @@ fn backends_take_turns_and_see_the_load_balancer() {
         let even: BTreeMap<String, usize> = ["1", "2", "3"].map(|name| (name.to_owned(), 20)).into();
         for v4 in FAMILIES {
             let tcp: Vec<_> = (0..60).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
-            assert!(tcp.iter().all(|talk| talk.seen == balancer(v4)));
-            assert_eq!(count(tcp.into_iter().map(|talk| talk.server)), even);
+            assert!(tcp.iter().all(|connection| connection.seen == balancer(v4)));
+            assert_eq!(count(tcp.into_iter().map(|connection| connection.server)), even);
             // Keep all sockets open, so that no two share a source port and become a single flow.
             let sockets: Vec<_> = (0..60).map(|_| client.udp(target(v4, 0))).collect();
-            let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, SOON).unwrap()).collect();
+            let udp: Vec<_> = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
             assert!(udp.iter().all(|(_, seen)| *seen == balancer(v4)));
             assert_eq!(count(udp.into_iter().map(|(server, _)| server)), even);
         }
@@ -40,16 +40,16 @@ fn backends_take_turns_and_see_the_load_balancer() {
 }
 
 #[test]
-fn a_conversation_stays_with_its_backend() {
-    in_namespaces("balancing::a_conversation_stays_with_its_backend", || {
+fn a_flow_stays_with_its_backend() {
+    in_namespaces("balancing::a_flow_stays_with_its_backend", || {
         let net = Overlay::new(3);
         net.balancer.overlay(&rules(vec![service(0, &[1, 2])]));
         for v4 in FAMILIES {
             let socket = net.containers[0].udp(target(v4, 0));
-            let servers: BTreeSet<String> = (0..20).map(|_| ask(&socket, SOON).unwrap().0).collect();
+            let servers: BTreeSet<String> = (0..20).map(|_| ask(&socket, TIMEOUT).unwrap().0).collect();
             assert_eq!(servers.len(), 1);
-            let mut talk = net.containers[0].connect(target(v4, 0)).unwrap();
-            assert!((0..20).all(|_| talk.goes_on().unwrap()));
+            let mut connection = net.containers[0].connect(target(v4, 0)).unwrap();
+            assert!((0..20).all(|_| connection.echoes().unwrap()));
         }
     });
 }
@@ -61,15 +61,15 @@ fn a_backend_that_leaves_keeps_its_connections_and_gets_no_new_ones() {
         let client = &net.containers[0];
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1, 2, 3])]));
-            let mut talks: Vec<_> = (0..6).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
+            let mut connections: Vec<_> = (0..6).map(|_| client.connect(target(v4, 0)).unwrap()).collect();
             net.balancer.overlay(&rules(vec![service(0, &[1, 3])]));
             let fresh = count((0..20).map(|_| client.connect(target(v4, 0)).unwrap().server));
             assert_eq!(fresh, [("1".to_owned(), 10), ("3".to_owned(), 10)].into());
-            assert_eq!(talks.iter().filter(|talk| talk.server == "2").count(), 2);
-            assert!(talks.iter_mut().all(|talk| talk.goes_on().unwrap()));
+            assert_eq!(connections.iter().filter(|connection| connection.server == "2").count(), 2);
+            assert!(connections.iter_mut().all(|connection| connection.echoes().unwrap()));
             // Connections also survive the removal of the last backend.
             net.balancer.overlay(&rules(vec![service(0, &[])]));
-            assert!(talks.iter_mut().all(|talk| talk.goes_on().unwrap()));
+            assert!(connections.iter_mut().all(|connection| connection.echoes().unwrap()));
             assert_eq!(client.connect(target(v4, 0)).err().unwrap().kind(), ErrorKind::ConnectionRefused);
         }
     });
@@ -85,7 +85,7 @@ fn without_backends_a_service_refuses_at_once() {
             let tcp = net.containers[0].connect(target(v4, 0)).err().unwrap();
             let udp = net.containers[0].ask(target(v4, 0)).unwrap_err();
             assert_eq!((tcp.kind(), udp.kind()), (ErrorKind::ConnectionRefused, ErrorKind::ConnectionRefused));
-            assert!(begun.elapsed() < SOON / 5, "took {:?}", begun.elapsed());
+            assert!(begun.elapsed() < TIMEOUT / 5, "took {:?}", begun.elapsed());
         }
     });
 }
@@ -96,9 +96,9 @@ fn a_client_may_be_its_own_backend() {
         let net = Overlay::new(1);
         net.balancer.overlay(&rules(vec![service(0, &[0])]));
         for v4 in FAMILIES {
-            let mut talk = net.containers[0].connect(target(v4, 0)).unwrap();
-            assert_eq!((talk.server.as_str(), talk.seen), ("0", balancer(v4)));
-            assert!(talk.goes_on().unwrap());
+            let mut connection = net.containers[0].connect(target(v4, 0)).unwrap();
+            assert_eq!((connection.server.as_str(), connection.seen), ("0", balancer(v4)));
+            assert!(connection.echoes().unwrap());
             assert_eq!(net.containers[0].ask(target(v4, 0)).unwrap().0, "0");
         }
     });
@@ -123,42 +123,42 @@ fn a_virtual_address_answers_pings_itself_and_other_addresses_are_direct() {
 }
 
 #[test]
-fn udp_conversations_leave_a_backend_that_left() {
-    in_namespaces("balancing::udp_conversations_leave_a_backend_that_left", || {
+fn udp_flows_move_away_from_a_removed_backend() {
+    in_namespaces("balancing::udp_flows_move_away_from_a_removed_backend", || {
         let net = Overlay::new(3);
         let client = &net.containers[0];
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1]), service(1, &[1])]));
             let (socket, other) = (client.udp(target(v4, 0)), client.udp(target(v4, 1)));
-            assert_eq!(ask(&socket, SOON).unwrap().0, "1");
-            assert_eq!(ask(&other, SOON).unwrap().0, "1");
+            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "1");
+            assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1");
             net.balancer.overlay(&rules(vec![service(0, &[2]), service(1, &[1, 2])]));
-            assert_eq!(ask(&socket, SOON).unwrap().0, "2", "the old backend was removed from this service");
-            assert_eq!(ask(&other, SOON).unwrap().0, "1", "the old backend still belongs to the other service");
+            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "2", "the old backend was removed from this service");
+            assert_eq!(ask(&other, TIMEOUT).unwrap().0, "1", "the old backend still belongs to the other service");
             net.balancer.overlay(&rules(vec![service(1, &[1, 2])]));
-            assert!(ask(&socket, NEVER).is_err(), "the service is gone");
+            assert!(ask(&socket, SILENCE_TIMEOUT).is_err(), "the service is gone");
         }
     });
 }
 
 #[test]
-fn tcp_to_a_container_that_is_gone_is_reset_when_told_to_forget() {
-    in_namespaces("balancing::tcp_to_a_container_that_is_gone_is_reset_when_told_to_forget", || {
+fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
+    in_namespaces("balancing::tcp_to_a_removed_container_is_reset_after_a_conntrack_flush", || {
         let net = Overlay::new(3);
         for v4 in FAMILIES {
             net.balancer.overlay(&rules(vec![service(0, &[1])]));
-            let mut talk = net.containers[0].connect(target(v4, 0)).unwrap();
-            assert!(talk.goes_on().unwrap());
+            let mut connection = net.containers[0].connect(target(v4, 0)).unwrap();
+            assert!(connection.echoes().unwrap());
             // Closed connections must not be counted or deleted, because a new connection may reuse their port.
             net.containers[0].ask(target(v4, 0)).unwrap();
             net.balancer.overlay(&rules(vec![service(0, &[2])]));
-            assert!(talk.goes_on().unwrap());
+            assert!(connection.echoes().unwrap());
             let gone = BTreeSet::from([address(v4, 1)]);
             let forget = |protocol| {
                 net.balancer.with(async |namespace| namespace.flush_conntrack(protocol, &gone).await.unwrap())
             };
             assert_eq!((forget(Protocol::Udp), forget(Protocol::Tcp), forget(Protocol::Tcp)), (0, 1, 0));
-            assert_eq!(talk.goes_on().unwrap_err().kind(), ErrorKind::ConnectionReset);
+            assert_eq!(connection.echoes().unwrap_err().kind(), ErrorKind::ConnectionReset);
         }
     });
 }

@@ -4,12 +4,12 @@ use std::net::IpAddr;
 
 use overlay_network::rules::{Direction, FaultRule, Protocol};
 
-use super::namespaces::{Net, SOON, ask, in_namespaces};
+use super::namespaces::{Net, TIMEOUT, ask, in_namespaces};
 use super::node::*;
 use super::overlay::{FAMILIES, PORT};
 
 /// A port that no fault applies to, used for sentinel datagrams.
-const AFTER: u16 = 9;
+const SENTINEL_PORT: u16 = 9;
 
 fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, direction: Direction) -> FaultRule {
     FaultRule::Drop { peer, protocol, port, direction }
@@ -20,15 +20,15 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
     let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
     let socket = |net: &Net, port: u16| {
         let socket = net.run(|| std::net::UdpSocket::bind((any, port)).unwrap());
-        socket.set_read_timeout(Some(SOON)).unwrap();
+        socket.set_read_timeout(Some(TIMEOUT)).unwrap();
         socket
     };
-    let (sender, receiver, later) = (socket(from, port), socket(at, port), socket(at, AFTER));
+    let (sender, receiver, later) = (socket(from, port), socket(at, port), socket(at, SENTINEL_PORT));
     // Ignore the result, because a local drop makes the send fail.
     let _ = sender.send_to(b"x", (to, port));
     if !comes {
         // Once a later sentinel has arrived, the first datagram can no longer be in flight.
-        socket(from, AFTER).send_to(b"y", (to, AFTER)).unwrap();
+        socket(from, SENTINEL_PORT).send_to(b"y", (to, SENTINEL_PORT)).unwrap();
         later.recv_from(&mut [0; 8]).unwrap();
         receiver.set_nonblocking(true).unwrap();
     }
@@ -72,8 +72,8 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
         node.net.serve("gossip", 7946);
         for v4 in FAMILIES {
             let (manager, gossip) = ((node_address(v4), 2377).into(), (node_address(v4), 7946).into());
-            let mut talk = node.outside.connect(manager).unwrap();
-            assert!(talk.goes_on().unwrap());
+            let mut connection = node.outside.connect(manager).unwrap();
+            assert!(connection.echoes().unwrap());
             node.net.faults(&[drop_of(Some(outside_address(v4)), None, Some(2377), Direction::Both)]);
             assert!(node.outside.is_silent(manager));
             assert!(node.outside.connect(gossip).is_ok());
@@ -82,7 +82,7 @@ fn a_cut_tcp_port_is_silent_and_others_are_not() {
             assert!(node.net.connect(([127, 0, 0, 1], 2377).into()).is_ok(), "loopback traffic should be unaffected");
             assert!(node.net.connect(manager).is_ok(), "traffic to the node's own address should be unaffected");
             node.net.faults(&[]);
-            assert!(talk.goes_on().unwrap(), "the connection should recover after the fault is removed");
+            assert!(connection.echoes().unwrap(), "the connection should recover after the fault is removed");
         }
     });
 }
@@ -104,8 +104,8 @@ fn containers_behind_the_node_are_cut_off_too() {
 }
 
 #[test]
-fn loss_loses_as_much_as_it_says() {
-    in_namespaces("faults::loss_loses_as_much_as_it_says", || {
+fn the_loss_rate_matches_the_configured_percentage() {
+    in_namespaces("faults::the_loss_rate_matches_the_configured_percentage", || {
         const PACKETS: u32 = 4000;
         let node = Node::new();
         for v4 in FAMILIES {
@@ -115,30 +115,30 @@ fn loss_loses_as_much_as_it_says() {
                 let receiver = node.net.run(|| std::net::UdpSocket::bind(to).unwrap());
                 let sender = node.outside.udp(to);
                 receiver.set_nonblocking(true).unwrap();
-                let mut came = 0;
+                let mut arrived = 0;
                 for _ in 0..PACKETS {
                     sender.send(b"x").unwrap();
                     // A veth delivers the packet before `send` returns, or shortly after.
                     while receiver.recv(&mut [0; 8]).is_ok() {
-                        came += 1;
+                        arrived += 1;
                     }
                 }
                 // Remove the fault and send a sentinel. Every surviving packet arrives before it.
                 node.net.faults(&[]);
                 sender.send(b"last").unwrap();
                 receiver.set_nonblocking(false).unwrap();
-                receiver.set_read_timeout(Some(SOON)).unwrap();
+                receiver.set_read_timeout(Some(TIMEOUT)).unwrap();
                 while receiver.recv(&mut [0; 8]).unwrap() == 1 {
-                    came += 1;
+                    arrived += 1;
                 }
                 let expected = f64::from(PACKETS) * (1.0 - percent / 100.0);
                 // Allow six standard deviations, which fails by chance about once in a billion runs.
                 let deviation = (f64::from(PACKETS) * percent / 100.0 * (1.0 - percent / 100.0)).sqrt();
-                let off = (f64::from(came) - expected).abs();
-                assert!(off <= 6.0 * deviation, "{came} of {PACKETS} arrived at {percent} % loss");
+                let off = (f64::from(arrived) - expected).abs();
+                assert!(off <= 6.0 * deviation, "{arrived} of {PACKETS} arrived at {percent} % loss");
             }
         }
-        assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), SOON).is_ok());
+        assert!(ask(&node.outside.udp((node_address(true), NODE_PORT).into()), TIMEOUT).is_ok());
     });
 }
 

@@ -10,8 +10,8 @@ fn seen(from: &Net, to: std::net::IpAddr) -> std::net::IpAddr {
 }
 
 #[test]
-fn containers_reach_the_world_by_the_nodes_address() {
-    in_namespaces("isolation::containers_reach_the_world_by_the_nodes_address", || {
+fn outbound_traffic_is_masqueraded() {
+    in_namespaces("isolation::outbound_traffic_is_masqueraded", || {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {
@@ -30,8 +30,8 @@ fn containers_reach_the_world_by_the_nodes_address() {
 }
 
 #[test]
-fn without_masquerade_they_keep_their_address() {
-    in_namespaces("isolation::without_masquerade_they_keep_their_address", || {
+fn containers_keep_their_address_without_masquerading() {
+    in_namespaces("isolation::containers_keep_their_address_without_masquerading", || {
         let node = Node::new();
         let mut rules = rules(vec![]);
         rules.bridges.iter_mut().for_each(|bridge| bridge.masquerade = false);
@@ -58,8 +58,8 @@ fn containers_of_one_bridge_reach_each_other_and_no_other_bridge() {
 }
 
 #[test]
-fn nobody_reaches_a_container_from_outside_but_by_a_published_port() {
-    in_namespaces("isolation::nobody_reaches_a_container_from_outside_but_by_a_published_port", || {
+fn containers_are_reachable_from_outside_only_through_published_ports() {
+    in_namespaces("isolation::containers_are_reachable_from_outside_only_through_published_ports", || {
         let node = Node::new();
         for v4 in FAMILIES {
             node.net.node(&rules(published(v4, None, 8080).into()));
@@ -70,8 +70,8 @@ fn nobody_reaches_a_container_from_outside_but_by_a_published_port() {
 }
 
 #[test]
-fn an_internal_bridge_is_for_itself() {
-    in_namespaces("isolation::an_internal_bridge_is_for_itself", || {
+fn an_internal_bridge_is_isolated() {
+    in_namespaces("isolation::an_internal_bridge_is_isolated", || {
         let node = Node::new();
         node.net.node(&rules(vec![]));
         for v4 in FAMILIES {

@@ -85,8 +85,8 @@ fn faults() -> Vec<FaultRule> {
 }
 
 #[test]
-fn the_kernel_has_what_the_text_says() {
-    in_namespaces("listing::the_kernel_has_what_the_text_says", || {
+fn loaded_tables_match_their_text_form() {
+    in_namespaces("listing::loaded_tables_match_their_text_form", || {
         if !has("nft") {
             return;
         }
@@ -113,8 +113,8 @@ fn the_kernel_has_what_the_text_says() {
 }
 
 #[test]
-fn what_is_there_already_is_left_alone_and_nothing_removes_the_table() {
-    in_namespaces("listing::what_is_there_already_is_left_alone_and_nothing_removes_the_table", || {
+fn unchanged_rules_are_left_alone_and_empty_rules_remove_the_table() {
+    in_namespaces("listing::unchanged_rules_are_left_alone_and_empty_rules_remove_the_table", || {
         let net = Net::new();
         assert!(net.overlay(&overlay()));
         assert!(!net.overlay(&overlay()), "a fresh handle should find the table up to date");
@@ -130,8 +130,8 @@ fn what_is_there_already_is_left_alone_and_nothing_removes_the_table() {
 }
 
 #[test]
-fn tables_of_others_stay() {
-    in_namespaces("listing::tables_of_others_stay", || {
+fn other_programs_tables_are_left_alone() {
+    in_namespaces("listing::other_programs_tables_are_left_alone", || {
         if !has("nft") {
             return;
         }

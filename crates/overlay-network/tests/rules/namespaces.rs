@@ -15,10 +15,10 @@ use overlay_network::NetNamespace;
 use overlay_network::rules::{FaultRule, NodeRules, OverlayRules};
 
 /// How long a test waits for an expected packet.
-pub const SOON: Duration = Duration::from_secs(10);
+pub const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a test waits to confirm that nothing arrives. This is about a thousand times the latency between
 /// namespaces.
-pub const NEVER: Duration = Duration::from_millis(100);
+pub const SILENCE_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Re-executes the test in new namespaces, and runs `inside` in that child process.
 pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
@@ -30,8 +30,8 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
         return;
     }
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    let mut again = Command::new(std::env::current_exe().unwrap());
-    again.args(["--exact", test, "--nocapture", "--test-threads=1", "--include-ignored"]).env(MARK, "1");
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.args(["--exact", test, "--nocapture", "--test-threads=1", "--include-ignored"]).env(MARK, "1");
     let map = [
         (c"/proc/self/setgroups", "deny".to_owned()),
         (c"/proc/self/uid_map", format!("0 {uid} 1")),
@@ -39,7 +39,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     ];
     // SAFETY: The closure only makes system calls between fork and exec.
     unsafe {
-        again.pre_exec(move || {
+        child.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS) != 0 {
                 return Err(std::io::Error::last_os_error());
             }
@@ -53,7 +53,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
             Ok(())
         });
     }
-    let output = again.output().unwrap();
+    let output = child.output().unwrap();
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
     // Pass on the child's measurements and its reasons for skipping checks.
@@ -116,7 +116,7 @@ impl Net {
     }
 
     /// Connects this namespace to another with a veth pair whose ends have the given names.
-    pub fn cable(&self, name: &str, other: &Self, name_there: &str) {
+    pub fn veth(&self, name: &str, other: &Self, name_there: &str) {
         self.ip(&format!("link add {name} type veth peer name {name_there} netns {}", other.path().display()));
         self.ip(&format!("link set {name} up"));
         other.ip(&format!("link set {name_there} up"));
@@ -179,15 +179,15 @@ impl Net {
     }
 
     /// Opens a TCP connection.
-    pub fn connect(&self, to: SocketAddr) -> std::io::Result<Talk> {
-        let stream = self.run(|| TcpStream::connect_timeout(&to, SOON))?;
-        stream.set_read_timeout(Some(SOON))?;
-        Talk::begin(stream)
+    pub fn connect(&self, to: SocketAddr) -> std::io::Result<Connection> {
+        let stream = self.run(|| TcpStream::connect_timeout(&to, TIMEOUT))?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        Connection::begin(stream)
     }
 
     /// Returns whether a TCP connection attempt times out, rather than succeeding or being refused.
     pub fn is_silent(&self, to: SocketAddr) -> bool {
-        match self.run(|| TcpStream::connect_timeout(&to, NEVER)) {
+        match self.run(|| TcpStream::connect_timeout(&to, SILENCE_TIMEOUT)) {
             Err(error) => error.kind() == std::io::ErrorKind::TimedOut,
             Ok(_) => false,
         }
@@ -203,7 +203,7 @@ impl Net {
 
     /// Sends a UDP request from a new port. Returns the server's name and the client address that it saw.
     pub fn ask(&self, to: SocketAddr) -> std::io::Result<(String, IpAddr)> {
-        ask(&self.udp(to), SOON)
+        ask(&self.udp(to), TIMEOUT)
     }
 }
 
@@ -264,7 +264,7 @@ fn parse(line: &str) -> (String, IpAddr) {
 }
 
 /// A TCP connection to a server started by [`Net::serve`].
-pub struct Talk {
+pub struct Connection {
     stream: TcpStream,
     /// The name of the server that answered.
     pub server: String,
@@ -272,7 +272,7 @@ pub struct Talk {
     pub seen: IpAddr,
 }
 
-impl Talk {
+impl Connection {
     fn begin(mut stream: TcpStream) -> std::io::Result<Self> {
         let mut line = Vec::new();
         let mut byte = [0];
@@ -287,7 +287,7 @@ impl Talk {
     }
 
     /// Returns whether the server still echoes data.
-    pub fn goes_on(&mut self) -> std::io::Result<bool> {
+    pub fn echoes(&mut self) -> std::io::Result<bool> {
         self.stream.write_all(b"still there?")?;
         let mut buffer = [0; 12];
         self.stream.read_exact(&mut buffer)?;

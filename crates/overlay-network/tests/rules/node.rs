@@ -74,7 +74,7 @@ impl Node {
             net
         };
         let (net, outside) = (fresh(), fresh());
-        net.cable("eth0", &outside, "eth0");
+        net.veth("eth0", &outside, "eth0");
         net.serve("node", NODE_PORT);
         outside.serve("outside", PORT);
         for (v4, prefix) in [(true, 24), (false, 64)] {
@@ -90,7 +90,7 @@ impl Node {
             net.ip(&commands);
             [0, 1].map(|n| {
                 let container = fresh();
-                net.cable(&format!("veth{subnet}-{n}"), &container, "eth0");
+                net.veth(&format!("veth{subnet}-{n}"), &container, "eth0");
                 net.ip(&format!("link set veth{subnet}-{n} master {bridge}"));
                 let mut commands = format!("address add {}/16 dev eth0\n", of(true, subnet, 2 + n));
                 commands += &format!("address add {}/64 dev eth0\n", of(false, subnet, 2 + n));

@@ -75,7 +75,7 @@ impl Overlay {
             .map(|number| {
                 let container = Net::new();
                 container.setting("net/ipv6/conf/default/accept_dad", "0");
-                net.cable(&format!("veth{number}"), &container, "eth0");
+                net.veth(&format!("veth{number}"), &container, "eth0");
                 net.ip(&format!("link set veth{number} master br0"));
                 container.ip(&format!("address add {}/24 dev eth0", address(true, number)));
                 container.ip(&format!("address add {}/64 dev eth0", address(false, number)));

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use overlay_network::rules::{IngressRules, NodeRules, Protocol, ServicePort, VirtualService};
 
-use super::namespaces::{NEVER, Net, SOON, ask, in_namespaces};
+use super::namespaces::{Net, SILENCE_TIMEOUT, TIMEOUT, ask, in_namespaces};
 use super::node::{self, *};
 use super::overlay::{self, FAMILIES, Overlay, PORT};
 
@@ -14,15 +14,15 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 /// Asserts that TCP and UDP reach the same server. Returns its name and the client address that it saw.
 #[track_caller]
 fn answers(from: &Net, to: SocketAddr) -> (String, IpAddr) {
-    let mut talk = from.connect(to).unwrap_or_else(|error| panic!("{to}: {error}"));
-    assert!(talk.goes_on().unwrap());
-    assert_eq!(from.ask(to).unwrap(), (talk.server.clone(), talk.seen));
-    (talk.server, talk.seen)
+    let mut connection = from.connect(to).unwrap_or_else(|error| panic!("{to}: {error}"));
+    assert!(connection.echoes().unwrap());
+    assert_eq!(from.ask(to).unwrap(), (connection.server.clone(), connection.seen));
+    (connection.server, connection.seen)
 }
 
 #[test]
-fn a_published_port_is_there_at_every_address_for_everyone() {
-    in_namespaces("publishing::a_published_port_is_there_at_every_address_for_everyone", || {
+fn a_published_port_is_reachable_on_every_address() {
+    in_namespaces("publishing::a_published_port_is_reachable_on_every_address", || {
         let node = Node::new();
         for v4 in FAMILIES {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
@@ -76,8 +76,8 @@ fn a_port_may_be_published_at_one_address_only() {
 }
 
 #[test]
-fn what_listens_on_the_loopback_only_stays_there() {
-    in_namespaces("publishing::what_listens_on_the_loopback_only_stays_there", || {
+fn loopback_only_listeners_are_unreachable_from_outside() {
+    in_namespaces("publishing::loopback_only_listeners_are_unreachable_from_outside", || {
         let node = Node::new();
         node.net.node(&node::rules(published(true, Some(LOCALHOST), 81).into()));
         // Make a neighbour route packets for 127.0.0.1 to the node.
@@ -99,13 +99,13 @@ fn udp_follows_a_port_to_another_container() {
         for v4 in FAMILIES {
             node.net.node(&node::rules(published(v4, None, 8080).into()));
             let socket = node.outside.udp((node_address(v4), 8080).into());
-            assert_eq!(ask(&socket, SOON).unwrap().0, "docker0-0");
+            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "docker0-0");
             let mut moved = published(v4, None, 8080);
             moved.iter_mut().for_each(|port| port.to = served(at_docker0(v4, 1)));
             node.net.node(&node::rules(moved.into()));
-            assert_eq!(ask(&socket, SOON).unwrap().0, "docker0-1");
+            assert_eq!(ask(&socket, TIMEOUT).unwrap().0, "docker0-1");
             node.net.node(&node::rules(vec![]));
-            assert!(ask(&socket, NEVER).is_err());
+            assert!(ask(&socket, SILENCE_TIMEOUT).is_err());
         }
     });
 }
@@ -115,7 +115,7 @@ pub fn ingress(node: &Node, containers: usize) -> (Overlay, NodeRules) {
     let net = Overlay::new(containers);
     node.net.ip("link add docker_gwbridge type bridge forward_delay 0\nlink set docker_gwbridge up");
     node.net.ip("address add 172.18.0.1/16 dev docker_gwbridge\naddress add fd18::1/64 dev docker_gwbridge");
-    node.net.cable("veth-ingress", &net.balancer, "eth1");
+    node.net.veth("veth-ingress", &net.balancer, "eth1");
     node.net.ip("link set veth-ingress master docker_gwbridge");
     net.balancer.ip("address add 172.18.0.2/16 dev eth1\naddress add fd18::2/64 dev eth1");
     net.balancer.ip("route add 0.0.0.0/0 via 172.18.0.1\nroute add ::/0 via fd18::1");
@@ -141,8 +141,8 @@ pub fn mesh(backends: &[usize], published: u16) -> VirtualService {
 }
 
 #[test]
-fn a_port_of_the_mesh_leads_to_the_tasks_in_turn() {
-    in_namespaces("publishing::a_port_of_the_mesh_leads_to_the_tasks_in_turn", || {
+fn a_routing_mesh_port_balances_across_tasks() {
+    in_namespaces("publishing::a_routing_mesh_port_balances_across_tasks", || {
         let node = Node::new();
         let (net, rules) = ingress(&node, 3);
         node.net.node(&rules);
@@ -159,8 +159,11 @@ fn a_port_of_the_mesh_leads_to_the_tasks_in_turn() {
                 let to = SocketAddr::new(address, 8080);
                 // Keep all sockets open, so that no two share a source port and become a single flow.
                 let sockets: Vec<_> = (0..6).map(|_| from.udp(to)).collect();
-                let udp = sockets.iter().map(|socket| ask(socket, SOON).unwrap()).collect();
-                let tcp = (0..6).map(|_| from.connect(to).unwrap()).map(|talk| (talk.server, talk.seen)).collect();
+                let udp = sockets.iter().map(|socket| ask(socket, TIMEOUT).unwrap()).collect();
+                let tcp = (0..6)
+                    .map(|_| from.connect(to).unwrap())
+                    .map(|connection| (connection.server, connection.seen))
+                    .collect();
                 for answers in [udp, tcp] {
                     let answers: Vec<(String, IpAddr)> = answers;
                     assert!(answers.iter().all(|(_, seen)| *seen == overlay::balancer(v4)));
@@ -184,8 +187,8 @@ fn a_port_of_the_mesh_leads_to_the_tasks_in_turn() {
 }
 
 #[test]
-fn a_port_of_the_mesh_without_tasks_refuses_at_once() {
-    in_namespaces("publishing::a_port_of_the_mesh_without_tasks_refuses_at_once", || {
+fn a_routing_mesh_port_without_tasks_refuses_immediately() {
+    in_namespaces("publishing::a_routing_mesh_port_without_tasks_refuses_immediately", || {
         let node = Node::new();
         let (net, rules) = ingress(&node, 1);
         node.net.node(&rules);

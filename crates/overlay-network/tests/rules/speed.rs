@@ -17,7 +17,7 @@ use super::publishing::ingress;
 
 /// Returns this process's user and system CPU time in seconds. On a shared machine, that is more reliable than
 /// wall-clock time.
-fn used() -> f64 {
+fn cpu_seconds() -> f64 {
     let usage = getrusage(UsageWho::RUSAGE_SELF).unwrap();
     let seconds = |time: nix::sys::time::TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
     seconds(usage.user_time()) + seconds(usage.system_time())
@@ -35,9 +35,9 @@ struct Rate(f64, f64);
 
 impl Rate {
     fn of(f: impl FnOnce() -> f64) -> Self {
-        let (clock, processor) = (Instant::now(), used());
+        let (clock, cpu) = (Instant::now(), cpu_seconds());
         let done = f();
-        Self(done / clock.elapsed().as_secs_f64(), done / (used() - processor))
+        Self(done / clock.elapsed().as_secs_f64(), done / (cpu_seconds() - cpu))
     }
 }
 
@@ -45,15 +45,15 @@ impl Rate {
 fn compare(what: &str, rounds: usize, mut one: impl FnMut() -> Rate, mut other: impl FnMut() -> Rate) {
     let rounds: Vec<(Rate, Rate)> = (0..rounds).map(|_| (one(), other())).collect();
     let of = |pick: fn(&(Rate, Rate)) -> f64| median(rounds.iter().map(pick).collect());
-    let (clock, processor) = ((of(|r| r.0.0), of(|r| r.1.0)), (of(|r| r.0.1), of(|r| r.1.1)));
+    let (clock, cpu) = ((of(|r| r.0.0), of(|r| r.1.0)), (of(|r| r.0.1), of(|r| r.1.1)));
     println!(
         "note: {what}: {:.1} and {:.1} per second (ratio {:.2}); {:.1} and {:.1} per CPU second (ratio {:.2})",
         clock.0,
         clock.1,
         clock.1 / clock.0,
-        processor.0,
-        processor.1,
-        processor.1 / processor.0
+        cpu.0,
+        cpu.1,
+        cpu.1 / cpu.0
     );
 }
 
@@ -81,9 +81,9 @@ fn replacing_the_rules_of_many_services() {
         for (services, backends) in [(1, 2), (10, 10), (100, 10), (200, 20), (1000, 2)] {
             let (times, same) = net.with(async |namespace| {
                 let time = async |rules: &OverlayRules, changed| {
-                    let (clock, processor) = (Instant::now(), used());
+                    let (clock, cpu) = (Instant::now(), cpu_seconds());
                     assert_eq!(namespace.apply_overlay_rules(rules).await.unwrap(), changed);
-                    (clock.elapsed().as_secs_f64() * 1000.0, (used() - processor) * 1000.0)
+                    (clock.elapsed().as_secs_f64() * 1000.0, (cpu_seconds() - cpu) * 1000.0)
                 };
                 time(&many(services, backends, 1), true).await;
                 let mut times = Vec::new();
@@ -92,11 +92,11 @@ fn replacing_the_rules_of_many_services() {
                 }
                 (times, time(&many(services, backends, 0), false).await)
             });
-            let (clock, processor) = times.into_iter().unzip();
+            let (clock, cpu) = times.into_iter().unzip();
             println!(
                 "note: {services} services, {backends} backends each: {:.1} ms, {:.1} ms of CPU time; unchanged: {:.1} and {:.1} ms",
                 median(clock),
-                median(processor),
+                median(cpu),
                 same.0,
                 same.1
             );
@@ -106,7 +106,7 @@ fn replacing_the_rules_of_many_services() {
 }
 
 /// Pins the calling thread to one CPU. The client and the server each get their own, as they would on an idle machine.
-fn on_processor(number: usize) {
+fn pin_to_cpu(number: usize) {
     let mut set = CpuSet::new();
     set.set(number).unwrap();
     // This fails if only one CPU is available, which is fine.
@@ -117,7 +117,7 @@ fn on_processor(number: usize) {
 fn greet(net: &Net, port: u16) {
     let listener = net.run(|| TcpListener::bind(("0.0.0.0", port)).unwrap());
     std::thread::spawn(move || {
-        on_processor(1);
+        pin_to_cpu(1);
         for mut stream in listener.incoming().flatten() {
             if stream.read_exact(&mut [0; 100]).is_ok() {
                 let _ = stream.write_all(&[0; 4096]);
@@ -139,7 +139,7 @@ fn connections(net: &Net, to: SocketAddr) -> Rate {
         f64::from(CONNECTIONS)
     };
     net.run(|| {
-        on_processor(0);
+        pin_to_cpu(0);
         Rate::of(connect)
     })
 }
@@ -210,7 +210,7 @@ fn through_the_ingress_network() {
         sink(task, 90);
         greet(task, 91);
         // Like a real container, the task has a second interface on `docker_gwbridge`, which gives a direct path to it.
-        node.net.cable("veth-task", task, "eth1");
+        node.net.veth("veth-task", task, "eth1");
         node.net.ip("link set veth-task master docker_gwbridge");
         task.ip("address add 172.18.0.3/16 dev eth1\nroute add 192.0.2.0/24 via 172.18.0.1");
         rules.ingress.as_mut().unwrap().ports.insert((Protocol::Tcp, 8090));

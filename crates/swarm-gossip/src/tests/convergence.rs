@@ -62,7 +62,7 @@ fn a_thousand_records_converge_within_2_s_at_20_per_cent_loss() {
 }
 
 #[test]
-fn records_that_come_at_once_are_sent_together() {
+fn simultaneous_changes_are_batched() {
     let mut net = Net::joined(2, 4);
     let before = net.datagrams + net.streams;
     let now = net.now;
@@ -77,7 +77,7 @@ fn records_that_come_at_once_are_sent_together() {
 }
 
 #[test]
-fn thirty_nodes_pass_changes_on() {
+fn changes_are_forwarded_in_a_thirty_node_cluster() {
     let mut net = Net::joined(30, 5);
     let before = net.datagrams;
     net.publish(7, "a", 0);
@@ -133,7 +133,7 @@ fn when_nothing_changes_little_is_sent() {
 }
 
 /// The maximum packet delay in a random history.
-const LONGEST: Duration = ms(80);
+const MAX_DELAY: Duration = ms(80);
 
 /// One step of a random history.
 #[derive(Debug, Clone)]
@@ -165,7 +165,7 @@ fn take(net: &mut Net, step: &Step) {
         Step::Withdraw(n, id) if net.nodes[n].is_some() => net.withdraw(n, &id.to_string()),
         Step::Crash(n) => net.crash(n),
         Step::Start(n) if net.nodes[n].is_none() => net.start(n),
-        Step::Part(n) => net.part(&(0..n).collect::<Vec<_>>()),
+        Step::Part(n) => net.partition(&(0..n).collect::<Vec<_>>()),
         Step::Heal => net.cut.clear(),
         Step::Wait(millis) => net.run(ms(millis)),
         _ => {}
@@ -183,7 +183,7 @@ proptest! {
         steps in proptest::collection::vec(step(4), 1..60),
     ) {
         let mut net = Net::new(4, seed);
-        (net.loss, net.copies, net.delay) = (loss, 10, (ms(0), LONGEST));
+        (net.loss, net.copies, net.delay) = (loss, 10, (ms(0), MAX_DELAY));
         for step in &steps {
             take(&mut net, step);
         }
@@ -192,7 +192,7 @@ proptest! {
         take(&mut net, &Step::Start(0));
         // Let packets in flight arrive. Otherwise the nodes may agree on an empty state while a publish and its removal
         // are still in transit.
-        net.run(LONGEST);
+        net.run(MAX_DELAY);
         net.until(secs(30), "converged", Net::converged);
         net.check_events();
         // The state must stay converged: no late packet may resurrect a removed record.
@@ -204,7 +204,7 @@ proptest! {
 
     /// With only loss, duplication and reordering, a removed endpoint never reappears.
     #[test]
-    fn what_was_removed_never_comes_back(seed: u64, loss in 0..30u64) {
+    fn removed_records_never_reappear(seed: u64, loss in 0..30u64) {
         let mut net = Net::joined(4, seed);
         (net.loss, net.copies, net.delay) = (loss, 20, (ms(0), ms(300)));
         let mut random = IdSource::from_seed(seed);

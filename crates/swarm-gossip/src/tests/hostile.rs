@@ -3,12 +3,12 @@
 use proptest::prelude::*;
 
 use super::net::*;
-use crate::identity::{Identity, Life};
-use crate::wire::{self, Body, Delta, Entry, Frame, MemberState, Standing, Summary, Word};
+use crate::identity::{Epoch, Identity};
+use crate::wire::{self, Body, Delta, Entry, Frame, MemberState, MemberStatus, Summary, Update};
 use crate::{Input, limits};
 
 fn identity(n: usize, generation: u64) -> Identity {
-    Identity { peer: peer(n), life: Life { generation, renewal: 0 } }
+    Identity { peer: peer(n), epoch: Epoch { generation, renewal: 0 } }
 }
 
 fn send(net: &mut Net, to: usize, frame: &Frame) {
@@ -22,7 +22,7 @@ fn delta(owner: usize, generation: u64, entries: Vec<Entry>) -> Delta {
 }
 
 fn here(version: u64, id: &str) -> Entry {
-    Entry { version, word: Word::Here(record(id, 0)) }
+    Entry { version, update: Update::Here(record(id, 0)) }
 }
 
 /// Returns the generation of the nodes in a new [`Net`].
@@ -32,13 +32,13 @@ fn generation(net: &Net) -> u64 {
 }
 
 #[test]
-fn nobody_else_speaks_for_a_node() {
+fn deltas_for_the_receiver_or_an_unknown_owner_are_ignored() {
     let mut net = Net::joined(3, 1);
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
     let now = generation(&net);
     let from = identity(2, now);
-    let entries = vec![Entry { version: 9, word: Word::Gone(NETWORK, "a".into()) }];
+    let entries = vec![Entry { version: 9, update: Update::Gone(NETWORK, "a".into()) }];
     // A delta for the receiver's own records is ignored.
     send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, now, entries.clone())) });
     assert_eq!(net.holds(1).len(), 1);
@@ -53,7 +53,7 @@ fn nobody_else_speaks_for_a_node() {
 }
 
 #[test]
-fn an_older_word_changes_nothing() {
+fn an_older_update_changes_nothing() {
     let mut net = Net::joined(3, 2);
     net.publish(1, "a", 0);
     net.publish(1, "a", 1);
@@ -71,7 +71,7 @@ fn an_older_word_changes_nothing() {
 }
 
 #[test]
-fn a_made_up_future_is_outlived() {
+fn a_forged_future_version_triggers_a_new_generation() {
     let mut net = Net::joined(3, 3);
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
@@ -106,7 +106,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let mut many_addresses = record("a", 0);
     many_addresses.addresses = vec![addr(0).ip(); 1000];
     for bad in [long_id, long_name, many_aliases, many_addresses] {
-        let entries = vec![Entry { version: 1, word: Word::Here(bad) }];
+        let entries = vec![Entry { version: 1, update: Update::Here(bad) }];
         refused(&mut net, Body::Delta(delta(1, now, entries)), honest());
     }
     let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| here(version, &version.to_string())).collect();
@@ -130,7 +130,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
 }
 
 #[test]
-fn a_node_takes_only_so_many_records_of_another() {
+fn records_per_owner_are_limited() {
     let mut net = Net::joined(2, 5);
     let now = generation(&net);
     for after in (0..30_000).step_by(1000) {
@@ -144,7 +144,7 @@ fn a_node_takes_only_so_many_records_of_another() {
 }
 
 #[test]
-fn a_node_knows_only_so_many_others() {
+fn the_number_of_known_nodes_is_limited() {
     let mut net = Net::joined(2, 6);
     for n in 10..limits::MAX_NODES + 500 {
         let from = identity(n, 7);
@@ -154,13 +154,13 @@ fn a_node_knows_only_so_many_others() {
 }
 
 #[test]
-fn two_nodes_that_cannot_agree_do_not_talk_without_end() {
+fn hello_replies_are_rate_limited() {
     let mut net = Net::joined(2, 7);
     let now = generation(&net);
     let before = net.datagrams;
-    let you = Some(Standing {
+    let you = Some(MemberStatus {
         node: node(0),
-        life: Life { generation: now + 1000, renewal: 0 },
+        epoch: Epoch { generation: now + 1000, renewal: 0 },
         incarnation: 0,
         state: MemberState::Down,
     });
@@ -193,12 +193,12 @@ fn honest_payloads() -> Vec<Vec<u8>> {
     let now = 1_000_000_000_000_000;
     let mut whole = delta(1, now, vec![here(1, "a"), here(4, "b")]);
     whole.whole = true;
-    let gone = Entry { version: 3, word: Word::Gone(NETWORK, "c".into()) };
+    let gone = Entry { version: 3, update: Update::Gone(NETWORK, "c".into()) };
     let bodies = [
         Body::Hello {
-            you: Some(Standing {
+            you: Some(MemberStatus {
                 node: node(0),
-                life: identity(0, now).life,
+                epoch: identity(0, now).epoch,
                 incarnation: 1,
                 state: MemberState::Suspect,
             }),
@@ -252,7 +252,7 @@ proptest! {
     }
 
     #[test]
-    fn damaged_payloads_make_no_node_panic_and_heal(
+    fn nodes_recover_from_corrupted_payloads_without_panicking(
         which in 0..5usize,
         damage in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..6),
         cut in any::<proptest::sample::Index>(),

@@ -4,4 +4,4 @@ mod net;
 
 mod convergence;
 mod hostile;
-mod lives;
+mod lifecycle;

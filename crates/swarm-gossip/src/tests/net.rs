@@ -104,7 +104,7 @@ pub(super) struct Net {
     pub now: Timestamp,
     pub nodes: Vec<Option<Gossip>>,
     pub seen: Vec<Seen>,
-    flying: BTreeMap<(Timestamp, u64), Packet>,
+    in_flight: BTreeMap<(Timestamp, u64), Packet>,
     sent: u64,
     random: IdSource,
     /// The percentage of datagrams that are lost. Streams are lost half as often.
@@ -127,7 +127,7 @@ impl Net {
             now: Timestamp::from_secs(1_000_000),
             nodes: (0..count).map(|_| None).collect(),
             seen: (0..count).map(|_| Seen::default()).collect(),
-            flying: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
             sent: 0,
             random: IdSource::from_seed(seed),
             loss: 0,
@@ -194,12 +194,12 @@ impl Net {
                 Output::Datagram { to, bytes } => {
                     assert!(bytes.len() <= crate::MAX_DATAGRAM);
                     self.datagrams += 1;
-                    self.fly(n, to, false, bytes);
+                    self.transmit(n, to, false, bytes);
                 }
                 Output::Stream { to, bytes } => {
                     assert!(bytes.len() <= crate::MAX_STREAM);
                     self.streams += 1;
-                    self.fly(n, to, true, bytes);
+                    self.transmit(n, to, true, bytes);
                 }
             }
         }
@@ -209,7 +209,7 @@ impl Net {
         self.random.below(100) < percent
     }
 
-    fn fly(&mut self, from: usize, to: SocketAddr, stream: bool, bytes: Vec<u8>) {
+    fn transmit(&mut self, from: usize, to: SocketAddr, stream: bool, bytes: Vec<u8>) {
         self.bytes += bytes.len();
         let Some(to) = (0..self.nodes.len()).find(|n| addr(*n) == to) else { return };
         let packet = Packet { from: addr(from), to, stream, bytes };
@@ -222,19 +222,19 @@ impl Net {
             let spread = u64::try_from((self.delay.1 - self.delay.0).as_nanos()).unwrap();
             let delay = self.delay.0 + Duration::from_nanos(self.random.below(spread + 1));
             self.sent += 1;
-            self.flying.insert((self.now.plus(delay), self.sent), packet.clone());
+            self.in_flight.insert((self.now.plus(delay), self.sent), packet.clone());
         }
     }
 
     fn next(&self) -> Option<Timestamp> {
         let timers = self.nodes.iter().flatten().filter_map(Gossip::poll_timeout);
-        timers.chain(self.flying.first_key_value().map(|((at, _), _)| *at)).min()
+        timers.chain(self.in_flight.first_key_value().map(|((at, _), _)| *at)).min()
     }
 
     /// Advances time to the next event, or to `end` if that is earlier.
     fn step(&mut self, end: Timestamp) {
         self.now = self.next().map_or(end, |at| at.max(self.now)).min(end);
-        while let Some(entry) = self.flying.first_entry() {
+        while let Some(entry) = self.in_flight.first_entry() {
             if entry.key().0 > self.now {
                 break;
             }
@@ -268,9 +268,9 @@ impl Net {
         while !done(self) {
             assert!(self.now < end, "timed out after {limit:?} waiting for: {what}\n{}", self.summary());
             // Checking the condition costs more than a step, so check only once per millisecond.
-            let look = self.now.plus(ms(1)).min(end);
-            while self.now < look {
-                self.step(look);
+            let next_check = self.now.plus(ms(1)).min(end);
+            while self.now < next_check {
+                self.step(next_check);
             }
         }
         self.now.since(start)
@@ -339,7 +339,7 @@ impl Net {
     }
 
     /// Partitions the nodes in `some` from all others, in both directions.
-    pub fn part(&mut self, some: &[usize]) {
+    pub fn partition(&mut self, some: &[usize]) {
         for n in 0..self.nodes.len() {
             for other in 0..self.nodes.len() {
                 if some.contains(&n) != some.contains(&other) {

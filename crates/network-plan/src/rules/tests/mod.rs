@@ -33,14 +33,14 @@ fn overlay(services: Vec<VirtualService>) -> OverlayRules {
 }
 
 #[test]
-fn a_service_is_a_chain_that_takes_turns() {
+fn a_service_is_a_round_robin_chain() {
     let rules =
         overlay(vec![service("web", &["10.0.1.2"], &["10.0.1.7", "10.0.1.5"]), service("idle", &["10.0.1.3"], &[])]);
     assert_eq!(text(overlay_table(&rules)), include_str!("overlay.nft"));
 }
 
 #[test]
-fn published_ports_come_in_by_the_ingress_interface() {
+fn published_ports_arrive_on_the_ingress_interface() {
     let mut web = service("web", &["10.0.0.2", "fd00::2"], &["10.0.0.5", "10.0.0.6", "fd00::5"]);
     web.ports = vec![ServicePort { protocol: Protocol::Tcp, published: 8080, target: 80 }];
     let mut dns = service("dns", &[], &[]);
@@ -54,7 +54,7 @@ fn published_ports_come_in_by_the_ingress_interface() {
 }
 
 #[test]
-fn neither_order_nor_repetition_makes_another_table() {
+fn order_and_duplicates_do_not_change_the_table() {
     let one = service("web", &["10.0.1.2"], &["10.0.1.7", "10.0.1.5"]);
     let two = service("db", &["10.0.1.3"], &["10.0.1.8"]);
     let other = service("web", &["10.0.1.2", "10.0.1.2"], &["10.0.1.5", "10.0.1.7", "10.0.1.5"]);
@@ -65,14 +65,14 @@ fn neither_order_nor_repetition_makes_another_table() {
 /// Regression test for simulator seed 24: a service had published a port, and its old tasks still advertised its
 /// virtual IP.
 #[test]
-fn a_service_without_backends_keeps_no_address_from_one_that_has_some() {
+fn a_service_with_backends_wins_a_shared_address() {
     let (old, new) = (service("api", &["10.0.1.2"], &[]), service("web", &["10.0.1.2"], &["10.0.1.7"]));
     let text = text(overlay_table(&overlay(vec![old, new])));
     assert!(text.contains("10.0.1.2 : goto service-web") && !text.contains("refused"), "{text}");
 }
 
 #[test]
-fn of_two_services_with_one_address_the_first_by_name_has_it() {
+fn the_first_service_by_name_wins_a_shared_address() {
     let rules =
         overlay(vec![service("web", &["10.0.1.2"], &["10.0.1.7"]), service("api", &["10.0.1.2"], &["10.0.1.8"])]);
     let text = text(overlay_table(&rules));
@@ -81,7 +81,7 @@ fn of_two_services_with_one_address_the_first_by_name_has_it() {
 }
 
 #[test]
-fn names_of_services_make_names_of_chains_whatever_they_are() {
+fn any_service_name_yields_a_valid_unique_chain_name() {
     let long = "x".repeat(500);
     let names = ["a b", "a_b", "a\"\n}", "", "-", "ä", &long];
     let services = names.iter().enumerate();
@@ -95,7 +95,7 @@ fn names_of_services_make_names_of_chains_whatever_they_are() {
 }
 
 #[test]
-fn connections_leave_with_the_address_of_the_subnet_that_they_go_to() {
+fn snat_uses_the_address_in_the_destination_subnet() {
     let rules = OverlayRules {
         subnets: vec!["10.0.1.0/24".parse().unwrap(), "10.0.2.0/24".parse().unwrap()],
         load_balancer: vec![address("10.0.1.4"), address("10.0.2.4")],
@@ -109,7 +109,7 @@ fn connections_leave_with_the_address_of_the_subnet_that_they_go_to() {
 }
 
 #[test]
-fn nothing_to_do_is_no_table() {
+fn empty_rules_produce_no_table() {
     assert_eq!(overlay_table(&overlay(vec![])), None);
     assert_eq!(overlay_table(&overlay(vec![service("web", &[], &["10.0.1.7"])])), None);
     let mut ported = service("web", &[], &["10.0.1.7"]);
@@ -153,12 +153,12 @@ fn node() -> NodeRules {
 }
 
 #[test]
-fn a_nodes_rules_are_dockers_in_one_table() {
+fn node_rules_match_dockers_in_one_table() {
     assert_eq!(text(node_table(&node())), include_str!("node.nft"));
 }
 
 #[test]
-fn settings_let_packets_through_and_are_not_made_for_internal_bridges() {
+fn sysctls_enable_forwarding_and_skip_internal_bridges() {
     let settings: Vec<String> = node_settings(&node()).iter().map(|(key, value)| format!("{key}={value}")).collect();
     assert_eq!(
         settings,
@@ -181,7 +181,7 @@ fn a_port_at_an_address_of_another_family_is_left_out() {
 }
 
 #[test]
-fn of_two_containers_with_one_port_the_first_has_it() {
+fn the_first_container_wins_a_shared_port() {
     let published =
         vec![port(Protocol::Tcp, None, 80, "172.17.0.3:80"), port(Protocol::Tcp, None, 80, "172.17.0.2:80")];
     let text = text(node_table(&NodeRules { published, ..NodeRules::default() }));
@@ -189,7 +189,7 @@ fn of_two_containers_with_one_port_the_first_has_it() {
 }
 
 #[test]
-fn faults_are_rules_at_every_place_that_packets_pass() {
+fn faults_apply_to_input_forward_and_output() {
     let peer = Some(address("192.0.2.7"));
     let faults = [
         FaultRule::Drop { peer, protocol: Some(Protocol::Udp), port: Some(4789), direction: Direction::Both },
@@ -200,7 +200,7 @@ fn faults_are_rules_at_every_place_that_packets_pass() {
 }
 
 #[test]
-fn a_loss_that_is_no_percentage_is_cut_off() {
+fn an_out_of_range_loss_rate_is_clamped() {
     let drawn = |percent| text(fault_table(&[FaultRule::Loss { peer: None, percent }]));
     for (percent, expected) in [(-1.0, Some(0)), (f64::NAN, Some(0)), (0.0001, Some(1)), (100.0, None), (1e300, None)] {
         let text = drawn(percent);
@@ -213,7 +213,7 @@ fn a_loss_that_is_no_percentage_is_cut_off() {
 }
 
 /// Returns the chains and sets that a table's rules and maps refer to.
-fn named(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
+fn referenced(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
     use super::table::{Action, Match, Target};
     let rules = || table.chains.iter().flat_map(|chain| &chain.rules);
     let by_rules = rules().filter_map(|rule| match &rule.action {
@@ -236,8 +236,8 @@ fn named(table: &Table) -> (BTreeSet<&str>, BTreeSet<&str>) {
 }
 
 /// Asserts that every reference resolves, every regular chain and set is referenced, and names are unique.
-fn hangs_together(table: &Table) {
-    let (chains, sets) = named(table);
+fn assert_consistent(table: &Table) {
+    let (chains, sets) = referenced(table);
     let entered = table.chains.iter().filter(|chain| chain.base.is_none());
     assert_eq!(entered.map(|chain| chain.name.as_str()).collect::<BTreeSet<_>>(), chains, "{table}");
     assert_eq!(table.sets.iter().map(|set| set.name.as_str()).collect::<BTreeSet<_>>(), sets, "{table}");
@@ -299,7 +299,7 @@ mod properties {
 
     proptest! {
         #[test]
-        fn an_overlays_table_hangs_together(
+        fn an_overlay_table_is_consistent(
             services in proptest::collection::vec(a_service(), 0..6),
             load_balancer in proptest::collection::vec(an_address(), 0..3),
             ingress in any::<bool>(),
@@ -307,12 +307,12 @@ mod properties {
             let ingress_interface = ingress.then(|| "eth1".to_owned());
             let rules = OverlayRules { subnets: vec![], load_balancer, services, ingress_interface };
             if let Some(table) = overlay_table(&rules) {
-                hangs_together(&table);
+                assert_consistent(&table);
             }
         }
 
         #[test]
-        fn a_nodes_table_hangs_together(
+        fn a_node_table_is_consistent(
             bridges in proptest::collection::vec(a_bridge(), 0..5),
             published in proptest::collection::vec(a_port(), 0..6),
             to in proptest::collection::vec(an_address(), 0..3),
@@ -320,7 +320,7 @@ mod properties {
         ) {
             let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
             if let Some(table) = node_table(&NodeRules { bridges, published, ingress }) {
-                hangs_together(&table);
+                assert_consistent(&table);
             }
         }
     }

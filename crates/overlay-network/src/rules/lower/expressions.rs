@@ -39,7 +39,7 @@ pub fn protocol_number(protocol: Protocol) -> u8 {
 
 /// A builder for the expressions of one rule.
 pub(super) struct Lowering<'a, 'b> {
-    found: Vec<Expression>,
+    expressions: Vec<Expression>,
     /// The address family that the rule has already matched. Like `nft`, we don't match it twice, because `nft` lists
     /// rules accordingly.
     family: Option<Family>,
@@ -49,20 +49,20 @@ pub(super) struct Lowering<'a, 'b> {
 impl<'a, 'b> Lowering<'a, 'b> {
     /// Compiles a rule. Its anonymous sets are added to `anonymous`, and must be created before the rule.
     pub(super) fn of(rule: &Rule, anonymous: &'a mut Anonymous<'b>) -> Result<Vec<Expression>, NetError> {
-        let mut made = Self { found: Vec::new(), family: None, anonymous };
+        let mut lowering = Self { expressions: Vec::new(), family: None, anonymous };
         for matched in &rule.matches {
-            made.ask(matched);
+            lowering.add_match(matched);
         }
-        made.act(&rule.action)?;
-        Ok(made.found)
+        lowering.add_action(&rule.action)?;
+        Ok(lowering.expressions)
     }
 
     fn meta(&mut self, key: i32, to: u32) {
-        self.found.push(Expression::Meta { key: key.cast_unsigned(), to });
+        self.expressions.push(Expression::Meta { key: key.cast_unsigned(), to });
     }
 
     fn compare(&mut self, operator: u32, value: impl Into<Vec<u8>>) {
-        self.found.push(Expression::Compare { from: FIRST, operator, value: value.into() });
+        self.expressions.push(Expression::Compare { from: FIRST, operator, value: value.into() });
     }
 
     fn family(&mut self, family: Family) {
@@ -79,7 +79,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
     }
 
     fn field(&mut self, field: Field, to: u32) {
-        self.found.push(load(field, to));
+        self.expressions.push(load(field, to));
     }
 
     /// Loads fields into consecutive registers to form a set key. An address field adds a match on its family first.
@@ -98,11 +98,11 @@ impl<'a, 'b> Lowering<'a, 'b> {
 
     /// Matches if any of these bits is set.
     fn any_bit(&mut self, bits: u32) {
-        self.found.push(Expression::Mask { at: FIRST, mask: bits.to_ne_bytes().to_vec() });
+        self.expressions.push(Expression::Mask { at: FIRST, mask: bits.to_ne_bytes().to_vec() });
         self.compare(UNEQUAL, [0; 4]);
     }
 
-    fn ask(&mut self, matched: &Match) {
+    fn add_match(&mut self, matched: &Match) {
         match matched {
             Match::Family(family) => self.family(*family),
             Match::Transport(protocols) => {
@@ -112,7 +112,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
                     _ => {
                         self.meta(libc::NFT_META_L4PROTO, FIRST);
                         let set = self.anonymous.set(Kind::Protocol, &members);
-                        self.found.push(look_up(&set, None));
+                        self.expressions.push(look_up(&set, None));
                     }
                 }
             }
@@ -127,7 +127,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
                 self.field(Field::Address(family, *end), FIRST);
                 let bytes = bytes(&Datum::Address(*address));
                 if usize::from(*prefix) < 8 * bytes.len() {
-                    self.found.push(Expression::Mask { at: FIRST, mask: mask(*prefix, bytes.len()) });
+                    self.expressions.push(Expression::Mask { at: FIRST, mask: mask(*prefix, bytes.len()) });
                 }
                 self.compare(EQUAL, bytes);
             }
@@ -138,78 +138,83 @@ impl<'a, 'b> Lowering<'a, 'b> {
             }
             Match::Member(fields, set) => {
                 self.key(fields);
-                self.found.push(Expression::Lookup { set: set.clone(), number: None, from: FIRST, to: None });
+                self.expressions.push(Expression::Lookup { set: set.clone(), number: None, from: FIRST, to: None });
             }
             Match::Established => {
-                self.found.push(Expression::Connection { key: libc::NFT_CT_STATE.cast_unsigned(), to: FIRST });
+                self.expressions.push(Expression::Connection { key: libc::NFT_CT_STATE.cast_unsigned(), to: FIRST });
                 self.any_bit(ESTABLISHED);
             }
             Match::Translated => {
-                self.found.push(Expression::Connection { key: libc::NFT_CT_STATUS.cast_unsigned(), to: FIRST });
+                self.expressions.push(Expression::Connection { key: libc::NFT_CT_STATUS.cast_unsigned(), to: FIRST });
                 self.any_bit(TRANSLATED);
             }
             Match::LocalDestination => {
-                self.found.push(Expression::DestinationType { to: FIRST });
+                self.expressions.push(Expression::DestinationType { to: FIRST });
                 self.compare(EQUAL, u32::from(libc::RTN_LOCAL).to_ne_bytes());
             }
             Match::Chance(chances) => {
                 let kind = libc::NFT_NG_RANDOM.cast_unsigned();
-                self.found.push(Expression::Number { kind, modulus: CHANCES, to: FIRST });
+                self.expressions.push(Expression::Number { kind, modulus: CHANCES, to: FIRST });
                 // Comparison is bytewise, so the most significant byte must come first.
-                self.found.push(Expression::NetworkOrder { at: FIRST });
+                self.expressions.push(Expression::NetworkOrder { at: FIRST });
                 self.compare(LESS, chances.to_be_bytes());
             }
         }
     }
 
-    fn act(&mut self, action: &Action) -> Result<(), NetError> {
+    fn add_action(&mut self, action: &Action) -> Result<(), NetError> {
         let reject = |kind: i32, code| Expression::Reject { kind: kind.cast_unsigned(), code };
         let decide = |verdict| Expression::Decide(verdict);
         match action {
-            Action::Accept => self.found.push(decide(Verdict::Accept)),
-            Action::Drop => self.found.push(decide(Verdict::Drop)),
-            Action::Reset => self.found.push(reject(libc::NFT_REJECT_TCP_RST, None)),
+            Action::Accept => self.expressions.push(decide(Verdict::Accept)),
+            Action::Drop => self.expressions.push(decide(Verdict::Drop)),
+            Action::Reset => self.expressions.push(reject(libc::NFT_REJECT_TCP_RST, None)),
             Action::Unreachable => {
                 let code = libc::NFT_REJECT_ICMPX_PORT_UNREACH as u8;
-                self.found.push(reject(libc::NFT_REJECT_ICMPX_UNREACH, Some(code)));
+                self.expressions.push(reject(libc::NFT_REJECT_ICMPX_UNREACH, Some(code)));
             }
-            Action::Untracked => self.found.push(Expression::Untracked),
-            Action::Return => self.found.push(decide(Verdict::Return)),
-            Action::Jump(chain) => self.found.push(decide(Verdict::Jump(chain.clone()))),
+            Action::Untracked => self.expressions.push(Expression::Untracked),
+            Action::Return => self.expressions.push(decide(Verdict::Return)),
+            Action::Jump(chain) => self.expressions.push(decide(Verdict::Jump(chain.clone()))),
             Action::Choose(fields, map) => {
                 self.key(fields);
-                self.found.push(Expression::Choose { map: map.clone(), from: FIRST });
+                self.expressions.push(Expression::Choose { map: map.clone(), from: FIRST });
             }
-            Action::Masquerade => self.found.push(Expression::Masquerade),
+            Action::Masquerade => self.expressions.push(Expression::Masquerade),
             Action::Source(address) => self.translate_to(libc::NFT_NAT_SNAT, *address),
             Action::Destination(address) => self.translate_to(libc::NFT_NAT_DNAT, *address),
             Action::Translate(family, fields, map) => {
                 self.key(fields);
-                self.found.push(Expression::Lookup { set: map.clone(), number: None, from: FIRST, to: Some(FIRST) });
+                self.expressions.push(Expression::Lookup {
+                    set: map.clone(),
+                    number: None,
+                    from: FIRST,
+                    to: Some(FIRST),
+                });
                 // The map's value is the address followed by the port.
                 let port = FIRST + width(Kind::Address(*family));
-                self.found.push(translate(libc::NFT_NAT_DNAT, *family, Some(port)));
+                self.expressions.push(translate(libc::NFT_NAT_DNAT, *family, Some(port)));
             }
             Action::Balance(backends, port) => {
                 let first = backends.first().ok_or_else(|| invalid("a load balancing rule has no backends"))?;
                 let family = Family::of(*first);
                 let modulus = u32::try_from(backends.len()).map_err(|_| invalid("too many backends"))?;
                 let kind = libc::NFT_NG_INCREMENTAL.cast_unsigned();
-                self.found.push(Expression::Number { kind, modulus, to: FIRST });
+                self.expressions.push(Expression::Number { kind, modulus, to: FIRST });
                 let map = self.anonymous.numbered(family, backends);
-                self.found.push(look_up(&map, Some(FIRST)));
+                self.expressions.push(look_up(&map, Some(FIRST)));
                 if let Some(port) = port {
-                    self.found.push(Expression::Immediate { to: SECOND, value: port.to_be_bytes().to_vec() });
+                    self.expressions.push(Expression::Immediate { to: SECOND, value: port.to_be_bytes().to_vec() });
                 }
-                self.found.push(translate(libc::NFT_NAT_DNAT, family, port.map(|_| SECOND)));
+                self.expressions.push(translate(libc::NFT_NAT_DNAT, family, port.map(|_| SECOND)));
             }
         }
         Ok(())
     }
 
     fn translate_to(&mut self, kind: i32, address: IpAddr) {
-        self.found.push(Expression::Immediate { to: FIRST, value: bytes(&Datum::Address(address)) });
-        self.found.push(translate(kind, Family::of(address), None));
+        self.expressions.push(Expression::Immediate { to: FIRST, value: bytes(&Datum::Address(address)) });
+        self.expressions.push(translate(kind, Family::of(address), None));
     }
 }
 

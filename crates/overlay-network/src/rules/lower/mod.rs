@@ -15,7 +15,7 @@ use expressions::{Lowering, protocol_number};
 
 /// The maximum number of set elements per message. An attribute's length must fit in 16 bits, and each of our elements
 /// takes at most 100 bytes.
-const MEMBERS: usize = 500;
+const MAX_ELEMENTS_PER_MESSAGE: usize = 500;
 /// The size of a NUL-padded interface name (`IFNAMSIZ`).
 const INTERFACE_BYTES: usize = libc::IFNAMSIZ;
 /// The first IDs for named and anonymous sets within a transaction.
@@ -35,7 +35,7 @@ pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
     }
     for (set, made) in table.sets.iter().zip(&sets) {
         let members: Vec<_> = set.elements.iter().map(|(key, target)| (values(key), mapping(target))).collect();
-        requests.extend(members.chunks(MEMBERS).map(|some| filter::add_members(made, some)));
+        requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|some| filter::add_members(made, some)));
     }
     let mut anonymous = Anonymous { table: &table.name, requests: Vec::new(), next: FIRST_ANONYMOUS };
     for chain in &table.chains {
@@ -181,7 +181,7 @@ impl Anonymous<'_> {
         let flags = set_flags::ANONYMOUS | set_flags::CONSTANT | if value.is_some() { set_flags::MAP } else { 0 };
         let set = NewSet { table: self.table, name, number, flags, key, value, size: Some(members.len()) };
         self.requests.push(filter::create_set(&set));
-        self.requests.extend(members.chunks(MEMBERS).map(|some| filter::add_members(&set, some)));
+        self.requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|some| filter::add_members(&set, some)));
         Reference { name, number }
     }
 }

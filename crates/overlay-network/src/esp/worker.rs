@@ -14,81 +14,90 @@ use nix::sys::eventfd::EventFd;
 use swarm_types::SecretBytes;
 
 use super::associations::Associations;
-use super::batch::{Arrived, Leaving};
-use super::datagram::{self, ROOM, UDP};
-use super::packet::{HEAD, TAIL};
-use super::sealed::DEVICE;
-use super::segments::{Joined, Left, NOTE, UNFINISHED, cut};
+use super::batch::{ReceiveBatch, SendBatch};
+use super::datagram::{self, HEADROOM, UDP};
+use super::packet::{HEADER_SIZE, MAX_TRAILER_SIZE};
+use super::segments::{Coalescer, Offload, PARTIAL_CHECKSUM, VNET_HEADER_SIZE, split};
+use super::tunnel::DEVICE;
 use crate::apply::{NetError, io, program};
 
 /// The maximum size of a packet from the TUN device, including its virtio-net header.
-const LONGEST: usize = NOTE + 65535;
+const MAX_PACKET: usize = VNET_HEADER_SIZE + 65535;
 /// The maximum number of packets to read from the TUN device before servicing the ESP socket.
-const TURN: usize = 16;
+const BATCH_SIZE: usize = 16;
 
 /// Candidate corrections to the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and some
 /// later versions count an Ethernet header that TUN devices don't have. Newer versions expect the true offset.
 const OFFSETS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
-pub(super) struct Carrier {
+pub(super) struct Worker {
     own: IpAddr,
     tun: File,
-    cable: UdpSocket,
+    socket: UdpSocket,
     associations: Associations,
-    news: Receiver<Vec<SecretBytes>>,
+    rotations: Receiver<Vec<SecretBytes>>,
     woken: Arc<EventFd>,
-    joined: Joined,
+    coalescer: Coalescer,
     /// The entries of [`OFFSETS`] that the kernel hasn't rejected.
     offsets: &'static [usize],
 }
 
-impl Carrier {
+impl Worker {
     /// Creates a worker between the TUN device and the ESP socket bound to `own`. The first secret encrypts and all
     /// secrets decrypt. New secrets arrive on `rotations`, and `woken` signals their arrival.
     pub fn new(
         own: IpAddr,
         tun: File,
-        cable: UdpSocket,
+        socket: UdpSocket,
         secrets: Vec<SecretBytes>,
-        news: Receiver<Vec<SecretBytes>>,
+        rotations: Receiver<Vec<SecretBytes>>,
         woken: Arc<EventFd>,
     ) -> Self {
         // Offload is IPv4-only, because VXLAN over IPv6 must have a UDP checksum.
-        let many = own.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
+        let coalesce = own.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
         let associations = Associations::new(own, secrets);
-        Self { own, tun, cable, associations, news, woken, joined: Joined::new(NOTE + ROOM, many), offsets: &OFFSETS }
+        Self {
+            own,
+            tun,
+            socket,
+            associations,
+            rotations,
+            woken,
+            coalescer: Coalescer::new(VNET_HEADER_SIZE + HEADROOM, coalesce),
+            offsets: &OFFSETS,
+        }
     }
 
     /// Forwards packets until the sender of `rotations` is dropped. Fails if the TUN device is removed.
     pub fn run(mut self) -> Result<(), NetError> {
-        let (mut taken, mut leaving, mut arrived) = (vec![0; LONGEST], Leaving::new(), Arrived::new());
+        let (mut taken, mut outgoing, mut incoming) = (vec![0; MAX_PACKET], SendBatch::new(), ReceiveBatch::new());
         loop {
-            let [leaves, comes] = self.wait()?;
+            let [tun_readable, socket_readable] = self.wait()?;
             loop {
-                match self.news.try_recv() {
+                match self.rotations.try_recv() {
                     Ok(secrets) => self.associations.rotate(secrets),
                     Err(TryRecvError::Empty) => break,
                     Err(TryRecvError::Disconnected) => return Ok(()),
                 }
             }
-            let turns = if leaves { TURN } else { 0 };
+            let turns = if tun_readable { BATCH_SIZE } else { 0 };
             for _ in 0..turns {
                 let Some(size) = program::take(&mut self.tun, &mut taken)? else { break };
-                self.seal(&mut taken[..size], &mut leaving);
+                self.seal(&mut taken[..size], &mut outgoing);
             }
-            leaving.send(&self.cable);
-            if !comes {
+            outgoing.send(&self.socket);
+            if !socket_readable {
                 continue;
             }
-            match arrived.receive(&self.cable) {
+            match incoming.receive(&self.socket) {
                 Ok(count) => {
                     for number in 0..count {
-                        if let Some((from, packet)) = arrived.packet(number) {
+                        if let Some((from, packet)) = incoming.packet(number) {
                             self.open(from, packet)?;
                         }
                     }
-                    self.hand_over()?;
+                    self.flush()?;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
                 // This is an ICMP error about an earlier packet.
@@ -99,7 +108,7 @@ impl Carrier {
 
     /// Waits for packets. Returns whether the TUN device and the ESP socket are readable, in that order.
     fn wait(&self) -> Result<[bool; 2], NetError> {
-        let ends = [self.tun.as_fd(), self.cable.as_fd(), self.woken.as_fd()];
+        let ends = [self.tun.as_fd(), self.socket.as_fd(), self.woken.as_fd()];
         let mut ends = ends.map(|end| PollFd::new(end, PollFlags::POLLIN));
         match poll(&mut ends, PollTimeout::NONE) {
             Ok(_) | Err(Errno::EINTR) => {}
@@ -116,17 +125,17 @@ impl Carrier {
     }
 
     /// Segments a VXLAN packet if necessary, then encrypts and queues the segments.
-    fn seal(&mut self, taken: &mut [u8], leaving: &mut Leaving) {
-        let Some((note, packet)) = taken.split_at_mut_checked(NOTE) else { return };
+    fn seal(&mut self, taken: &mut [u8], outgoing: &mut SendBatch) {
+        let Some((vnet_header, packet)) = taken.split_at_mut_checked(VNET_HEADER_SIZE) else { return };
         let Some((to, range)) = datagram::read(packet) else { return };
-        let Some(left) = Left::read(note, range.start) else { return };
-        let Self { associations, cable, .. } = self;
-        cut(&mut packet[range], left, |protocol, head, payload| {
-            let (middle, end) = (HEAD + head.len(), HEAD + head.len() + payload.len());
-            leaving.add(cable, to, end + TAIL, |room| {
-                room[HEAD..middle].copy_from_slice(head);
+        let Some(offload) = Offload::read(vnet_header, range.start) else { return };
+        let Self { associations, socket, .. } = self;
+        split(&mut packet[range], offload, |protocol, head, payload| {
+            let (middle, end) = (HEADER_SIZE + head.len(), HEADER_SIZE + head.len() + payload.len());
+            outgoing.add(socket, to, end + MAX_TRAILER_SIZE, |room| {
+                room[HEADER_SIZE..middle].copy_from_slice(head);
                 room[middle..end].copy_from_slice(payload);
-                associations.seal(to, protocol, room, HEAD..end)
+                associations.seal(to, protocol, room, HEADER_SIZE..end)
             });
         });
     }
@@ -137,32 +146,34 @@ impl Carrier {
         let Some(packet) = datagram::received(from, packet).and_then(|start| packet.get_mut(start..)) else {
             return Ok(());
         };
-        let Some((protocol @ (UDP | UNFINISHED), range)) = self.associations.open(from, packet) else { return Ok(()) };
-        if !self.joined.take(from, protocol, &packet[range.clone()]) {
-            self.hand_over()?;
-            self.joined.take(from, protocol, &packet[range]);
+        let Some((protocol @ (UDP | PARTIAL_CHECKSUM), range)) = self.associations.open(from, packet) else {
+            return Ok(());
+        };
+        if !self.coalescer.take(from, protocol, &packet[range.clone()]) {
+            self.flush()?;
+            self.coalescer.take(from, protocol, &packet[range]);
         }
         Ok(())
     }
 
     /// Writes the pending, possibly coalesced, packet to the TUN device.
-    fn hand_over(&mut self) -> Result<(), NetError> {
-        let Some((from, length, left)) = self.joined.finish() else { return Ok(()) };
-        let start = NOTE + ROOM;
-        let buffer = &mut self.joined.buffer;
+    fn flush(&mut self) -> Result<(), NetError> {
+        let Some((from, length, offload)) = self.coalescer.finish() else { return Ok(()) };
+        let start = VNET_HEADER_SIZE + HEADROOM;
+        let buffer = &mut self.coalescer.buffer;
         let Some(packet) = datagram::write(from, self.own, buffer, start..start + length) else { return Ok(()) };
-        let noted = packet.start - NOTE..packet.end;
+        let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
         while let Some(more) = self.offsets.first() {
-            let note = left.note(start - packet.start, *more, &buffer[start..packet.end]);
-            buffer[noted.start..packet.start].copy_from_slice(&note);
-            if program::put(&mut self.tun, &buffer[noted.clone()])? || left.segment == 0 {
+            let vnet_header = offload.vnet_header(start - packet.start, *more, &buffer[start..packet.end]);
+            buffer[with_header.start..packet.start].copy_from_slice(&vnet_header);
+            if program::put(&mut self.tun, &buffer[with_header.clone()])? || offload.segment == 0 {
                 return Ok(());
             }
             self.offsets = &self.offsets[1..];
         }
         // The kernel rejected every offset. Drop the packet, which TCP will retransmit, and stop coalescing.
         self.offsets = &OFFSETS[..1];
-        self.joined.stop_growing();
+        self.coalescer.stop_coalescing();
         Ok(())
     }
 }

@@ -10,7 +10,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use kernel::in_namespaces;
 use overlay_lab::{Lab, NETWORK, two_nodes};
 use overlay_network::NetNamespace;
-use overlay_network::look::View;
+use overlay_network::inspect::View;
 use overlay_network::plan::Mac;
 use overlay_network::rules::{
     BridgeRules, Direction, FaultRule, IngressRules, NodeRules, OverlayRules, Protocol, PublishedPort, ServicePort,
@@ -114,12 +114,12 @@ fn faults() -> Vec<FaultRule> {
 }
 
 #[test]
-fn every_rule_of_ours_is_read_back_as_it_was_written() {
-    in_namespaces("every_rule_of_ours_is_read_back_as_it_was_written", async || {
+fn every_generated_rule_is_read_back_unchanged() {
+    in_namespaces("every_generated_rule_is_read_back_unchanged", async || {
         let here = NetNamespace::current().unwrap();
         here.apply_overlay_rules(&overlay()).await.unwrap();
         here.apply_faults(&faults()).await.unwrap();
-        let view = here.look().await.unwrap();
+        let view = here.inspect().await.unwrap();
         let table = overlay_table(&overlay()).unwrap();
         assert_eq!(read(&view, &table.name).join("\n"), written(&table.to_string()).join("\n"));
         let table = fault_table(&faults()).unwrap();
@@ -128,17 +128,17 @@ fn every_rule_of_ours_is_read_back_as_it_was_written() {
         here.apply_overlay_rules(&OverlayRules::default()).await.unwrap();
         here.apply_node_rules(&node()).await.unwrap();
         let table = node_table(&node()).unwrap();
-        let view = here.look().await.unwrap();
+        let view = here.inspect().await.unwrap();
         assert_eq!(read(&view, &table.name).join("\n"), written(&table.to_string()).join("\n"));
     });
 }
 
 #[test]
-fn an_overlay_s_links_and_static_tables_are_seen() {
-    in_namespaces("an_overlay_s_links_and_static_tables_are_seen", async || {
+fn overlay_links_and_static_tables_are_listed() {
+    in_namespaces("overlay_links_and_static_tables_are_listed", async || {
         let lab = Lab::new().await;
         let ([one, _two], [here, there], _containers) = two_nodes(&lab).await;
-        let view = NetNamespace::at(&one.driver.pin(NETWORK)).unwrap().look().await.unwrap();
+        let view = NetNamespace::at(&one.driver.pin(NETWORK)).unwrap().inspect().await.unwrap();
         let link = |name: &str| view.links.iter().find(|link| link.name == name).unwrap();
         let vxlan = link("vxlan0");
         assert_eq!((vxlan.kind.as_str(), vxlan.master.as_deref(), vxlan.mtu), ("vxlan", Some("br0"), 1450));

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::overlay::{
-    self, BRIDGE, INGRESS, IngressLink, OverlayNetwork, OverlayPort, RemotePort, Surroundings, VXLAN, cable_name,
-    speaks_of,
+    self, BRIDGE, INGRESS, IngressLink, OverlayNetwork, OverlayPort, RemotePort, Surroundings, VXLAN, conflicts_with,
+    veth_name,
 };
 use crate::rules::{OverlayRules, VirtualService};
 use crate::{NetPlan, Observed};
@@ -24,7 +24,7 @@ pub struct Underlay {
 
 /// The desired state of one overlay network on this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OverlayWish {
+pub struct DesiredOverlay {
     /// The network, with this node's own addresses on it.
     pub network: OverlayNetwork,
     /// The endpoints on other nodes, or `None` if they aren't known yet.
@@ -37,7 +37,7 @@ pub struct OverlayWish {
     pub ports: BTreeMap<String, OverlayPort>,
 }
 
-impl OverlayWish {
+impl DesiredOverlay {
     /// Creates the desired state for a network with no containers, and with unknown peers and services.
     pub fn new(network: OverlayNetwork) -> Self {
         Self { network, peers: None, services: None, ingress: None, ports: BTreeMap::new() }
@@ -54,20 +54,20 @@ impl OverlayWish {
             virtual_ips: virtual_ips.as_ref(),
         };
         let mut plan = overlay::namespace(&self.network, around, self.ports.values());
-        for cable in self.ports.values().map(|port| overlay::cable(&self.network, port)) {
-            plan.links.extend(cable.links);
-            plan.forwarding.extend(cable.forwarding);
+        for veth in self.ports.values().map(|port| overlay::veth(&self.network, port)) {
+            plan.links.extend(veth.links);
+            plan.forwarding.extend(veth.forwarding);
         }
         plan
     }
 
     /// Removes missing veth pairs from `plan`. Their containers may have exited, which can't be determined from this
     /// namespace.
-    pub fn without_missing_cables(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
-        for cable in self.ports.keys().map(|endpoint| cable_name(endpoint)) {
-            if !observed.links.contains_key(&cable) {
-                plan.links.retain(|link| link.name != cable);
-                plan.forwarding.remove(&cable);
+    pub fn without_missing_veths(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
+        for veth in self.ports.keys().map(|endpoint| veth_name(endpoint)) {
+            if !observed.links.contains_key(&veth) {
+                plan.links.retain(|link| link.name != veth);
+                plan.forwarding.remove(&veth);
             }
         }
         plan
@@ -100,6 +100,14 @@ impl OverlayWish {
     /// Returns whether any peer claims one of the container's addresses. If so, adding or removing the container
     /// changes the tables.
     pub fn is_claimed(&self, port: &OverlayPort) -> bool {
-        self.peers.iter().flatten().any(|peer| speaks_of(peer, port))
+        self.peers.iter().flatten().any(|peer| conflicts_with(peer, port))
+    }
+}
+
+impl DesiredOverlay {
+    /// The former name of `without_missing_veths`.
+    #[deprecated(since = "0.2.0", note = "renamed to `without_missing_veths`")]
+    pub fn without_missing_cables(&self, plan: NetPlan, observed: &Observed) -> NetPlan {
+        self.without_missing_veths(plan, observed)
     }
 }

@@ -149,19 +149,19 @@ pub struct Chain {
 impl NetNamespace {
     /// Returns a snapshot of the namespace. It takes several requests, so concurrent changes may be only partly
     /// visible.
-    pub async fn look(&self) -> Result<View, NetError> {
-        let links = self.look_at_links()?;
+    pub async fn inspect(&self) -> Result<View, NetError> {
+        let links = self.inspect_links()?;
         let name = |index: u32| links.iter().find(|link| link.index == index).map(|link| link.name.clone());
         Ok(View {
-            routes: self.look_at_routes(&name)?,
-            neighbors: self.look_at_neighbors(&name)?,
-            forwarding: self.look_at_forwarding(&links, &name)?,
-            tables: self.look_at_tables()?,
+            routes: self.inspect_routes(&name)?,
+            neighbors: self.inspect_neighbors(&name)?,
+            forwarding: self.inspect_forwarding(&links, &name)?,
+            tables: self.inspect_tables()?,
             links,
         })
     }
 
-    fn look_at_neighbors(&self, name: &impl Fn(u32) -> Option<String>) -> Result<Vec<NeighborEntry>, NetError> {
+    fn inspect_neighbors(&self, name: &impl Fn(u32) -> Option<String>) -> Result<Vec<NeighborEntry>, NetError> {
         let found = self.list(&route::list_neighbors(), route::Neighbor::read, "list neighbours")?;
         let entries = found.iter().filter_map(|entry| {
             let ip = entry.ip.filter(|ip| !ip.is_multicast() && !ip.is_loopback())?;
@@ -171,5 +171,13 @@ impl NetNamespace {
         });
         let entries: BTreeSet<NeighborEntry> = entries.collect();
         Ok(entries.into_iter().collect())
+    }
+}
+
+impl NetNamespace {
+    /// The former name of `inspect`.
+    #[deprecated(since = "0.2.0", note = "renamed to `inspect`")]
+    pub async fn look(&self) -> Result<View, NetError> {
+        self.inspect().await
     }
 }

@@ -11,10 +11,10 @@ use nix::libc;
 
 use super::{Chain, Set, Table};
 use crate::apply::{NetError, NetNamespace, netlink};
-use crate::rules::raise::{self, ANONYMOUS, Within};
+use crate::rules::raise::{self, ANONYMOUS, AnonymousSets};
 
 impl NetNamespace {
-    pub(super) fn look_at_tables(&self) -> Result<Vec<Table>, NetError> {
+    pub(super) fn inspect_tables(&self) -> Result<Vec<Table>, NetError> {
         let socket = self.filter()?;
         let tables = socket.tables().map_err(netlink("list nftables tables"))?;
         let read = |found: &filter::Table| {
@@ -26,11 +26,11 @@ impl NetNamespace {
 
 fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
     let mut sets = Vec::new();
-    let mut within = BTreeMap::new();
+    let mut anonymous = BTreeMap::new();
     for info in socket.sets(found)? {
         let members = socket.members(found, &info.name)?;
         if info.name.starts_with(ANONYMOUS) {
-            within.insert(info.name, members);
+            anonymous.insert(info.name, members);
         } else {
             sets.push(set(&info, &members));
         }
@@ -40,7 +40,7 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
         let rules = rules.iter().filter(|rule| rule.chain == chain.name);
         Chain {
             base: chain.hook.as_ref().map(|hook| base(hook, chain.drops)),
-            rules: rules.map(|rule| self::rule(&rule.expressions, &within)).collect(),
+            rules: rules.map(|rule| self::rule(&rule.expressions, &anonymous)).collect(),
             name: chain.name,
         }
     });
@@ -82,8 +82,8 @@ fn base(hook: &Hook, drops: bool) -> String {
 }
 
 /// Formats a rule in nft syntax.
-fn rule(expressions: &[Expression], within: &Within) -> String {
-    match raise::rule(expressions, within) {
+fn rule(expressions: &[Expression], anonymous: &AnonymousSets) -> String {
+    match raise::rule(expressions, anonymous) {
         Some(rule) => rule.to_string(),
         None => {
             let kinds: Vec<String> = expressions.iter().map(kind).collect();
@@ -106,9 +106,10 @@ fn set(info: &filter::Set, members: &[Element]) -> Set {
     let map = info.flags & set_flags::MAP != 0;
     let value = info.value.map(|value| value.number).filter(|_| map);
     let values = value.filter(|value| *value != VERDICT).map(types).unwrap_or_default();
-    let mut holds = words(&key);
+    let mut holds = type_names(&key);
     if map {
-        holds = format!("{holds} : {}", if value == Some(VERDICT) { "verdict".to_owned() } else { words(&values) });
+        holds =
+            format!("{holds} : {}", if value == Some(VERDICT) { "verdict".to_owned() } else { type_names(&values) });
     }
     let mut elements: Vec<(&[u8], String)> =
         members.iter().map(|one| (one.key.as_slice(), member(one, &key, &values))).collect();
@@ -124,11 +125,11 @@ fn member(member: &Element, key: &[u32], values: &[u32]) -> String {
     match &member.target {
         Target::Nothing => text,
         Target::Value(value) => format!("{text} : {}", datum(value, values)),
-        Target::Verdict(verdict) => format!("{text} : {}", verdict_word(verdict)),
+        Target::Verdict(verdict) => format!("{text} : {}", verdict_text(verdict)),
     }
 }
 
-fn verdict_word(verdict: &Verdict) -> String {
+fn verdict_text(verdict: &Verdict) -> String {
     match verdict {
         Verdict::Accept => "accept".to_owned(),
         Verdict::Drop => "drop".to_owned(),
@@ -151,7 +152,7 @@ fn types(number: u32) -> Vec<u32> {
     types
 }
 
-fn words(types: &[u32]) -> String {
+fn type_names(types: &[u32]) -> String {
     let word = |kind: &u32| match *kind {
         INTEGER => "integer".to_owned(),
         IPV4 => "ipv4_addr".to_owned(),
@@ -229,7 +230,7 @@ mod tests {
     fn a_key_of_several_fields_is_read_field_by_field() {
         let number = [IPV4, PROTOCOL, SERVICE].iter().fold(0, |number, kind| number << BITS | kind);
         let kinds = types(number);
-        assert_eq!(words(&kinds), "ipv4_addr . inet_proto . inet_service");
+        assert_eq!(type_names(&kinds), "ipv4_addr . inet_proto . inet_service");
         let bytes = [10, 0, 1, 2, 6, 0, 0, 0, 0x1f, 0x90, 0, 0];
         assert_eq!(datum(&bytes, &kinds), "10.0.1.2 . tcp . 8080");
         assert_eq!(datum(&bytes[..6], &kinds), "0x0a0001020600", "a truncated key is shown as hex");

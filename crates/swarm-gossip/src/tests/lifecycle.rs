@@ -24,7 +24,7 @@ fn a_dead_node_is_noticed_within_about_5_s_and_its_records_go() {
 }
 
 #[test]
-fn nobody_is_given_up_at_20_per_cent_loss() {
+fn no_node_is_evicted_at_20_per_cent_loss() {
     for count in [2, 3, 5] {
         let mut net = Net::joined(count, 11);
         (net.loss, net.delay) = (20, (ms(1), ms(30)));
@@ -34,7 +34,7 @@ fn nobody_is_given_up_at_20_per_cent_loss() {
 }
 
 #[test]
-fn a_node_that_starts_again_is_back_at_once_and_its_records_stand_meanwhile() {
+fn a_restarted_node_rejoins_immediately_and_keeps_its_records_meanwhile() {
     let mut net = Net::joined(3, 12);
     for id in ["a", "b"] {
         net.publish(1, id, 0);
@@ -54,7 +54,7 @@ fn a_node_that_starts_again_is_back_at_once_and_its_records_stand_meanwhile() {
 }
 
 #[test]
-fn a_node_whose_clock_went_back_is_told_of_its_earlier_life() {
+fn a_node_whose_clock_went_back_learns_its_earlier_generation() {
     let mut net = Net::joined(3, 13);
     net.publish(1, "old", 0);
     net.until(secs(1), "known", Net::converged);
@@ -71,17 +71,17 @@ fn a_node_whose_clock_went_back_is_told_of_its_earlier_life() {
 }
 
 #[test]
-fn a_node_that_was_given_up_comes_back_with_its_records() {
-    for (count, part) in [(2, vec![1]), (5, vec![4]), (5, vec![0, 1])] {
+fn an_evicted_node_rejoins_with_its_records() {
+    for (count, partition) in [(2, vec![1]), (5, vec![4]), (5, vec![0, 1])] {
         let mut net = Net::joined(count, 14);
         for n in 0..count {
             net.publish(n, &n.to_string(), 0);
         }
         net.until(secs(1), "known", Net::converged);
-        net.part(&part);
+        net.partition(&partition);
         net.run(secs(20));
-        for n in part.iter() {
-            assert_eq!(net.holds(*n).len(), part.len());
+        for n in partition.iter() {
+            assert_eq!(net.holds(*n).len(), partition.len());
         }
         net.publish(0, "0", 1);
         net.cut.clear();
@@ -93,7 +93,7 @@ fn a_node_that_was_given_up_comes_back_with_its_records() {
 }
 
 #[test]
-fn what_was_removed_while_a_node_slept_is_gone_for_it_too() {
+fn a_paused_node_learns_about_removals_it_missed() {
     let mut net = Net::joined(3, 15);
     for id in ["a", "b"] {
         net.publish(0, id, 0);
@@ -130,7 +130,7 @@ fn a_node_that_leaves_is_gone_at_once() {
 }
 
 #[test]
-fn nodes_that_all_start_again_find_each_other() {
+fn nodes_reconnect_after_all_of_them_restart() {
     let mut net = Net::joined(4, 17);
     (0..4).for_each(|n| net.crash(n));
     net.run(secs(60));
@@ -140,7 +140,7 @@ fn nodes_that_all_start_again_find_each_other() {
 }
 
 #[test]
-fn removals_are_forgotten_once_all_have_them() {
+fn tombstones_are_discarded_once_all_members_have_them() {
     let mut net = Net::joined(3, 18);
     for round in 0..50 {
         net.publish(0, &round.to_string(), 0);
@@ -156,14 +156,14 @@ fn removals_are_forgotten_once_all_have_them() {
 }
 
 #[test]
-fn nodes_that_missed_the_news_of_each_other_find_each_other() {
+fn nodes_that_missed_membership_updates_find_each_other() {
     let mut net = Net::new(3, 19);
     net.crash(2);
     net.until(secs(10), "the first two", Net::all_up);
     net.run(secs(3));
     // Node 0 uses up its transmissions about the new node while node 1 is partitioned. The new node doesn't hear about
     // node 1 either, because that update stopped circulating long ago.
-    net.part(&[1]);
+    net.partition(&[1]);
     net.start(2);
     net.run(ms(1500));
     net.cut.clear();
@@ -172,7 +172,7 @@ fn nodes_that_missed_the_news_of_each_other_find_each_other() {
 }
 
 #[test]
-fn a_node_that_comes_back_as_another_takes_the_place_of_what_it_was() {
+fn a_new_node_at_the_same_address_replaces_the_old_one() {
     for seed in 0..10 {
         let mut net = Net::joined(4, seed);
         net.publish(1, "a", 0);
@@ -197,7 +197,7 @@ fn a_node_that_comes_back_as_another_takes_the_place_of_what_it_was() {
 }
 
 #[test]
-fn nodes_that_never_lost_each_other_stay_with_each_other_when_others_come_back() {
+fn a_rejoining_node_does_not_get_healthy_members_evicted() {
     for seed in 0..10 {
         let mut net = Net::joined(6, seed);
         for n in 0..6 {
@@ -206,7 +206,7 @@ fn nodes_that_never_lost_each_other_stay_with_each_other_when_others_come_back()
         net.until(secs(2), "known", Net::converged);
         // The isolated node declares the others down one by one, and reconnects before it has finished. It then gossips
         // those false reports to the members that it still knows.
-        net.part(&[1]);
+        net.partition(&[1]);
         net.run(ms(3500 + 200 * seed));
         net.cut.clear();
         net.until(secs(15), "together", |net| net.all_up() && net.converged());
@@ -219,10 +219,10 @@ fn nodes_that_never_lost_each_other_stay_with_each_other_when_others_come_back()
 }
 
 #[test]
-fn knowledge_is_compared_again_after_the_only_other_node_was_taken_for_dead() {
+fn anti_entropy_resumes_after_the_only_peer_was_declared_down() {
     for millis in (3000..5000).step_by(100) {
         let mut net = Net::joined(2, 5);
-        net.part(&[1]);
+        net.partition(&[1]);
         net.run(ms(millis));
         net.cut.clear();
         net.until(secs(15), "together", Net::all_up);

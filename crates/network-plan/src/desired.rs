@@ -25,7 +25,7 @@ const VXLAN_BYTES: u32 = 50;
 const ESP_BYTES: u32 = 4 + 4 + 8 + 2 + 16;
 
 /// ESP pads packets to a multiple of this many bytes.
-const ESP_STEP: u32 = 4;
+const ESP_ALIGNMENT: u32 = 4;
 
 /// The driver option that enables encryption, regardless of its value.
 const ENCRYPTED_OPTION: &str = "encrypted";
@@ -72,13 +72,13 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
     }
     let encrypted = option(ENCRYPTED_OPTION).is_some();
     let underlay: u32 = option(MTU_OPTION).and_then(|text| text.parse().ok()).unwrap_or(UNDERLAY_MTU);
-    let open = underlay.saturating_sub(VXLAN_BYTES);
-    let sealed = open.saturating_sub(ESP_BYTES);
+    let plain_mtu = underlay.saturating_sub(VXLAN_BYTES);
+    let encrypted_mtu = plain_mtu.saturating_sub(ESP_BYTES);
     Ok(OverlayNetwork {
         id: network.id.to_string(),
         vni,
         subnets,
-        mtu: if encrypted { sealed - sealed % ESP_STEP } else { open },
+        mtu: if encrypted { encrypted_mtu - encrypted_mtu % ESP_ALIGNMENT } else { plain_mtu },
         load_balancer: attachment.map(|one| one.addresses.clone()).unwrap_or_default(),
         ingress: network.spec.ingress,
         encrypted,

@@ -19,7 +19,7 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::sys::socket::{setsockopt, sockopt};
 use swarm_types::{Cidr, SecretBytes};
 
-use super::carrier::Carrier;
+use super::worker::Worker;
 use crate::apply::{NetError, NetNamespace, io, program, tap_remedy};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
@@ -29,12 +29,12 @@ pub const PIN: &str = "ipsec";
 /// The name of the TUN device.
 pub(super) const DEVICE: &str = "esp0";
 /// The TUN device's MTU. It is the maximum, so that only the containers' MTU limits packet sizes.
-const LONGEST: u32 = 65535;
+const DEVICE_MTU: u32 = 65535;
 /// The size of the socket's receive buffer, which holds packets while the thread is busy.
-const BUFFER: usize = 4 << 20;
+const RECEIVE_BUFFER_SIZE: usize = 4 << 20;
 
 /// The isolated namespace and its worker thread. Dropping this value stops the thread.
-pub(crate) struct Sealed {
+pub(crate) struct EspTunnel {
     namespace: Arc<NetNamespace>,
     pin: PathBuf,
     own: IpAddr,
@@ -47,16 +47,16 @@ pub(crate) struct Sealed {
 /// Checks that this machine supports encrypted networks. The error explains how to fix it.
 pub fn can_encrypt() -> Result<(), NetError> {
     let found = File::options().read(true).write(true).open("/dev/net/tun").map(drop);
-    found.map_err(io("open /dev/net/tun")).map_err(refusal)
+    found.map_err(io("open /dev/net/tun")).map_err(unsupported)
 }
 
-fn refusal(error: NetError) -> NetError {
+fn unsupported(error: NetError) -> NetError {
     let why = error.to_string();
     let remedy = tap_remedy(&why);
     NetError::Invalid(format!("this machine cannot encrypt networks, which requires a tun device ({why}): {remedy}"))
 }
 
-impl Sealed {
+impl EspTunnel {
     /// Creates the namespace, or reuses a previous daemon's, and starts the thread. The first secret encrypts and all
     /// secrets decrypt.
     pub async fn start(
@@ -65,9 +65,9 @@ impl Sealed {
         secrets: Vec<SecretBytes>,
     ) -> Result<Self, NetError> {
         let pin = config.netns_dir.join(PIN);
-        let was_there = NetNamespace::is_pinned(&pin);
+        let existed = NetNamespace::is_pinned(&pin);
         let started = Self::try_start(config.data_path, &pin, node, secrets).await;
-        if started.is_err() && !was_there {
+        if started.is_err() && !existed {
             // Ignore cleanup errors, because the original error is more useful.
             let _ = NetNamespace::unpin(&pin);
         }
@@ -83,28 +83,28 @@ impl Sealed {
         // The daemon's user namespace owns this one. The node's root user may enter the networks' namespaces, but must
         // not enter this.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
-        let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(refusal)?;
-        let cable = node.within(|| esp_socket(own))?.map_err(io(format!("open a socket for ESP at {own}")))?;
+        let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
+        let socket = node.within(|| esp_socket(own))?.map_err(io(format!("open a socket for ESP at {own}")))?;
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
-        let (sender, news) = channel();
-        let carrier = Carrier::new(own, tun, cable, secrets, news, Arc::clone(&wake));
+        let (sender, rotations) = channel();
+        let worker = Worker::new(own, tun, socket, secrets, rotations, Arc::clone(&wake));
         let run = || {
-            if let Err(error) = carrier.run() {
+            if let Err(error) = worker.run() {
                 tracing::warn!("traffic on encrypted networks has stopped: {error}");
             }
         };
         let thread = std::thread::Builder::new().name("esp".into()).spawn(run).map_err(io("start a thread"))?;
-        let sealed = Self { namespace, pin: pin.to_owned(), own, secrets: Some(sender), wake, thread: Some(thread) };
-        sealed.settle().await?;
-        Ok(sealed)
+        let tunnel = Self { namespace, pin: pin.to_owned(), own, secrets: Some(sender), wake, thread: Some(thread) };
+        tunnel.settle().await?;
+        Ok(tunnel)
     }
 
     /// Configures the namespace with this node's address and a default route through the TUN device.
     pub async fn settle(&self) -> Result<(), NetError> {
         let mut device = LinkPlan::new(DEVICE, LinkKind::Existing);
         device.addresses = vec![Cidr::host(self.own)];
-        device.mtu = Some(LONGEST);
+        device.mtu = Some(DEVICE_MTU);
         let destination = if self.own.is_ipv4() { Cidr::ALL_IPV4 } else { Cidr::ALL_IPV6 };
         let routes = vec![RoutePlan { destination, via: None, dev: DEVICE.into() }];
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), device];
@@ -136,7 +136,7 @@ impl Sealed {
     }
 }
 
-impl Drop for Sealed {
+impl Drop for EspTunnel {
     fn drop(&mut self) {
         self.secrets = None;
         let _ = self.wake.write(1);
@@ -163,7 +163,8 @@ fn esp_socket(own: IpAddr) -> std::io::Result<UdpSocket> {
     };
     Errno::result(set)?;
     // Forcing the size requires privileges. Without them, settle for the system's limit.
-    let _ = setsockopt(&file, sockopt::RcvBufForce, &BUFFER).or_else(|_| setsockopt(&file, sockopt::RcvBuf, &BUFFER));
+    let _ = setsockopt(&file, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE)
+        .or_else(|_| setsockopt(&file, sockopt::RcvBuf, &RECEIVE_BUFFER_SIZE));
     nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(own, 0)))?;
     // This isn't a UDP socket, but it uses the same send and receive calls.
     Ok(UdpSocket::from(file))

@@ -11,7 +11,7 @@ use crate::apply::{NetError, NetNamespace};
 use crate::plan::Mac;
 
 impl NetNamespace {
-    pub(super) fn look_at_links(&self) -> Result<Vec<Link>, NetError> {
+    pub(super) fn inspect_links(&self) -> Result<Vec<Link>, NetError> {
         let found = self.list(&route::list_links(), route::Link::read, "list links")?;
         let name_of = |index: u32| found.iter().find(|link| link.index == index).map(|link| link.name.clone());
         let mut links: Vec<Link> = found.iter().map(|link| self::link(link, &name_of)).collect();
@@ -24,15 +24,15 @@ impl NetNamespace {
         Ok(links)
     }
 
-    pub(super) fn look_at_routes(&self, name: &impl Fn(u32) -> Option<String>) -> Result<Vec<Route>, NetError> {
+    pub(super) fn inspect_routes(&self, name: &impl Fn(u32) -> Option<String>) -> Result<Vec<Route>, NetError> {
         let found = self.list(&route::list_routes(), route::Route::read, "list routes")?;
-        let of_everyone = |ip: IpAddr| match ip {
+        let is_automatic = |ip: IpAddr| match ip {
             IpAddr::V6(ip) => ip.is_unicast_link_local() || ip.is_multicast(),
             IpAddr::V4(_) => false,
         };
         let routes = found.iter().filter(|route| route.main).filter_map(|route| {
             let destination = match route.to {
-                Some(ip) if of_everyone(ip) => return None,
+                Some(ip) if is_automatic(ip) => return None,
                 Some(ip) => format!("{ip}/{}", route.prefix),
                 None => "default".to_owned(),
             };
@@ -41,7 +41,7 @@ impl NetNamespace {
         Ok(routes.collect())
     }
 
-    pub(super) fn look_at_forwarding(
+    pub(super) fn inspect_forwarding(
         &self,
         links: &[Link],
         name: &impl Fn(u32) -> Option<String>,
@@ -56,8 +56,8 @@ impl NetNamespace {
             // Skip multicast addresses and the ports' own addresses, which the kernel marks as permanent.
             let permanent = entry.state & libc::NUD_PERMANENT != 0;
             let own = remote.is_none() && permanent;
-            let group = mac[0] & 1 == 1;
-            let Some(dev) = name(entry.index).filter(|_| !own && !group) else { continue };
+            let multicast = mac[0] & 1 == 1;
+            let Some(dev) = name(entry.index).filter(|_| !own && !multicast) else { continue };
             let state = if permanent || entry.state == libc::NUD_NOARP { "static" } else { "learned" };
             let bridge = entry.bridge.and_then(name).filter(|_| remote.is_none());
             all.insert(Forwarding { dev, bridge, mac: Mac(mac).to_string(), remote, state });
