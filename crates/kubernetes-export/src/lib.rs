@@ -1,10 +1,10 @@
-//! From a Compose file to Kubernetes' manifests.
+//! Converts a Compose file to Kubernetes manifests, without doing any I/O.
 //!
-//! Pure. Each service becomes what Kubernetes has for its mode, and a Service of its name, so that others find it as before. What has
-//! no counterpart is told at the top and never dropped in silence. Secrets are only named: their content does not belong into a file
-//! that is passed around.
+//! Each service becomes a Deployment, DaemonSet or Job, depending on its mode. Long-running services also get a Service
+//! of the same name, so that DNS lookups keep working. Settings with no equivalent are listed in comments at the top.
+//! Secrets are only named, because their contents don't belong in a file that gets shared.
 //!
-//! The fields are those of Kubernetes' API reference, versions `v1`, `apps/v1` and `batch/v1`.
+//! The fields follow the Kubernetes API reference for `v1`, `apps/v1` and `batch/v1`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,18 +16,18 @@ use serde_json::{Map, Value, json};
 #[cfg(test)]
 mod tests;
 
-/// How long a task may take to end unless the file says otherwise; Docker's figure, where Kubernetes has 30 s.
+/// Docker's default stop grace period in seconds. The Kubernetes default is 30.
 const GRACE: u64 = 10;
 
-/// What is made of a file.
+/// The output of a conversion in progress.
 #[derive(Debug, Default)]
 struct Export {
     objects: Vec<Value>,
-    /// What has no counterpart, or wants a decision.
+    /// Notes about settings that have no equivalent or need a decision.
     notes: BTreeSet<String>,
 }
 
-/// The manifests of all services, configs and volumes, as one text. `open` reads the files of configs.
+/// Returns the manifests for all services, configs and volumes as multi-document YAML. `open` reads a config's file.
 pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) -> Result<String, String> {
     let mut export = Export::default();
     for (name, definition) in &file.configs {
@@ -62,7 +62,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) ->
     Ok(text)
 }
 
-/// A name that Kubernetes takes (RFC 1123): small letters, digits and `-`.
+/// Converts a name to an RFC 1123 label: lowercase letters, digits and `-`.
 fn own_name(name: &str) -> String {
     let name: String =
         name.to_lowercase().chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(63).collect();
@@ -79,7 +79,7 @@ fn time(of: &Value, key: &str) -> Result<Option<Duration>, String> {
     Ok(Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))))
 }
 
-/// Whole seconds, at least one: Kubernetes knows no shorter times.
+/// Rounds a duration up to whole seconds, the smallest unit that Kubernetes accepts.
 fn seconds(of: &Value, key: &str) -> Result<Value, String> {
     let rounded = time(of, key)?.filter(|time| !time.is_zero()).map(|time| time.as_secs_f64().ceil() as u64);
     Ok(rounded.map_or(Value::Null, |seconds| seconds.max(1).into()))
@@ -179,7 +179,7 @@ impl Export {
 
     fn pod(&mut self, name: &str, own: &str, service: &Value) -> Result<Value, String> {
         let mut container = json!({ "name": own, "image": service["image"] });
-        // what Compose calls command are the arguments here
+        // Compose's `entrypoint` and `command` are `command` and `args` in Kubernetes.
         set(&mut container, "command", service["entrypoint"].clone());
         set(&mut container, "args", service["command"].clone());
         set(&mut container, "workingDir", service["working_dir"].clone());
@@ -254,7 +254,7 @@ impl Export {
         security
     }
 
-    /// The container's mounts, and the pod's volumes behind them.
+    /// Returns the container's volume mounts and the pod's volumes.
     fn mounts(&mut self, name: &str, service: &Value) -> (Vec<Value>, Vec<Value>) {
         let (mut mounts, mut volumes) = (Vec::new(), Vec::new());
         for (number, mount) in list(service, "volumes").enumerate() {
@@ -287,7 +287,7 @@ impl Export {
                     "configs" => json!({ "configMap": { "name": own } }),
                     _ => json!({ "secret": { "secretName": own } }),
                 };
-                // the file alone, not a folder in place of all that is there
+                // Mount only the file, because a directory would hide the other files there.
                 let file = if kind == "configs" { source.to_owned() } else { own };
                 mounts.push(json!({ "name": volume, "mountPath": target, "subPath": file, "readOnly": true }));
                 volumes.push(with_name(&volume, behind));
@@ -346,7 +346,7 @@ fn with_name(name: &str, behind: Value) -> Value {
     volume.into()
 }
 
-/// What others find the service by. Without published ports it only has a name, which stands for the addresses of all replicas.
+/// Returns the Service for a workload. Without published ports it is headless, so its name resolves to all replicas.
 fn endpoint(own: &str, service: &Value) -> Value {
     let ports = list(service, "ports").filter(|port| port["mode"] != "host" && !port["published"].is_null());
     let ports: Vec<Value> = ports

@@ -1,11 +1,11 @@
-//! Files, and what Kubernetes is told.
+//! Tests that convert Compose files and check the manifests.
 #![allow(clippy::unwrap_used)]
 
 use docker_cli::compose::{Surroundings, read};
 
 use crate::*;
 
-/// The notes, and the objects by kind and name.
+/// Converts a file and returns the notes and the objects, keyed by `KIND/NAME`.
 fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
     let around = Surroundings { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
     let file = read(&[compose.to_owned()], &around, &|_| Err("no file".into())).unwrap();

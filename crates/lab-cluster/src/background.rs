@@ -1,4 +1,4 @@
-//! Processes of this program that go on when the command that started them has ended: a lab's forwarder and its attendant.
+//! Starts background processes that outlive the current command: a lab's port forwarder and the lab daemon.
 
 use std::fs::File;
 use std::io;
@@ -6,13 +6,13 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// This program in one of its hidden modes, in a session of its own, so that no terminal's Ctrl-C ends it. Its complaints go into
-/// `MODE.log` in the lab's folder `dir`, which is its first argument.
+/// Returns a command that runs this program in the hidden `mode`, with the lab's directory `dir` as its first argument.
+/// It runs in its own session, so Ctrl-C doesn't reach it, and its stderr goes to `MODE.log` in `dir`.
 pub fn command(mode: &str, dir: &Path) -> io::Result<Command> {
     let log = File::create(dir.join(format!("{mode}.log")))?;
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").arg(mode).arg(dir).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-    // SAFETY: between fork and exec only setsid, which is async-signal-safe
+    // SAFETY: The closure only calls `setsid`, which is async-signal-safe.
     unsafe {
         command.pre_exec(|| {
             nix::libc::setsid();

@@ -1,7 +1,7 @@
-//! What the learner's own machine, `lab$`, knows in a chapter: `swarmlab fault` and `swarmlab backup`, in the same words as on
-//! the command line, and `curl` of what the lab publishes.
+//! The commands that a chapter can run at the `lab$` prompt, on the learner's machine: `swarmlab fault`, `swarmlab
+//! backup` and `curl` to a published port.
 //!
-//! Nothing here runs a program of the learner's machine: labs may come from strangers.
+//! They are all built in. No program on the learner's machine is run, because labs may be untrusted.
 
 use std::fmt::Write as _;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -11,7 +11,7 @@ use clap::{Parser, Subcommand};
 use crate::engine::{Broken, Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
 use crate::host_http;
 
-/// A line of `lab$`, from its first word on.
+/// A `lab$` command line, including the program name.
 #[derive(Debug, Parser)]
 #[command(name = "lab$", multicall = true, disable_help_flag = true, disable_help_subcommand = true)]
 struct Line {
@@ -27,23 +27,23 @@ enum Program {
     Curl(Curl),
 }
 
-/// The part of `curl` that chapters need, played by [`own_client`].
+/// The subset of `curl` that chapters use, implemented by [`host_http`].
 #[derive(Debug, Clone, PartialEq, clap::Args)]
 pub struct Curl {
-    /// Say nothing but the answer
+    /// Print only the response
     #[arg(short, long)]
     silent: bool,
-    /// Tell failures all the same
+    /// Print errors even with --silent
     #[arg(short = 'S', long)]
     show_error: bool,
-    /// An answer of 400 and above is a failure
+    /// Fail on HTTP status 400 and above
     #[arg(short, long)]
     fail: bool,
-    /// What to ask
+    /// The URL to request
     url: String,
 }
 
-/// What a line of `lab$` says.
+/// A parsed `lab$` command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LabLine {
     /// `swarmlab fault ...`
@@ -66,7 +66,7 @@ enum Swarmlab {
     },
 }
 
-/// `swarmlab backup ...`. The copy stays in the lab and goes with it: a chapter names no file of the learner's.
+/// `swarmlab backup ...`. The backup is stored and deleted with the lab, so a chapter can't name a learner's files.
 #[derive(Debug, Clone, PartialEq, Subcommand)]
 pub enum BackupAction {
     /// Copy the swarm from the disk of a manager that is switched off; the lab keeps the last copy
@@ -82,7 +82,7 @@ pub enum BackupAction {
 }
 
 impl BackupAction {
-    /// Does it; what is to be said of it, with its line end.
+    /// Runs the command and returns its output.
     pub fn run(&self, cluster: &dyn Cluster) -> Result<String, EngineError> {
         match self {
             Self::Take { node } => {
@@ -101,7 +101,7 @@ pub enum FaultAction {
         /// The node; with --one or --any several with commas
         #[arg(required = true, value_delimiter = ',', value_name = "NODE")]
         nodes: Vec<String>,
-        /// Whether one of the nodes is picked in secret.
+        /// The options for picking one of the nodes in secret.
         #[command(flatten)]
         riddle: Riddle,
     },
@@ -166,7 +166,7 @@ pub enum FaultAction {
         /// How many milliseconds more or less it may be
         #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=60_000))]
         jitter: u32,
-        /// Whether one of the nodes is picked in secret.
+        /// The options for picking one of the nodes in secret.
         #[command(flatten)]
         riddle: Riddle,
     },
@@ -183,7 +183,7 @@ pub enum FaultAction {
     },
 }
 
-/// Does it to one of several nodes, and does not say to which.
+/// Options that apply a fault to one of several nodes without revealing which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::Args)]
 pub struct Riddle {
     /// Only one of the nodes, and do not say which: a riddle, the same each time
@@ -195,7 +195,7 @@ pub struct Riddle {
 }
 
 impl Riddle {
-    /// The node that is meant, and those that are named in its place.
+    /// Returns the chosen node and the candidates to display instead of it.
     fn pick(self, nodes: &[String]) -> Result<(String, Vec<String>), EngineError> {
         let chance =
             || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.subsec_nanos() as usize / 1000);
@@ -208,7 +208,7 @@ impl Riddle {
     }
 }
 
-/// How a list is told.
+/// The output format of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
     /// For people
@@ -224,7 +224,7 @@ fn percent(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Reads a line of `lab$`; the error says in one line what was expected.
+/// Parses a `lab$` command. The error is a single line that says what was expected.
 pub fn parse(line: &str) -> Result<LabLine, String> {
     let known = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, `swarmlab backup take|restore NODE` and \
          `curl [-sSf] localhost:PORT`";
@@ -240,7 +240,7 @@ pub fn parse(line: &str) -> Result<LabLine, String> {
             let first: Vec<&str> = said.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
             let first = first.join(" ");
             let first = first.trim_start_matches("error: ");
-            // a page of help is no error that an author could use
+            // clap returns a help page for some mistakes, which isn't a useful error for an author.
             let first = if first.contains(':') || first.contains('\'') { first } else { "" };
             Err(if first.is_empty() { format!("expected {known}") } else { format!("{first}; `lab$` knows {known}") })
         }
@@ -248,7 +248,7 @@ pub fn parse(line: &str) -> Result<LabLine, String> {
 }
 
 impl LabLine {
-    /// Every node that is named.
+    /// Returns the nodes that the command names.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
             Self::Fault(action) => action.nodes(),
@@ -257,7 +257,7 @@ impl LabLine {
         }
     }
 
-    /// Does it.
+    /// Runs the command.
     pub fn run(&self, cluster: &dyn Cluster) -> Result<ExecResult, EngineError> {
         let began = Instant::now();
         let (exit_code, stdout, stderr) = match self {
@@ -272,7 +272,7 @@ impl LabLine {
 }
 
 impl FaultAction {
-    /// Every node that is named.
+    /// Returns the nodes that the command names.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
             Self::Pause { node } | Self::Start { node } => vec![node],
@@ -286,7 +286,7 @@ impl FaultAction {
         }
     }
 
-    /// Does it; what is to be said of it, with its line end.
+    /// Runs the command and returns its output.
     pub fn run(&self, cluster: &dyn Cluster) -> Result<String, EngineError> {
         match self {
             Self::Kill { nodes, riddle } => {
@@ -305,7 +305,7 @@ impl FaultAction {
         }
     }
 
-    /// The fault of the network that is meant, with every node named that has a part in it.
+    /// Converts the command to a network fault that lists all involved nodes explicitly.
     fn fault(&self, cluster: &dyn Cluster) -> Result<Fault, EngineError> {
         Ok(match self.clone() {
             Self::Block { node, ports, peer, inward, outward, one } => {
@@ -375,13 +375,13 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     Ok(said)
 }
 
-/// A node that does not run, in words.
+/// Describes a node that is down.
 pub fn down_words(down: &crate::engine::DownNode) -> String {
     let how = if down.paused { "frozen" } else { "switched off" };
     format!("{name}: {how}; `swarmlab fault start {name}` lets it run", name = down.name)
 }
 
-/// What is said in place of a node that a riddle switched off.
+/// The text that is shown instead of the name of a node that a riddle powered off.
 pub const HIDDEN_NODE: &str = "a node is switched off; finding out which is part of the exercise";
 
 /// The output of `fault ls`. With `hides_nodes`, nodes that are down aren't named.

@@ -1,8 +1,7 @@
-//! The learner's own client of a lab's published ports, without a program of their machine: what `lab$ curl` and checks
-//! with `node = "lab"` use.
+//! A built-in HTTP client for a lab's published ports, used by `lab$ curl` and by checks with `node = "lab"`.
 //!
-//! `http://localhost:8080/` means the port 8080 that the lab publishes, wherever the forwarder made it reachable: so a
-//! chapter runs the same on a machine where 8080 is taken.
+//! `http://localhost:8080/` means the lab's published port 8080, wherever the forwarder has put it. A chapter therefore
+//! works even if port 8080 is in use on this machine.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -14,16 +13,16 @@ use lab::Reply;
 use crate::engine::{Cluster, EngineError, Protocol};
 use crate::probe::{Answer, ask};
 
-/// How long a port may take to become reachable after it was published.
+/// How long a port may take to become reachable after it is published.
 const APPEARS: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Why a URL is none of the lab's.
+/// Returns the reason why `url` can't refer to one of the lab's ports, if there is one.
 pub fn objection(url: &str) -> Option<String> {
     port(url).err()
 }
 
-/// The port of a URL at this machine.
+/// Returns the port of an HTTP URL on localhost.
 fn port(url: &str) -> Result<u16, String> {
     let wrong = || format!("`{url}`: only a port of this machine can be asked, as http://localhost:8080/");
     let uri: hyper::Uri = full(url).parse().map_err(|_| wrong())?;
@@ -31,12 +30,12 @@ fn port(url: &str) -> Result<u16, String> {
     if uri.scheme_str() == Some("http") && here { Ok(uri.port_u16().unwrap_or(80)) } else { Err(wrong()) }
 }
 
-/// As `curl` takes it: without a scheme it is http.
+/// Adds `http://` to a URL without a scheme, as `curl` does.
 fn full(url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("http://{url}") }
 }
 
-/// A text with the lab's ports as this machine has them: where another program has 8080, the lab took a different one.
+/// Replaces each `localhost:PORT` in `text` with the actual local port, if the forwarder had to choose another.
 pub fn as_reached(cluster: &dyn Cluster, text: &str) -> String {
     let mut text = text.to_owned();
     if !text.contains("localhost:") {
@@ -52,7 +51,7 @@ pub fn as_reached(cluster: &dyn Cluster, text: &str) -> String {
     text
 }
 
-/// Asks so often, each time by a connection of its own; up to the first that brings no reply.
+/// Sends `requests` requests, each on a new connection. Stops at the first that gets no response.
 pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let published = port(url).map_err(EngineError::Spec)?;
     if cluster.is_strict() {
@@ -75,18 +74,18 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
     Ok(replies)
 }
 
-/// Where no port is forwarded: a published port answers on every node, so the first one asks itself.
+/// Sends the requests from the first node, for clusters without port forwarding. Every node serves a published port.
 fn from_a_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let Some(node) = cluster.nodes().first() else { return Ok(Vec::new()) };
     match ask(cluster, &node.name, &["http", &full(url), &requests.to_string()])? {
         Answer::Lines(replies) => Ok(replies),
         Answer::Trouble(why) => Err(EngineError::Spec(why)),
-        // none was named
+        // This can't happen, because no container was specified.
         Answer::NoContainer => Ok(Vec::new()),
     }
 }
 
-/// Where a published port is reachable, once it is.
+/// Waits until a published port is forwarded and returns its local address.
 fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>, EngineError> {
     let deadline = Instant::now() + APPEARS;
     loop {
@@ -101,13 +100,13 @@ fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>
         if Instant::now() > deadline {
             return Ok(None);
         }
-        // the forwarder hears of it by an event, but nobody hears of the forwarder's having heard
+        // Poll, because the forwarder doesn't notify anyone when it opens a port.
         std::thread::sleep(LOOK_AGAIN);
     }
 }
 
-/// Says once that a port of this machine is somebody else's: who types the chapter's `curl localhost:8080` by hand would
-/// be answered by that program, and not by the lab.
+/// Warns once that a local port belongs to another program, which a learner who types the chapter's `curl` command
+/// would reach instead of the lab.
 fn elsewhere(published: u16, port: u16) {
     static TOLD: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     if TOLD.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
@@ -117,7 +116,7 @@ fn elsewhere(published: u16, port: u16) {
     }
 }
 
-/// What `curl` would do with it: exit code, standard output and standard error.
+/// Imitates `curl` and returns its exit code, stdout and stderr.
 pub fn curl(cluster: &dyn Cluster, url: &str, silent: bool, fail: bool) -> Result<(i32, String, String), EngineError> {
     let reply = get(cluster, url, 1)?.pop();
     let told = |text: String| if silent { String::new() } else { text };

@@ -1,4 +1,4 @@
-//! Ctrl-C and SIGTERM end a run cleanly: the cluster goes, then the process.
+//! Handles Ctrl-C and SIGTERM by shutting down the cluster before the process exits.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,12 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 
 use crate::engine::Cluster;
 
-/// What a shell reports for a command that Ctrl-C ended.
+/// The exit code that a shell reports after Ctrl-C.
 const EXIT_INTERRUPTED: i32 = 130;
 
 static WATCHER: Once = Once::new();
 static STOPPING: AtomicBool = AtomicBool::new(false);
-/// What is said besides.
+/// The explanation that is printed when the process is interrupted.
 static FAREWELL: Mutex<&str> = Mutex::new("the cluster is being removed");
 static CURRENT: Mutex<Option<Arc<dyn Cluster>>> = Mutex::new(None);
 
@@ -19,7 +19,7 @@ fn current() -> MutexGuard<'static, Option<Arc<dyn Cluster>>> {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Forgets the cluster when dropped.
+/// Unregisters the cluster when dropped.
 pub struct Guard(());
 
 impl Drop for Guard {
@@ -28,7 +28,7 @@ impl Drop for Guard {
     }
 }
 
-/// Until the guard is dropped, a signal ends this cluster before the process; one that is to be kept is let alone.
+/// Makes a signal shut down `cluster` until the guard is dropped, unless `keep` is set.
 pub fn end_on_signal(cluster: &Arc<dyn Cluster>, keep: bool) -> Guard {
     if !keep {
         *current() = Some(Arc::clone(cluster));
@@ -37,19 +37,21 @@ pub fn end_on_signal(cluster: &Arc<dyn Cluster>, keep: bool) -> Guard {
     Guard(())
 }
 
-/// What somebody who stops this process should know.
+/// Sets the explanation that is printed when the process is interrupted.
 pub fn farewell(words: &'static str) {
     *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner) = words;
 }
 
-/// Never returns once the process is being stopped: what then fails in a cluster that is being removed is no result.
+/// Blocks forever if the process is being interrupted, so that failures caused by the shutdown aren't reported as
+/// results.
 pub fn hold_if_stopping() {
     while STOPPING.load(Ordering::SeqCst) {
         std::thread::park();
     }
 }
 
-/// Begins to watch for signals. While a cluster boots there is none to end yet: the sandbox sees that its runner went.
+/// Installs the signal handler. A cluster that is still booting needs no cleanup, because its sandbox exits with this
+/// process.
 pub fn watch() {
     WATCHER.call_once(|| {
         let watcher = std::thread::Builder::new().name("signals".into()).spawn(|| {
@@ -64,7 +66,7 @@ pub fn watch() {
                 }
             });
             STOPPING.store(true, Ordering::SeqCst);
-            // `eprintln!` panics if nobody reads any more, and the process would then never exit.
+            // `eprintln!` panics if stderr is closed, and the process would then never exit.
             let farewell = *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner);
             let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {farewell}");
             let cluster = current().take();

@@ -11,21 +11,21 @@ use serde::Serialize;
 
 use lab_sandbox::{probe, state};
 
-/// Below this a lab's images and containers do not fit.
+/// The free space that a lab's images and containers need.
 const DISK_NEEDED: u64 = 256 << 20;
-/// Below this it gets tight with many nodes.
+/// The free space below which labs with many nodes may run out.
 const DISK_COMFORTABLE: u64 = 1 << 30;
 
-/// One thing that was looked at.
+/// The result of one check.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// Stable name, as `user-namespaces`.
+    /// A stable identifier, such as `user-namespaces`.
     pub id: &'static str,
     /// Whether labs can run.
     pub severity: Severity,
-    /// What was seen.
+    /// What the check found.
     pub what: String,
-    /// What to do about it, exactly; empty when nothing is needed.
+    /// How to fix the problem. Empty if there is nothing to do.
     pub remedy: String,
 }
 
@@ -33,11 +33,11 @@ pub struct Finding {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
-    /// Works.
+    /// The check passed.
     Ok,
-    /// Labs run; something is less than ideal.
+    /// Labs can run, but with limitations.
     Note,
-    /// Labs do not run before this is mended.
+    /// Labs can't run until this is fixed.
     Missing,
 }
 
@@ -55,7 +55,7 @@ impl Finding {
     }
 }
 
-/// Findings that keep labs from running, as lines for a terminal.
+/// Formats the findings that prevent labs from running.
 pub fn describe(findings: &[Finding]) -> String {
     let lines: Vec<String> = findings
         .iter()
@@ -65,7 +65,7 @@ pub fn describe(findings: &[Finding]) -> String {
     lines.join("\n")
 }
 
-/// Looks at this machine.
+/// Runs all checks on this machine.
 pub fn check() -> Vec<Finding> {
     let mut findings = vec![system()];
     match probe::run() {
@@ -115,7 +115,7 @@ fn system() -> Finding {
     Finding::missing("system", format!("Linux {release} is too old"), remedy)
 }
 
-/// What an ability that was tried means.
+/// Converts the probe's result for one kernel feature to a finding.
 fn ability(name: &str, result: &Result<(), String>) -> Finding {
     let load =
         |module: &str, option: &str| format!("sudo modprobe {module}; if that fails, use a kernel built with {option}");
@@ -140,7 +140,7 @@ fn ability(name: &str, result: &Result<(), String>) -> Finding {
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
         "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
-        // services' networks need the next ones; steps on single nodes do not
+        // The remaining features are only notes, because single-node steps work without them.
         "vxlan" => Finding::note("vxlan", networks(&seen), load("vxlan", "CONFIG_VXLAN")),
         "nftables" => {
             Finding::note("nftables", networks(&seen), load("nf_tables", "CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET"))
@@ -165,17 +165,17 @@ fn networks(seen: &str) -> String {
     format!("{seen}; overlay networks and published ports need it")
 }
 
-/// Why steps that need this feature cannot work on this kernel, if so. Tries it once.
+/// Returns the reason why this kernel doesn't support `feature`, if it doesn't. The probe runs only once.
 pub fn kernel_lacks(feature: &str) -> Option<String> {
     static ABILITIES: OnceLock<Vec<probe::Ability>> = OnceLock::new();
-    // each of these is enough, and made of what must be there together
+    // Each inner list is an alternative, and all of its features are required.
     let ways: &[&[&str]] = match feature {
         "delay" => &[&["netem"], &["tap"]],
         "encryption" => &[&["vxlan", "tap"]],
         "vip" => &[&["vxlan", "nftables", "nft-nat", "nft-numgen", "nft-fib", "nft-conntrack"]],
         _ => return None,
     };
-    // a probe that cannot even begin is told where a boot fails
+    // If the probe can't run at all, the failing boot reports that.
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
     let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
     let missing: Vec<&str> = ways.iter().filter_map(|way| way.iter().find(refused).copied()).collect();
@@ -183,13 +183,13 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     lacks.then(|| format!("this kernel has no {}; `swarmlab doctor` tells the remedy", missing.join(" and no ")))
 }
 
-/// The probe speaks of nothing else.
+/// Returns the static identifier for a feature name from the probe.
 fn known(name: &str) -> &'static str {
     const OF_SANDBOX: [&str; 7] = ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
     OF_SANDBOX.into_iter().chain(ABILITIES).find(|known| *known == name).unwrap_or("other")
 }
 
-/// Namespaces are forbidden by one of several switches: name the one that is set.
+/// Explains why namespaces are forbidden, naming the responsible sysctl if there is one.
 fn namespaces(id: &'static str, seen: &str) -> Finding {
     let switch = |name: &str| read(&format!("/proc/sys/{}", name.replace('.', "/")));
     if switch("user.max_user_namespaces").as_deref() == Some("0") {
@@ -235,7 +235,7 @@ fn disk() -> Finding {
     let Ok(stat) = nix::sys::statvfs::statvfs(&base) else {
         return Finding::note("disk", format!("free space of {} is not known", base.display()), "");
     };
-    // 32 bits wide on some platforms
+    // These values have 32 bits on some platforms.
     #[allow(clippy::useless_conversion)]
     let free = u64::from(stat.blocks_available()) * u64::from(stat.fragment_size());
     let what = format!("{} MiB free at {}", free >> 20, base.display());
@@ -246,7 +246,7 @@ fn disk() -> Finding {
     }
 }
 
-/// `None` if there is no state folder, which `disk` reports.
+/// Checks that lab disks are persistent. Returns `None` without a state directory, which `disk` reports.
 fn lab_disks() -> Option<Finding> {
     let store = lab_sandbox::disks::DiskStore::open().ok()?;
     Some(match store.volatile() {

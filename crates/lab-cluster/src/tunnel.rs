@@ -1,5 +1,4 @@
-//! Connections to engines elsewhere, for programs that know no certificates and no ssh: each gets a socket whose other end is carried
-//! there.
+//! Tunnels Unix socket connections to a remote Docker Engine, for code that doesn't support TLS or SSH.
 
 use std::io;
 use std::os::unix::net::UnixStream;
@@ -8,7 +7,7 @@ use docker_endpoint::Endpoint;
 use tokio::io::AsyncWriteExt;
 use tokio::sync::mpsc;
 
-/// Opens connections to this engine for as long as it is kept.
+/// Returns a function that opens connections to `endpoint`. The tunnel runs until the function is dropped.
 pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (ask, mut asked) = mpsc::unbounded_channel();
@@ -35,7 +34,7 @@ async fn carry(socket: UnixStream, endpoint: Endpoint) {
         },
         Err(trouble) => trouble.to_string(),
     };
-    // after half an answer it is none that anybody takes for the other half
+    // If a response was already partly sent, the client can't mistake this for the rest of it.
     let told = serde_json::json!({ "message": format!("{endpoint}: {why}") }).to_string();
     let head = format!("HTTP/1.1 502 Bad Gateway\r\nContent-Length: {}\r\n\r\n", told.len());
     let _ = socket.write_all((head + &told).as_bytes()).await;

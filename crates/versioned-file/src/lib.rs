@@ -37,7 +37,7 @@ pub enum Problem {
     /// The operating system refused to read it.
     #[error("can't be read: {0}")]
     Unreadable(io::Error),
-    /// Its contents make no sense.
+    /// The contents are invalid.
     #[error("is damaged: {0}")]
     Damaged(String),
     /// A newer swarmlab wrote it.
@@ -51,14 +51,14 @@ pub enum Problem {
 }
 
 impl FormatError {
-    /// The whole message for a user. `remedy` is an imperative that says how to continue without the file.
+    /// Returns the full message for a user. `remedy` is an imperative that says how to continue without the file.
     pub fn with_remedy(&self, remedy: &str) -> String {
         let upgrade = if matches!(self.problem, Problem::Newer { .. }) { "upgrade swarmlab, or " } else { "" };
         format!("{self}\nThe file was not changed. To continue, {upgrade}{remedy}.")
     }
 }
 
-/// The version of a file that has no `format_version`.
+/// Returns the version of a file that has no `format_version`.
 pub fn first_version() -> u32 {
     1
 }
@@ -94,7 +94,7 @@ impl FileFormat {
         }
     }
 
-    /// The error for a file of this format whose contents make no sense.
+    /// Returns the error for a file of this format with invalid contents.
     pub fn damaged(&self, path: &Path, why: impl ToString) -> FormatError {
         self.error(path, Problem::Damaged(why.to_string()))
     }
@@ -114,7 +114,7 @@ pub fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Writes a file: whoever reads it sees the old or the new one, never half of one.
+/// Replaces a file atomically, creating its directory if necessary. Unlike [`write()`], this doesn't sync to disk.
 pub fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     std::fs::create_dir_all(folder)?;

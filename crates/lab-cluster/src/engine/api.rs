@@ -1,7 +1,7 @@
-//! One request at a time to a node's Docker socket: all that booting a cluster needs of HTTP.
+//! A minimal HTTP client for a node's Docker socket, with one connection per request.
 //!
-//! [`call`] and [`upload`] block, each call with a small runtime of its own, and work from plain
-//! code and inside a runtime alike; [`get`] is for async code.
+//! [`call`] and [`upload`] block. Each call creates its own runtime, so they work both inside and outside an async
+//! context. Async code can use [`get`].
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use hyper::body::Bytes;
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
-/// Largest answer that is read: `GET /nodes` of the largest cluster is far below.
+/// The maximum response size, far above that of `GET /nodes` on the largest cluster.
 const MAX_BODY: usize = 8 << 20;
 
-/// Why a request got no good answer.
+/// An error from a Docker API request.
 #[derive(Debug, thiserror::Error)]
 pub enum ApiError {
-    /// Docker refused: its status and message.
+    /// Docker responded with an error.
     #[error("{message} (HTTP {status})")]
     Refused {
         /// HTTP status.
@@ -25,12 +25,12 @@ pub enum ApiError {
         /// The message of the error body.
         message: String,
     },
-    /// No answer, or not HTTP.
+    /// There was no valid HTTP response.
     #[error("{0}")]
     Transport(String),
 }
 
-/// Sends a request with an optional JSON body; the answer's JSON, or null when it is none.
+/// Sends a request with an optional JSON body. Returns the response, or `null` if it isn't JSON.
 pub fn call(
     socket: &Path,
     method: &str,
@@ -42,7 +42,7 @@ pub fn call(
     send(socket, method, path, "application/json", Bytes::from(bytes), timeout)
 }
 
-/// Sends an archive.
+/// Posts a tar archive.
 pub fn upload(socket: &Path, path: &str, archive: Bytes, timeout: Duration) -> Result<Value, ApiError> {
     send(socket, "POST", path, "application/x-tar", archive, timeout)
 }
@@ -62,7 +62,7 @@ fn send(
             .map_err(|error| ApiError::Transport(error.to_string()))?;
         runtime.block_on(within(timeout, exchange(socket, method, path, kind, body)))
     };
-    // a thread costs more than the request; only inside a runtime, where no other may run, it takes one
+    // Runtimes can't nest, so use a thread inside one. Avoid it otherwise, because it costs more than the request.
     if tokio::runtime::Handle::try_current().is_err() {
         return run();
     }
@@ -71,7 +71,7 @@ fn send(
     })
 }
 
-/// The JSON that a path gives, for async code.
+/// Sends a GET request and returns the JSON response.
 pub async fn get(socket: &Path, path: &str, timeout: Duration) -> Result<Value, ApiError> {
     within(timeout, exchange(socket, "GET", path, "application/json", Bytes::new())).await
 }
@@ -88,7 +88,7 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
         .map_err(|error| ApiError::Transport(format!("{}: {error}", socket.display())))?;
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| transport(&error))?;
-    // ends by itself when `sender` is dropped
+    // The task exits when `sender` is dropped.
     tokio::spawn(connection);
     let request = hyper::Request::builder()
         .method(method)
@@ -102,9 +102,9 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();
     let json: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-    // not modified: it was so already, as a container that its restart policy has started
+    // 304 means that there was nothing to do, as for a container that its restart policy has already started.
     if status.is_success() || status == hyper::StatusCode::NOT_MODIFIED {
-        // a long answer is a stream of lines that began well and may end badly
+        // A streaming response can report an error in any line, even after a success status.
         let error = |line: &Value| line["error"].as_str().map(str::to_owned);
         let failed = match &json {
             Value::Null => {

@@ -1,4 +1,4 @@
-//! The engine `bare`: nodes without any daemon. For tests of the sandbox and for measuring its share of a boot.
+//! The `bare` engine: nodes without a daemon, for testing the sandbox and measuring its share of the boot time.
 
 use std::path::{Path, PathBuf};
 
@@ -7,7 +7,7 @@ use super::daemon::{Daemon, Start};
 use super::{Cluster, ClusterSpec, Engine, EngineError, NodePlan, Progress};
 use lab_sandbox::{Keeper, SandboxError};
 
-/// Nodes without a daemon.
+/// The engine whose nodes run no daemon.
 pub struct Bare;
 
 impl Engine for Bare {
@@ -31,7 +31,7 @@ impl Engine for Bare {
     }
 }
 
-/// Starts nothing.
+/// A [`Daemon`] that starts nothing.
 pub struct NoDaemon;
 
 impl Daemon for NoDaemon {

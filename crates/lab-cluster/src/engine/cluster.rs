@@ -1,4 +1,4 @@
-//! A cluster whose nodes live in a [sandbox](lab_sandbox): what the engines `embedded` and `dockerd` share.
+//! A cluster whose nodes run in a [sandbox](lab_sandbox). All engines build on it.
 
 use std::fs;
 use std::net::IpAddr;
@@ -28,7 +28,7 @@ use lab_sandbox::{
     Budget, Keeper, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Who, pipe, poll_timeout, state,
 };
 
-/// Written into the state folder when a cluster is up: what [`attach`] needs.
+/// The information that [`attach`] needs. It is written to the state directory once the cluster is up.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Record {
     format_version: u32,
@@ -41,32 +41,32 @@ struct Record {
 
 const RECORD: &str = "cluster.json";
 
-/// After a command has ended, its background children may still hold its output open: read on for this long.
+/// How long to keep reading after a command exits, because its background children may hold its output open.
 const DRAIN: std::time::Duration = std::time::Duration::from_millis(50);
 
-/// A detached cluster that runs.
+/// A summary of a running cluster.
 #[derive(Debug, Clone, Serialize)]
 pub struct Listed {
-    /// Its name.
+    /// The cluster's name.
     pub name: String,
-    /// `embedded`, `dockerd`.
+    /// The engine's name, such as `embedded`.
     pub engine: String,
-    /// Its nodes, managers first.
+    /// The nodes, managers first.
     pub nodes: Vec<NodePlan>,
 }
 
-/// The clusters of this user that run, by name.
+/// Lists this user's running clusters, sorted by name.
 pub fn list() -> Result<Vec<Listed>, EngineError> {
     let base = state::base_dir()?;
     let records = state::list(&base).into_iter().filter_map(|name| {
-        // one that is just booting has no record yet, and is not there for anybody else
+        // A cluster that is still booting has no record yet and isn't listed.
         let record = read_record(&base.join(&name))?;
         Some(Listed { name: record.name, engine: record.engine, nodes: record.nodes })
     });
     Ok(records.collect())
 }
 
-/// A cluster that runs, by name.
+/// Attaches to a running cluster by name.
 pub fn attach(name: &str) -> Result<Box<dyn Cluster>, EngineError> {
     let Some(sandbox) = Sandbox::find(name)? else {
         let names: Vec<String> = list()?.into_iter().map(|cluster| cluster.name).collect();
@@ -82,13 +82,13 @@ pub fn attach(name: &str) -> Result<Box<dyn Cluster>, EngineError> {
     Ok(Box::new(SandboxCluster { sandbox, record, daemon, forwarder: Mutex::new(None) }))
 }
 
-/// Ends a cluster by name, also one that is still booting.
+/// Shuts down a cluster by name, even if it is still booting.
 pub fn end(name: &str) -> Result<(), EngineError> {
     match attach(name) {
         Ok(cluster) => cluster.shutdown(),
         Err(EngineError::Booting { .. }) => match Sandbox::find(name)? {
             Some(sandbox) => Ok(sandbox.shutdown()?),
-            // it was given up in this moment
+            // The boot was aborted in the meantime.
             None => Ok(()),
         },
         Err(error) => Err(error),
@@ -99,19 +99,19 @@ fn read_record(dir: &std::path::Path) -> Option<Record> {
     serde_json::from_slice(&fs::read(dir.join(RECORD)).ok()?).ok()
 }
 
-/// How an engine wants its sandbox.
+/// An engine's requirements for its sandbox.
 pub struct Layout {
-    /// Where the node's data folder appears in it.
+    /// The mount point of the data directory in each node.
     pub data_at: PathBuf,
-    /// Programs for the first folder of PATH.
+    /// Programs to link into the first directory of `PATH`.
     pub tools: Vec<(String, PathBuf)>,
-    /// Whether it needs the machine's root, where that is who starts it.
+    /// Whether root in the nodes must be the machine's root when root starts the cluster.
     pub trusted: bool,
-    /// Who makes the nodes.
+    /// The process that creates the nodes.
     pub keeper: Keeper,
 }
 
-/// What every node has besides the machine's own programs: `docker`, and what looks into its network.
+/// Returns the tools that every node gets in addition to the machine's programs: `docker` and `netview`.
 pub fn tools(docker: &Path) -> Vec<(String, PathBuf)> {
     vec![("docker".into(), docker.to_owned()), ("netview".into(), PathBuf::from("swarmlab"))]
 }
@@ -167,7 +167,7 @@ pub fn boot(
     if let Some(saved) = saved {
         saved.restore(&cluster, booted);
     }
-    // Until now a first boot that is interrupted leaves nothing.
+    // Save the state only now, so that an interrupted first boot leaves nothing behind.
     if spec.persistent && cluster.daemon.keeps_disks() {
         SavedState::while_running(&cluster).write(&cluster.sandbox.disk_dir()?)?;
     }
@@ -178,7 +178,7 @@ pub fn boot(
     Ok(Box::new(cluster))
 }
 
-/// A machine that cannot do it at all gets doctor's words, not an errno, and the other ways that there are.
+/// If the machine can't run labs at all, replaces a boot error with doctor's findings and the alternatives.
 fn explain(error: SandboxError) -> EngineError {
     if matches!(error, SandboxError::Refused(_)) {
         return error.into();
@@ -202,12 +202,13 @@ struct SandboxCluster {
     sandbox: Sandbox,
     record: Record,
     daemon: Box<dyn Daemon>,
-    /// The forwarder, where it is this process's child.
+    /// The port forwarder, if this process started it.
     forwarder: Mutex<Option<Child>>,
 }
 
 impl SandboxCluster {
-    /// Starts the daemons of all nodes but those that are `off`. With `swarm` they are joined into one with these heartbeats.
+    /// Starts the daemons on all nodes except those in `off`. If `swarm` is set, forms a swarm with that heartbeat
+    /// period.
     fn bring_up(
         &self,
         off: &[String],
@@ -226,7 +227,7 @@ impl SandboxCluster {
             }
             drop(done);
             let mut result = Ok(());
-            // ends when every thread has dropped its sender
+            // The loop ends when every thread has dropped its sender.
             for (node, outcome) in finished {
                 match outcome {
                     Ok(()) => progress(Progress::NodeReady { node: node.name.clone() }),
@@ -247,13 +248,13 @@ impl SandboxCluster {
         }
         let io = |source| EngineError::Sandbox(SandboxError::Io { what: format!("write {RECORD}"), source });
         let text = serde_json::to_vec_pretty(&self.record).map_err(|error| io(error.into()))?;
-        // whole or not at all: others list clusters while we write
+        // Write atomically, because other processes may be listing clusters.
         let next = self.sandbox.dir().join("cluster.json.next");
         fs::write(&next, text).map_err(io)?;
         fs::rename(&next, self.sandbox.dir().join(RECORD)).map_err(io)
     }
 
-    /// Begins to make published ports reachable. A lab is usable without, so a failure only costs a word.
+    /// Starts the port forwarder. The lab works without it, so a failure only prints a warning.
     fn forward_ports(&self, listen: Option<IpAddr>) {
         let start = || {
             let mut command = background::command("forwarder", self.sandbox.dir())?;
@@ -281,7 +282,7 @@ impl SandboxCluster {
 
     fn end_forwarder(&self) {
         if let Some(mut forwarder) = self.forwarder.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // it has ended, or is just about to; here it is only taken off the list of processes
+            // The forwarder exits with the sandbox, so this mainly reaps it.
             let _ = forwarder.kill();
             let _ = forwarder.wait();
         }
@@ -451,7 +452,7 @@ impl Cluster for SandboxCluster {
         let copied = up
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
             .and_then(|()| disks::snapshot(&dir, to));
-        // A node that loses power later must not find one.
+        // Remove the checkpoints, so that a node doesn't boot from one after a later power loss.
         for node in &self.record.nodes {
             state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
         }
@@ -478,7 +479,7 @@ impl Cluster for SandboxCluster {
     }
 }
 
-/// Input and outputs of one command, moved until it has ended.
+/// Feeds a command's input and collects its output.
 struct Streams {
     input: Option<OwnedFd>,
     pending: Vec<u8>,
@@ -492,7 +493,7 @@ struct Streams {
 impl Streams {
     fn new(input: Option<OwnedFd>, stdout: OwnedFd, stderr: Option<OwnedFd>, options: &ExecOptions) -> Self {
         if let Some(input) = &input {
-            // a command that does not read must not block us
+            // A command that doesn't read its input must not block this thread.
             let flags = nix::fcntl::FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK);
             let _ = nix::fcntl::fcntl(input, flags);
         }
@@ -507,7 +508,7 @@ impl Streams {
         }
     }
 
-    /// Until the command has ended and its output is read: exit code, and whether it was killed at the deadline.
+    /// Runs until the command has exited and its output is read. Returns the exit code and whether it timed out.
     fn pump(&mut self, running: &Running, deadline: Instant) -> Result<(i32, bool), EngineError> {
         let mut deadline = deadline;
         let mut timed_out = false;
@@ -526,7 +527,7 @@ impl Streams {
                 }
                 timed_out = true;
                 let _ = running.signal(libc::SIGKILL);
-                // the end of the killed is near; of a paused node it never comes
+                // A killed command exits quickly, but a paused node never reports that, so limit the wait.
                 deadline = Instant::now() + std::time::Duration::from_secs(2);
                 continue;
             }
@@ -544,7 +545,7 @@ impl Streams {
             ]
             .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
             let millis = i32::from(poll_timeout(left).as_millis().unwrap_or(0) as u16);
-            // SAFETY: the array lives through the call; negative descriptors are skipped by the kernel.
+            // SAFETY: The array outlives the call, and the kernel ignores negative descriptors.
             let ready = unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, millis) };
             match Errno::result(ready) {
                 Ok(_) | Err(Errno::EINTR) => {}
@@ -574,7 +575,7 @@ impl Streams {
         let Some(fd) = stream else { return };
         let mut bytes = [0u8; 16 * 1024];
         match nix::unistd::read(fd, &mut bytes) {
-            // a terminal whose last user has gone gives EIO
+            // A terminal returns EIO once its other side is closed.
             Ok(0) | Err(Errno::EIO) => *stream = None,
             Ok(count) => {
                 let kept = if out { &mut self.result.stdout } else { &mut self.result.stderr };
@@ -593,7 +594,7 @@ impl Streams {
         match nix::unistd::write(input, &self.pending[self.written..]) {
             Ok(count) => self.written += count,
             Err(Errno::EINTR | Errno::EAGAIN) => {}
-            // the command closed its input: the rest interests nobody
+            // The command closed its input, so discard the rest.
             Err(_) => self.written = self.pending.len(),
         }
     }

@@ -1,4 +1,4 @@
-//! A node's daemon: how an engine starts one, and how its readiness is awaited.
+//! Starts a node's daemon and waits until it is ready.
 
 use std::fs::{self, File};
 use std::os::fd::AsFd;
@@ -10,21 +10,21 @@ use nix::poll::{PollFd, PollFlags};
 use super::{EngineError, NodePlan, READY_TIMEOUT, api};
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
 
-/// Lines of a dead daemon's log that its error shows.
+/// The number of log lines to include in the error when a daemon fails.
 const LOG_LINES: usize = 12;
 
-/// What whoever boots a cluster tells its daemons by the environment: how much to log, and how patient to be with each other.
+/// The environment variables that are passed on to the daemons. They control logging and the timeouts between nodes.
 const HEARD: [&str; 2] = ["SWARMLAB_LOG", "SWARMLAB_CALM"];
 
-/// What an engine runs in every node.
+/// The daemon that an engine runs in every node.
 pub trait Daemon: Send + Sync {
-    /// The engine's name.
+    /// Returns the engine's name.
     fn engine(&self) -> &'static str;
 
-    /// How it is started; `None`: no daemon at all.
+    /// Returns how to start the daemon, or `None` if the engine has none.
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError>;
 
-    /// Whether its nodes' disks are there after they were switched off.
+    /// Returns `true` if the nodes' disks survive when the cluster is stopped.
     fn keeps_disks(&self) -> bool {
         true
     }
@@ -35,25 +35,25 @@ pub trait Daemon: Send + Sync {
         None
     }
 
-    /// Gives a node that answers what the labs expect of it; called for all nodes at the same time.
+    /// Provisions a node once its daemon is ready. Called concurrently for all nodes.
     fn equip(&self, _node: &NodePlan, _socket: &Path) -> Result<(), EngineError> {
         Ok(())
     }
 }
 
-/// How a daemon is started. Neither its log nor its configuration nor its socket have a path in the node, where somebody
-/// could put another file in their place.
+/// How to start a daemon. Its log, configuration and socket are passed as descriptors, because a path in the node could
+/// be replaced by a user.
 pub struct Start {
     /// The command line.
     pub argv: Vec<String>,
-    /// The text that it reads at /dev/stdin.
+    /// The configuration, which the daemon reads from `/dev/stdin`.
     pub config: String,
 }
 
-/// The number of the daemon's listening socket in it, as systemd hands them over.
+/// The descriptor of the daemon's listening socket, as in systemd socket activation.
 pub const LISTENER: i32 = 3;
 
-/// A daemon that has been started.
+/// A daemon that has been started but may not be ready yet.
 pub struct Starting {
     node: String,
     running: Running,
@@ -61,7 +61,7 @@ pub struct Starting {
     log: PathBuf,
 }
 
-/// Starts the node's daemon; it lives as long as the node.
+/// Starts a node's daemon, which runs until the node is killed.
 pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<Option<Starting>, EngineError> {
     let dir = sandbox.node_dir(&node.name);
     let Some(Start { argv, config }) = daemon.command(node)? else {
@@ -76,7 +76,7 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
     let input = fs::write(&input, config).and_then(|()| File::open(&input));
     let input = input.map_err(|error| io("write the configuration", error))?;
     let socket = dir.join("docker.sock");
-    // the socket of an earlier life
+    // Remove the socket of a previous run.
     let _ = fs::remove_file(&socket);
     let listener = UnixListener::bind(&socket).map_err(|error| io("open the socket", error))?;
     let running = sandbox.spawn(
@@ -106,14 +106,14 @@ pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<()
     }
 }
 
-/// Whether nobody listens at the node's socket: somebody on the node has ended its daemon.
+/// Returns `true` if nothing listens on the node's socket, which means that its daemon was killed.
 pub fn has_ended(sandbox: &Sandbox, node: &NodePlan) -> bool {
     let listening = UnixStream::connect(sandbox.node_dir(&node.name).join("docker.sock"));
     listening.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
 }
 
 impl Starting {
-    /// Waits until the daemon answers. Its socket listens from the beginning, until the daemon ends.
+    /// Waits until the daemon responds. No retry is needed, because the socket was listening before the daemon started.
     pub fn await_ready(self) -> Result<(), EngineError> {
         match api::call(&self.socket, "GET", "/_ping", None, READY_TIMEOUT) {
             Ok(_) => Ok(()),
@@ -140,7 +140,7 @@ impl Starting {
     }
 }
 
-/// The last lines of a daemon's log; empty where there is none.
+/// Returns the last lines of a daemon's log, or an empty string if there is no log.
 pub fn log_end(log: &Path) -> String {
     let text = fs::read(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);

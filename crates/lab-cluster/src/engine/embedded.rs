@@ -1,4 +1,4 @@
-//! The engine `embedded`: our own node daemon, `swarmlab node-daemon`, in every node of a sandbox.
+//! The `embedded` engine, which runs `swarmlab node-daemon` in every node of a sandbox.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
@@ -11,10 +11,10 @@ use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan,
 use crate::machine;
 use lab_sandbox::{Keeper, SandboxError};
 
-/// Where the daemon keeps its state inside a node.
+/// The daemon's data directory in a node.
 const STATE: &str = "/var/lib/swarmlab";
 
-/// Our own implementation of swarm mode.
+/// The engine that runs swarmlab's own implementation of swarm mode.
 pub struct Embedded;
 
 impl Engine for Embedded {
@@ -32,7 +32,7 @@ impl Engine for Embedded {
     }
 }
 
-/// What the node daemon wants of its sandbox.
+/// Returns the sandbox layout that the node daemon needs.
 pub fn layout(keeper: Keeper) -> Layout {
     Layout { data_at: PathBuf::from(STATE), tools: cluster::tools(Path::new("swarmlab")), trusted: false, keeper }
 }
@@ -40,13 +40,13 @@ pub fn layout(keeper: Keeper) -> Layout {
 /// Starts `swarmlab node-daemon`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeDaemon {
-    /// In nodes of this machine's.
+    /// The nodes are namespaces on this machine.
     Here,
-    /// In nodes that are containers of the learner's Docker.
+    /// The nodes are containers on the learner's Docker Engine.
     InContainers,
 }
 
-/// What the daemon reads at start; `node-daemon` documents its own side of it.
+/// The daemon's configuration. The `node-daemon` crate documents how it is used.
 #[derive(Debug, Serialize)]
 struct Config {
     /// Hostname, and the node's name in a swarm.
@@ -55,15 +55,15 @@ struct Config {
     advertise_addr: Ipv4Addr,
     /// Where to listen for other nodes.
     listen_addr: Ipv4Addr,
-    /// Raft log, certificates, images, containers.
+    /// The directory for the Raft log, certificates, images and containers.
     state_dir: PathBuf,
     /// The Docker API's socket, as seen in the node.
     socket: PathBuf,
-    /// The socket that clients outside connect to.
+    /// The inherited descriptor of the socket that outside clients connect to.
     listener: i32,
-    /// Group below which containers get theirs, in every hierarchy at /sys/fs/cgroup; none where limits cannot be enforced.
+    /// The parent cgroup of containers in every hierarchy, or `None` if limits can't be enforced.
     cgroup_parent: Option<String>,
-    /// How long managers wait for their leader, in milliseconds, where that is not Docker's default.
+    /// The Raft election timeout in milliseconds, or `None` for Docker's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     election_timeout_ms: Option<u128>,
     /// Labels and generic resources.
@@ -96,7 +96,7 @@ impl Daemon for NodeDaemon {
             state_dir: PathBuf::from(STATE),
             socket: inside.join("docker.sock"),
             listener: daemon::LISTENER,
-            // containers of Docker's see their groups, and may not make any
+            // A Docker container can see its cgroups but can't create any.
             cgroup_parent: (*self == Self::Here && lab_sandbox::state::privileged()).then(|| "/docker".to_owned()),
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
             settings: node.settings.clone(),

@@ -1,5 +1,5 @@
-//! Whether anything has happened on a cluster's nodes, by their `GET /events`. Leaves out what it was: whoever hears of it asks for
-//! the state. Nothing here waits, not even for a frozen node.
+//! Detects changes on a cluster's nodes through `GET /events`. The events' contents are ignored, because the caller
+//! queries the state afterwards. Nothing here blocks, even on a paused node.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
@@ -9,27 +9,28 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
-/// Reads of one node's stream at a time: one whose events never end must not hold up its listener.
+/// The maximum number of reads per node and poll, so that an endless stream can't stall the caller.
 const READS: usize = 64;
 
-/// The request for the events that change what there is. Not those of execs, which every health check makes.
+/// Returns the request path for events that change state. Exec events are excluded because every health check causes
+/// them.
 fn changes() -> String {
     let actions = ["connect", "create", "destroy", "die", "disconnect", "health_status", "remove", "start", "update"];
     lab::encode_query(&format!("/events?filters={}", serde_json::json!({ "event": actions })))
 }
 
-/// The event streams of nodes by their Docker sockets; none of a node that is off.
+/// The nodes' event streams, keyed by Docker socket. A node that is down has none.
 #[derive(Debug, Default)]
 pub struct Events(BTreeMap<PathBuf, Option<UnixStream>>);
 
 impl Events {
-    /// Listens to these nodes from now on, and to no others.
+    /// Replaces the set of watched nodes.
     pub fn listen_to(&mut self, sockets: impl IntoIterator<Item = PathBuf>) {
         let mut before = std::mem::take(&mut self.0);
         self.0 = sockets.into_iter().map(|socket| before.remove_entry(&socket).unwrap_or((socket, None))).collect();
     }
 
-    /// Whether a node has told of an event, ended or come back since this was last asked.
+    /// Returns `true` if a node has sent an event, gone down or come back since the last call.
     pub fn happened(&mut self) -> bool {
         let mut happened = false;
         for (socket, stream) in &mut self.0 {
@@ -55,7 +56,7 @@ fn subscribe(path: &Path) -> Option<UnixStream> {
     Some(stream)
 }
 
-/// Whether there was anything to read; `None` at the stream's end.
+/// Discards pending data and returns whether there was any, or `None` at the end of the stream.
 fn drain(stream: &mut UnixStream) -> Option<bool> {
     let mut bytes = [0; 4096];
     for reads in 0..READS {

@@ -1,4 +1,4 @@
-//! Joins the nodes of a cluster into a swarm, only by the Docker API and so the same on every engine.
+//! Joins a cluster's nodes into a swarm. It only uses the Docker API, so it works on every engine.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -7,23 +7,23 @@ use serde_json::{Value, json};
 
 use super::{EngineError, NodePlan, Progress, Role, api};
 
-/// Longest time for one init or join. A join over an idle machine takes well below a second.
+/// The timeout for one init or join. A join takes well under a second on an idle machine.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often nodes tell a manager that they are there: Docker's default.
+/// Docker's default heartbeat period.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
-/// Between two looks at the node list while the last members become ready.
+/// The polling interval while waiting for the nodes to become ready.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
 /// A node and its socket.
 pub struct Joiner<'a> {
     /// The node.
     pub node: &'a NodePlan,
-    /// Its socket.
+    /// The node's Docker socket.
     pub socket: PathBuf,
 }
 
-/// First manager: init. All others: join, workers at the same time, managers one after the other since each changes
-/// who votes. Returns when the first manager sees all of them ready.
+/// Initializes a swarm on the first node and joins the others. Workers join in parallel, and managers one at a time
+/// because each changes the Raft quorum. Returns once the first manager reports all nodes as ready.
 pub fn form_swarm(
     nodes: &[Joiner<'_>],
     heartbeat: Duration,
@@ -85,7 +85,7 @@ pub fn form_swarm(
             }
         });
         let mut result = Ok(());
-        // ends when every thread has dropped its sender
+        // The loop ends when every thread has dropped its sender.
         for (joiner, outcome) in finished {
             match outcome {
                 Ok(()) => joined(joiner),
@@ -97,8 +97,8 @@ pub fn form_swarm(
     await_ready(first, nodes.len())
 }
 
-/// A join returns when the node is a member; the manager calls it ready a moment later. The API has no call that waits
-/// for that, hence the looking.
+/// Polls until `count` nodes are ready. A node becomes ready shortly after its join returns, and the API has no call to
+/// wait for that.
 fn await_ready(first: &Joiner<'_>, count: usize) -> Result<(), EngineError> {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     loop {

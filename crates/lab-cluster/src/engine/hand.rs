@@ -1,6 +1,7 @@
-//! A program in a node with this process's own input and outputs, by pipes: files would be the node's as well, which could open
-//! them again and erase what is in them. Input that is no file goes to the program itself, which takes no more of it than it
-//! needs: what follows is for whoever reads next.
+//! Runs a program in a node and relays this process's standard streams through pipes.
+//!
+//! Passing files directly would let the node reopen and erase them. Input that isn't a regular file is passed through,
+//! so the program consumes only what it needs and leaves the rest for the next reader.
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 
@@ -12,10 +13,10 @@ use nix::sys::stat::fstat;
 use super::EngineError;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, pipe};
 
-/// Bytes that are moved at a time.
+/// The number of bytes to copy at a time.
 const PIECE: usize = 16 * 1024;
 
-/// Runs it until it ends; its exit code.
+/// Runs a program and returns its exit code.
 pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
     let (their_input, input) = pipe()?;
     let (output, their_output) = pipe()?;
@@ -43,17 +44,16 @@ fn failed(errno: Errno) -> EngineError {
 }
 
 struct Hand<'a> {
-    /// Where the program reads, until the input has ended or nobody reads any more.
+    /// The pipe to the program's stdin, until the input ends or the program closes it.
     input: Option<OwnedFd>,
-    /// What was read for it, and waits.
+    /// Input that has been read but not yet written.
     pending: Vec<u8>,
-    /// What the program writes, and where that goes.
+    /// The pipes from the program's stdout and stderr, each with its destination.
     outputs: [(Option<OwnedFd>, BorrowedFd<'a>); 2],
 }
 
 impl Hand<'_> {
-    /// Until the program has ended, and all that it wrote before is handed on. What children of it still write is lost, as
-    /// nobody waits for them.
+    /// Relays data until the program has exited and its output is flushed. Later output from its children is lost.
     fn on(&mut self, running: &Running, stdin: BorrowedFd<'_>) -> Result<(), EngineError> {
         loop {
             let reads = self.input.is_some() && self.pending.is_empty();
@@ -67,7 +67,7 @@ impl Hand<'_> {
                 (raw(writes), libc::POLLOUT),
             ]
             .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
-            // SAFETY: the array lives through the call; the kernel skips negative descriptors.
+            // SAFETY: The array outlives the call, and the kernel ignores negative descriptors.
             let ready = unsafe { libc::poll(fds.as_mut_ptr(), fds.len() as libc::nfds_t, -1) };
             match Errno::result(ready) {
                 Ok(_) => {}
@@ -107,7 +107,7 @@ impl Hand<'_> {
             Ok(count) => drop(self.pending.drain(..count)),
             Err(Errno::EINTR | Errno::EAGAIN) => {}
             Err(_) => {
-                // nobody reads any more
+                // The program closed its input.
                 self.pending.clear();
                 self.input = None;
             }
@@ -115,7 +115,7 @@ impl Hand<'_> {
     }
 }
 
-/// Hands on what is there; whether there may be more.
+/// Copies one chunk of output and returns whether more may be available.
 fn hand_out((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
     let Some(file) = from else { return false };
     let mut bytes = [0u8; PIECE];

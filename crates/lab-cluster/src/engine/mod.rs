@@ -1,11 +1,10 @@
-//! Engines: ways to start N nodes and hand out their Docker sockets.
+//! Engines start a cluster's nodes and provide their Docker sockets.
 //!
-//! A lab runs unchanged on every engine because it meets a cluster only through [`Cluster`]: sockets that speak the
-//! Docker Engine API, and shells inside the nodes. `embedded` is our own node daemon, `dockerd` the genuine one (the
-//! oracle), both in the same [sandbox](lab_sandbox). This file knows nothing of chapters, steps or checks.
+//! A lab runs unchanged on every engine because it only uses [`Cluster`], which offers Docker Engine API sockets and
+//! shells in the nodes. `embedded` runs swarmlab's node daemon and `dockerd` runs Docker Engine as a reference, both in
+//! the same kind of [sandbox](lab_sandbox). This module knows nothing about chapters, steps or checks.
 //!
-//! The traits block: a runner has nothing else to do while a node boots. From async code call them in
-//! `tokio::task::spawn_blocking`; all are `Send + Sync`.
+//! The traits are blocking and `Send + Sync`. From async code, call them in `tokio::task::spawn_blocking`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{PipeReader, Write};
@@ -40,20 +39,20 @@ pub use stopped::{discard, halted, was_interrupted};
 
 pub use lab_sandbox::{Broken, Direction, DownNode, Fault, Forward, Forwards, Port, Protocol, Running, riddle};
 
-/// Longest time that one node may take from start to an answering socket.
+/// How long a node may take to start responding on its socket.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How a cluster's life is bound to the process that booted it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Lifetime {
-    /// Ends with the booting process, however that ends (`run`, `grade`, tests).
+    /// The cluster shuts down when the booting process exits for any reason (`run`, `grade`, tests).
     Foreground,
-    /// Lives on until `shutdown` (`start`, `cluster up`); found again by [`attach`].
+    /// The cluster runs until it is shut down (`start`, `cluster up`). Use [`attach`] to find it again.
     Detached,
 }
 
-/// What a node is for.
+/// A node's role in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -68,7 +67,7 @@ pub enum Role {
 /// The cluster to boot.
 #[derive(Debug, Clone)]
 pub struct ClusterSpec {
-    /// Name, unique per user: letters, digits and `-`, at most 24.
+    /// The name, unique per user: up to 24 letters, digits and `-`.
     pub name: String,
     /// Number of managers.
     pub managers: usize,
@@ -80,29 +79,29 @@ pub struct ClusterSpec {
     pub form_swarm: bool,
     /// Whether the cluster outlives this process.
     pub lifetime: Lifetime,
-    /// Where published ports are reachable besides the learner's own machine: an address of it, or 0.0.0.0 for all.
+    /// An extra address on which to expose published ports besides loopback, or 0.0.0.0 for all addresses.
     pub listen: Option<IpAddr>,
-    /// Folders shown read-only inside every node: (outside, inside). A lab's fixtures go to `/lab`.
+    /// Directories to bind-mount read-only in every node, as (machine path, node path). A lab's fixtures go to `/lab`.
     pub binds: Vec<(PathBuf, PathBuf)>,
-    /// What the engines of single nodes are told, by node.
+    /// Daemon settings, by node name.
     pub settings: BTreeMap<String, DaemonSettings>,
-    /// How long managers wait at least for a sign of their leader before they elect another; `None`: Docker's ten seconds.
+    /// The minimum Raft election timeout, or `None` for Docker's ten seconds.
     pub election_timeout: Option<Duration>,
-    /// How often nodes tell a manager of the swarm that is formed that they are there; `None`: Docker's five seconds.
+    /// The heartbeat period of the formed swarm, or `None` for Docker's five seconds.
     pub heartbeat: Option<Duration>,
     /// Whether it is a learner's lab, whose disks survive logout, reboot and power loss until [`Cluster::shutdown`].
     pub persistent: bool,
-    /// Whether a persistent cluster goes on where a halted one of this name stopped, see [`Cluster::halt`]; else that is forgotten.
+    /// Whether a persistent cluster resumes from the disks that [`Cluster::halt`] kept. Otherwise they are deleted.
     pub resume: bool,
     /// A [snapshot](Cluster::snapshot) that the cluster boots from, instead of resuming.
     pub snapshot: Option<PathBuf>,
-    /// Whether it runs strangers' commands: it is held to a small budget, and refused where the machine cannot do that. Its disks
-    /// are gone with it.
+    /// Whether the cluster runs untrusted commands. If so, it gets tight resource limits, fails to boot if they can't
+    /// be enforced, and doesn't keep its disks.
     pub strict: bool,
 }
 
 impl ClusterSpec {
-    /// The nodes in order with names, roles and addresses; the one place that decides them.
+    /// Assigns the nodes' names, roles and addresses.
     pub fn nodes(&self) -> Vec<NodePlan> {
         let roles = [
             (Role::Manager, "manager", self.managers),
@@ -112,7 +111,7 @@ impl ClusterSpec {
         let mut nodes = Vec::new();
         for (role, stem, count) in roles {
             for number in 1..=count {
-                // u8 holds: `validate` limits the total to MAX_NODES
+                // This fits in a `u8`, because `validate` limits the total to `MAX_NODES`.
                 let host = u8::try_from(11 + nodes.len()).unwrap_or(u8::MAX);
                 let name = format!("{stem}{number}");
                 let settings = self.settings.get(&name).cloned().unwrap_or_default();
@@ -128,7 +127,7 @@ impl ClusterSpec {
         nodes
     }
 
-    /// Refuses what could not boot anyway, before anything is started.
+    /// Checks the name and the node counts before anything is started.
     pub fn validate(&self) -> Result<(), EngineError> {
         let total = self.managers + self.workers + self.plain;
         let name_ok = !self.name.is_empty()
@@ -149,7 +148,7 @@ impl ClusterSpec {
     }
 }
 
-/// More nodes than this do not help to learn anything, and one machine does not hold them comfortably.
+/// The maximum cluster size. More nodes would teach nothing new and would strain a single machine.
 pub const MAX_NODES: usize = 50;
 
 /// One node as planned or running.
@@ -161,7 +160,7 @@ pub struct NodePlan {
     pub role: Role,
     /// Address on the lab network.
     pub address: Ipv4Addr,
-    /// What its engine is told.
+    /// The settings of the node's daemon.
     #[serde(default, skip_serializing_if = "DaemonSettings::is_empty")]
     pub settings: DaemonSettings,
     /// See [`ClusterSpec::election_timeout`].
@@ -169,56 +168,56 @@ pub struct NodePlan {
     pub election_timeout: Option<Duration>,
 }
 
-/// What an engine is told at its start, in the words of Docker's `daemon.json`, which both engines read.
+/// Daemon settings in the format of Docker's `daemon.json`, which both daemons read.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DaemonSettings {
-    /// `disk=ssd`, for constraints on engine labels.
+    /// Engine labels for placement constraints, such as `disk=ssd`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub labels: Vec<String>,
-    /// `GPU=2` or `GPU=UUID1`, for services to reserve.
+    /// Resources that services can reserve, such as `GPU=2` or `GPU=UUID1`.
     #[serde(rename = "node-generic-resources", default, skip_serializing_if = "Vec::is_empty")]
     pub generic_resources: Vec<String>,
-    /// Where the engine tells Prometheus what there is to count.
+    /// The address on which the daemon serves Prometheus metrics.
     #[serde(rename = "metrics-addr", default, skip_serializing_if = "Option::is_none")]
     pub metrics_addr: Option<SocketAddr>,
 }
 
 impl DaemonSettings {
-    /// Whether it says nothing.
+    /// Returns `true` if nothing is set.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }
 
-/// A moment of booting, for a progress display.
+/// A boot event, for a progress display.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Progress {
-    /// The namespaces and the lab network exist; this many nodes follow.
+    /// The namespaces and the lab's network are ready.
     Sandbox {
         /// How many nodes will boot.
         nodes: usize,
     },
-    /// This node's socket answers.
+    /// A node's socket is responding.
     NodeReady {
         /// Node name.
         node: String,
     },
-    /// This node is a member of the swarm.
+    /// A node has joined the swarm.
     Joined {
         /// Node name.
         node: String,
     },
-    /// Everything asked for is up.
+    /// The boot is complete.
     Done {
-        /// From the call of `boot` to now.
+        /// The time since `boot` was called.
         elapsed: Duration,
     },
 }
 
-/// Why a cluster could not be booted or used. Never a learner's fault: the runner maps all of it to exit code 2.
+/// An error from booting or using a cluster. It is never a learner's mistake, so the runner exits with code 2.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
-    /// The request makes no sense.
+    /// The request is invalid or unsupported.
     #[error("{0}")]
     Spec(String),
     /// The machine lacks something; each finding carries its remedy (as `swarmlab doctor` prints).
@@ -234,10 +233,10 @@ pub enum EngineError {
         node: String,
         /// What happened.
         why: String,
-        /// Last lines of its log.
+        /// The last lines of the daemon's log.
         log: String,
     },
-    /// The Docker API of a node refused or did not answer.
+    /// A request to a node's Docker API failed.
     #[error("node {node}: {what}: {why}")]
     Api {
         /// Node name.
@@ -255,12 +254,12 @@ pub enum EngineError {
         /// The names that exist.
         known: Vec<String>,
     },
-    /// Another process is still booting it.
+    /// Another process is still booting the cluster.
     #[error(
         "the cluster {name:?} is just being started: wait until it is up, or end it: `swarmlab cluster down {name}`"
     )]
     Booting {
-        /// Its name.
+        /// The cluster's name.
         name: String,
     },
     /// No such detached cluster.
@@ -268,7 +267,7 @@ pub enum EngineError {
     NoSuchCluster {
         /// The name asked for.
         name: String,
-        /// Names that run, when any.
+        /// The names of the running clusters, if there are any.
         known: Option<String>,
     },
 }
@@ -284,7 +283,7 @@ fn tail(log: &str) -> String {
 /// A command for a node.
 #[derive(Debug, Clone)]
 pub enum Command {
-    /// A shell line, run by `sh -c`: what a chapter's `manager1$ ...` line holds.
+    /// A command line for `sh -c`, such as a chapter's `manager1$ ...` line.
     Shell(String),
     /// Program and arguments, without a shell.
     Argv(Vec<String>),
@@ -293,16 +292,16 @@ pub enum Command {
 /// How a command is run.
 #[derive(Debug, Clone)]
 pub struct ExecOptions {
-    /// Bytes on standard input; then end of file. `None`: /dev/null.
+    /// The data to send to stdin, or `None` for empty input.
     pub stdin: Option<Vec<u8>>,
-    /// Added to the node's own environment.
+    /// Variables to add to the node's environment.
     pub env: Vec<(String, String)>,
-    /// Folder to start in; `None`: the node's home, `/root`.
+    /// The working directory, or `None` for `/root`.
     pub cwd: Option<PathBuf>,
-    /// Whether it looks at the node for a check: then nobody on the node can see it or change what it sees, and it changes
-    /// nothing.
+    /// Whether the command inspects the node for a check. If so, users on the node can't see or influence it, and it
+    /// changes nothing.
     pub judges: bool,
-    /// Give the command a terminal of 24x80 (output then comes merged, in `stdout`).
+    /// Whether to run the command in a 24x80 terminal. All output then goes to `stdout`.
     pub tty: bool,
     /// Kill the command's whole session after this long.
     pub timeout: Duration,
@@ -324,147 +323,152 @@ impl Default for ExecOptions {
     }
 }
 
-/// What a command did.
+/// The outcome of a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ExecResult {
     /// Standard output.
     pub stdout: Vec<u8>,
     /// Standard error.
     pub stderr: Vec<u8>,
-    /// Both, in the order in which they arrived: what a reader would have seen on a terminal.
+    /// Both streams in order of arrival, as a terminal would show them.
     pub output: Vec<u8>,
-    /// Exit code; 128 + N when ended by signal N, as a shell reports it.
+    /// The exit code, or 128 + N if signal N killed the command.
     pub exit_code: i32,
-    /// Ended by us because of `ExecOptions::timeout`.
+    /// Whether the command was killed because of [`ExecOptions::timeout`].
     pub timed_out: bool,
-    /// Some output exceeded the limit and was dropped.
+    /// Whether output was dropped because it exceeded the limit.
     pub truncated: bool,
-    /// From start to end.
+    /// How long the command ran.
     pub duration: Duration,
 }
 
 /// Starts clusters of one kind.
 pub trait Engine: Send + Sync {
-    /// `embedded`, `dockerd`, ...
+    /// Returns the engine's name, such as `embedded`.
     fn name(&self) -> &'static str;
 
-    /// Why a step that needs `feature` cannot work on this engine and machine, if so: it is then skipped with this
-    /// reason, not failed. Known features: `vip` (virtual addresses and published ports of services; genuine Docker
-    /// needs IPVS), `delay` (of packets between nodes), `encryption` (of overlay networks; genuine Docker needs ESP in the kernel).
+    /// Returns the reason why `feature` is unavailable on this engine and machine, if it is. Steps that need it are
+    /// then skipped rather than failed.
+    ///
+    /// The features are `vip` (virtual IPs and published ports, for which Docker Engine needs IPVS), `delay` (delaying
+    /// packets between nodes) and `encryption` (encrypted overlay networks, for which Docker Engine needs ESP in the
+    /// kernel).
     fn lacks(&self, feature: &str) -> Option<String>;
 
-    /// Told the words of commands that are to be run, before the boot: an engine whose swarm is not its own refuses where one is the
-    /// name of something that is there.
+    /// Checks the words of a lab's commands before the boot. An engine that uses an existing swarm fails if one of them
+    /// names an object there.
     fn refuses(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
         Ok(())
     }
 
-    /// Boots, and waits until every node answers (and, if asked, has joined).
+    /// Boots a cluster and waits until every node responds and, if requested, has joined the swarm.
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError>;
 }
 
-/// A swarm that was there before the lab, and is not the lab's.
+/// Information about an existing swarm that the lab uses but doesn't own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Elsewhere {
-    /// Whether its machines are as many as in the lab's own, with the same names.
+    /// Whether its nodes match the lab's in number and names.
     pub same_machines: bool,
 }
 
-/// A running cluster. Dropping a foreground one shuts it down; dropping a detached one only lets go of it.
+/// A running cluster. Dropping it shuts down a foreground cluster and leaves a detached one running.
 pub trait Cluster: Send + Sync {
-    /// `embedded`, `dockerd`, ...
+    /// Returns the engine's name, such as `embedded`.
     fn engine(&self) -> &str;
 
-    /// The nodes, managers first.
+    /// Returns the nodes, managers first.
     fn nodes(&self) -> &[NodePlan];
 
-    /// What is known of the swarm where it is not the lab's own: then `nodes` has only the place where commands run.
+    /// Describes the swarm if it is external. In that case [`nodes`](Self::nodes) only lists the node where commands
+    /// run.
     fn elsewhere(&self) -> Option<Elsewhere> {
         None
     }
 
-    /// Path of the node's Docker socket, valid outside the sandbox.
+    /// Returns the path of a node's Docker socket, as seen from outside the sandbox.
     fn socket(&self, node: &str) -> Result<PathBuf, EngineError>;
 
     /// Runs a command in the node and waits for it.
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError>;
 
-    /// Runs a command in the node on this process's own input, output and error output; its exit code. An engine that
-    /// cannot lend those runs it without input and prints what it said at its end.
+    /// Runs a command in a node with this process's standard streams and returns its exit code. The default
+    /// implementation provides no input and prints the output when the command exits.
     fn run(&self, node: &str, argv: &[String]) -> Result<i32, EngineError> {
         let options = ExecOptions { timeout: Duration::from_secs(24 * 3600), ..ExecOptions::default() };
         let result = self.exec(node, &Command::Argv(argv.to_vec()), &options)?;
-        // a closed pipe is the reader's choice, not our failure
+        // Ignore write errors, because the reader may have closed the pipe on purpose.
         let _ = std::io::stdout().write_all(&result.stdout);
         let _ = std::io::stderr().write_all(&result.stderr);
         Ok(result.exit_code)
     }
 
-    /// Starts a command in the node without input, and hands over the one pipe that both its outputs go to.
+    /// Starts a command in a node with no input, and returns a pipe with its combined stdout and stderr.
     fn start(&self, _node: &str, _argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
         Err(EngineError::Spec(format!("the engine {} tells a command's output only at its end", self.engine())))
     }
 
-    /// An interactive shell on this process's terminal, until it ends; returns its exit code.
+    /// Runs an interactive shell on this process's terminal and returns its exit code.
     fn shell(&self, node: &str) -> Result<i32, EngineError>;
 
-    /// An interactive shell on a terminal of (rows, columns) that the caller shows, with these variables of its
-    /// environment.
+    /// Opens an interactive shell on a new terminal of (rows, columns), with extra environment variables. The caller
+    /// displays it.
     fn open_shell(&self, _node: &str, _size: (u16, u16), _env: &[(String, String)]) -> Result<NodeShell, EngineError> {
         Err(EngineError::Spec(format!("the engine {} has no terminals to lend", self.engine())))
     }
 
-    /// Power loss: every process of the node ends at once, its disk stays.
+    /// Simulates a power loss: kills all of the node's processes and keeps its disk.
     fn kill_node(&self, node: &str) -> Result<(), EngineError>;
 
     /// Freezes every process of the node.
     fn pause_node(&self, node: &str) -> Result<(), EngineError>;
 
-    /// Thaws a paused node, or boots a killed one from its disk and waits until it answers. A running
-    /// one gets another daemon, if somebody on it has ended its own.
+    /// Resumes a paused node, or boots a killed one from its disk and waits until it responds. On a running node,
+    /// restarts the daemon if it was killed.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
-    /// Copies the swarm from the disk of a manager that is switched off. The cluster keeps the last copy, where no node reaches it.
+    /// Backs up the swarm state of a manager that is powered off. The cluster keeps the latest backup out of the nodes'
+    /// reach.
     fn back_up(&self, _node: &str) -> Result<(), EngineError> {
         Err(self.without_disks())
     }
 
-    /// Puts that copy on the disk of a node that is switched off, in place of what it knew of any swarm.
+    /// Replaces the swarm state of a node that is powered off with the backup.
     fn restore(&self, _node: &str) -> Result<(), EngineError> {
         Err(self.without_disks())
     }
 
-    /// What an engine says whose nodes' disks are not ours.
+    /// Returns the error for an engine that can't access its nodes' disks.
     fn without_disks(&self) -> EngineError {
         EngineError::Spec(format!("the engine {} does not reach the disks of its nodes", self.engine()))
     }
 
-    /// Breaks something of the network between the nodes. Where that fails nothing is changed.
+    /// Injects a network fault. On failure, nothing changes.
     fn fault(&self, _fault: &Fault) -> Result<(), EngineError> {
         Err(self.without_faults())
     }
 
-    /// Ends all faults of the network, or a node's part in them.
+    /// Removes the network faults that involve a node, or all of them.
     fn heal(&self, _node: Option<&str>) -> Result<(), EngineError> {
         Err(self.without_faults())
     }
 
-    /// What is broken: of the network, and which nodes do not run.
+    /// Returns the active faults and the nodes that are down.
     fn broken(&self) -> Result<Broken, EngineError> {
         Err(self.without_faults())
     }
 
-    /// Whether it was booted for strangers' commands: then nothing of it is reachable from this machine.
+    /// Returns `true` if the cluster was booted for untrusted commands. Its ports aren't forwarded to this machine.
     fn is_strict(&self) -> bool {
         false
     }
 
-    /// Where published ports are reachable on the learner's machine; none while no forwarder runs.
+    /// Returns where published ports are reachable on this machine, or `None` if no forwarder is running.
     fn forwards(&self) -> Result<Option<Forwards>, EngineError> {
         Ok(None)
     }
 
-    /// What an engine says whose nodes' network is not ours.
+    /// Returns the error for an engine that doesn't control its nodes' network.
     fn without_faults(&self) -> EngineError {
         EngineError::Spec(format!("the engine {} has no network between its nodes that could be broken", self.engine()))
     }
@@ -475,17 +479,17 @@ pub trait Cluster: Send + Sync {
         Ok(false)
     }
 
-    /// Switches all nodes off and keeps their disks, for a boot that resumes. An engine that has none to keep ends the
-    /// cluster.
+    /// Powers off all nodes and keeps their disks for a later boot. An engine that can't keep disks shuts the cluster
+    /// down.
     fn halt(&self) -> Result<(), EngineError> {
         self.shutdown()
     }
 
-    /// Ends every process and removes every trace. Idempotent.
+    /// Kills every process and removes all state. Idempotent.
     fn shutdown(&self) -> Result<(), EngineError>;
 }
 
-/// The engine of that name.
+/// Returns the engine with this name.
 pub fn by_name(name: &str) -> Result<Box<dyn Engine>, EngineError> {
     match name {
         "embedded" => Ok(Box::new(Embedded)),
@@ -497,7 +501,7 @@ pub fn by_name(name: &str) -> Result<Box<dyn Engine>, EngineError> {
     }
 }
 
-/// What the engine of that name runs in its nodes.
+/// Returns the daemon that the named engine runs in its nodes.
 fn daemon_of(name: &str) -> Result<Box<dyn daemon::Daemon>, EngineError> {
     match name {
         "embedded" => Ok(Box::new(embedded::NodeDaemon::Here)),

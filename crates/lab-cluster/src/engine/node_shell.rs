@@ -1,4 +1,4 @@
-//! An interactive shell in a node: on this process's own terminal, or with its terminal handed to whoever shows it.
+//! Runs an interactive shell in a node, either on this process's terminal or on one that the caller displays.
 
 use std::io::{IsTerminal, PipeReader};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -12,25 +12,25 @@ use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 use super::EngineError;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
-/// How often a changed window size is noticed. Its signal would need a handler in a process that may have threads.
+/// How often to poll the window size. SIGWINCH would need a signal handler in a process that may have threads.
 const LOOK_AT_SIZE_MS: u8 = 200;
 
-/// A shell in a node whose terminal somebody else shows. Dropping it ends what runs in it.
+/// A shell in a node whose terminal the caller displays. Dropping it kills the shell's session.
 #[derive(Debug)]
 pub struct NodeShell {
-    /// The side of the terminal on which one reads what it shows and writes what is typed.
+    /// The master side of the terminal. Read the output from it and write keystrokes to it.
     pub terminal: OwnedFd,
     running: Running,
 }
 
 impl NodeShell {
-    /// Waits for its end; its exit code.
+    /// Waits for the shell to exit and returns its exit code.
     pub fn finish(&self) -> Result<i32, EngineError> {
         Ok(self.running.finish()?)
     }
 }
 
-/// Opens a shell on a new terminal of (rows, columns), with these variables besides its own.
+/// Opens a shell on a new terminal of (rows, columns), with extra environment variables.
 pub fn open(
     sandbox: &Sandbox,
     node: &str,
@@ -47,14 +47,14 @@ fn start(sandbox: &Sandbox, node: &str, size: (u16, u16), spec: SpawnSpec<'_>) -
     Ok(NodeShell { terminal, running })
 }
 
-/// Tells a terminal its size, and with it the programs on it.
+/// Sets a terminal's size, which also notifies the programs on it.
 pub fn resize(terminal: BorrowedFd<'_>, (rows, columns): (u16, u16)) {
     let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: the structure lives through the call.
+    // SAFETY: `size` outlives the call.
     unsafe { libc::ioctl(terminal.as_raw_fd(), libc::TIOCSWINSZ, &raw const size) };
 }
 
-/// `bash`, or `sh` where a node has none.
+/// Returns the spec for running `bash`, or `sh` if the node has no `bash`.
 fn shell_in<'a>(node: &str, env: &[(String, String)]) -> SpawnSpec<'a> {
     let program = "if command -v bash >/dev/null; then exec bash; else exec sh; fi";
     let prompt = ("PS1".into(), format!("{node}$ "));
@@ -69,17 +69,17 @@ fn shell_in<'a>(node: &str, env: &[(String, String)]) -> SpawnSpec<'a> {
     }
 }
 
-/// Runs a shell in the node until it ends; its exit code. Without a terminal it reads commands from the input.
+/// Runs a shell in a node and returns its exit code. Without a terminal, it reads commands from stdin.
 pub fn shell(sandbox: &Sandbox, node: &str) -> Result<i32, EngineError> {
     attached(sandbox, node, shell_in(node, &[]))
 }
 
-/// Runs a program with this process's input and outputs, whatever they are; its exit code.
+/// Runs a program with this process's standard streams and returns its exit code.
 pub fn run(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<i32, EngineError> {
     attached(sandbox, node, SpawnSpec { argv: argv.to_vec(), env: Vec::new(), ..shell_in(node, &[]) })
 }
 
-/// Starts a program without input; both its outputs go to the pipe.
+/// Starts a program with no input, and returns a pipe with its combined stdout and stderr.
 pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
     let ((nothing, _), (output, theirs)) = (pipe()?, pipe()?);
     let files = vec![nothing.as_fd(), theirs.as_fd(), theirs.as_fd()];
@@ -87,7 +87,7 @@ pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running,
     Ok((sandbox.spawn(node, &spec)?, output.into()))
 }
 
-/// On a terminal of its own where this process is on one.
+/// Runs a program on this process's standard streams, through a new terminal if they are terminals.
 fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
     let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
     if !stdin.is_terminal() || !stdout.is_terminal() {
@@ -101,7 +101,7 @@ fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i3
     program.finish()
 }
 
-/// Moves bytes both ways until the shell closes its side.
+/// Copies data in both directions until the shell closes the terminal.
 fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size: libc::winsize) {
     let mut size = size;
     let mut input_open = true;
@@ -150,12 +150,12 @@ pub(super) fn write_all(fd: BorrowedFd<'_>, mut bytes: &[u8]) {
 
 fn window_size(fd: BorrowedFd<'_>) -> libc::winsize {
     let mut size = libc::winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: the structure lives through the call; on failure it keeps its defaults.
+    // SAFETY: `size` outlives the call. It keeps its defaults if the call fails.
     unsafe { libc::ioctl(fd.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
     size
 }
 
-/// The terminal hands every key on, until this is dropped.
+/// Keeps a terminal in raw mode until dropped.
 struct RawMode<'a> {
     fd: BorrowedFd<'a>,
     before: Option<Termios>,

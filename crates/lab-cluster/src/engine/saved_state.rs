@@ -13,10 +13,10 @@ use super::{Broken, Cluster, EngineError, api};
 use lab_sandbox::{Sandbox, SandboxError, state};
 use versioned_file::{self, FileFormat, FormatError};
 
-/// Longest time for one answer.
+/// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Its version also covers the layout of the directory around the file.
+/// The file's format. Its version also covers the layout of the surrounding directory.
 const FORMAT: FileFormat = FileFormat { name: "the lab's saved state", version: 1, max_bytes: 4 << 20 };
 
 /// The contents of the file [`state::KEPT`].

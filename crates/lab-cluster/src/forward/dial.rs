@@ -1,5 +1,5 @@
-//! Sockets inside the sandbox's network, for a process outside of it. sandbox-init opens them there and passes them
-//! on: a socket belongs to the network namespace that it was made in, whoever uses it.
+//! Opens sockets in the sandbox's network for a process outside it. sandbox-init creates them and passes them out, and
+//! a socket stays in the network namespace in which it was created.
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -10,7 +10,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
 use lab_sandbox::{Courier, Protocol, SandboxError};
 
-/// Longest time until a node takes a connection. A node that is switched off is silent.
+/// The connection timeout. A node that is powered off never responds.
 const CONNECT: Duration = Duration::from_secs(3);
 
 /// Asks sandbox-init for sockets.
@@ -18,12 +18,12 @@ const CONNECT: Duration = Duration::from_secs(3);
 pub struct Dialer(Arc<Mutex<Courier>>);
 
 impl Dialer {
-    /// Over this connection.
+    /// Creates a dialer that uses this connection to sandbox-init.
     pub fn new(courier: Courier) -> Self {
         Self(Arc::new(Mutex::new(courier)))
     }
 
-    /// Speaks with sandbox-init, which answers within milliseconds, on a thread that may wait.
+    /// Runs a request to sandbox-init on a blocking thread. It normally takes milliseconds.
     pub async fn ask<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Courier) -> Result<T, SandboxError> + Send + 'static,
@@ -40,7 +40,7 @@ impl Dialer {
         self.ask(move |courier| courier.socket(protocol)).await
     }
 
-    /// A TCP connection to the first of the addresses that takes one.
+    /// Connects to the first address that accepts a TCP connection.
     pub async fn tcp(&self, addresses: &[IpAddr], port: u16) -> Result<TcpStream, String> {
         let mut why = "no node is ready".to_owned();
         for address in addresses {
@@ -55,7 +55,7 @@ impl Dialer {
         Err(why)
     }
 
-    /// A UDP socket that speaks with this address only.
+    /// Returns a UDP socket that is connected to `address`.
     pub async fn udp(&self, address: IpAddr, port: u16) -> Result<UdpSocket, String> {
         let socket = std::net::UdpSocket::from(self.socket(Protocol::Udp).await?);
         let connect = || -> std::io::Result<UdpSocket> {

@@ -1,12 +1,12 @@
-//! The forwarder: makes a lab's published ports reachable on the learner's own machine, `http://localhost:8080`.
+//! The port forwarder, which makes a lab's published ports reachable on the learner's machine, as in
+//! `http://localhost:8080`.
 //!
-//! A process of its own, `swarmlab forwarder DIR [ADDR]`, outside of the sandbox, so that it can listen there. It lives
-//! exactly as long as the lab: a connection to sandbox-init, which the kernel closes with that, ends it. Its other half
-//! is inside: sandbox-init opens the sockets towards the nodes ([`dial`]) and keeps the list of what is reachable
-//! where, for `swarmlab start` and `swarmlab status`.
+//! It runs outside the sandbox as `swarmlab forwarder DIR [ADDR]`, and exits when its connection to sandbox-init
+//! closes. sandbox-init opens the sockets to the nodes (`dial`) and stores the list of forwarded ports for `swarmlab
+//! start` and `swarmlab status`.
 //!
-//! [`watch`] asks the nodes' Docker APIs, [`published`] says what that means, [`relay`] listens and hands on. Leaves out
-//! SCTP, which hardly any learner's machine speaks.
+//! `watch` queries the nodes' Docker APIs, `published` derives the ports from the responses, and `relay` forwards the
+//! traffic. SCTP isn't forwarded, because few learners' machines support it.
 
 mod dial;
 mod published;
@@ -28,7 +28,7 @@ use published::{Key, NodeView, Ports, merge};
 use relay::{MOST_CONNECTIONS, Relay, SharedTargets, Surroundings};
 use watch::{Said, Swarm};
 
-/// The mode `swarmlab forwarder DIR [ADDR]`.
+/// The entry point of `swarmlab forwarder DIR [ADDR]`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let listen = args.get(1).map(|text| text.to_string_lossy().parse::<IpAddr>());
     let (Some(dir), Ok(listen)) = (args.first(), listen.transpose()) else {
@@ -58,7 +58,7 @@ fn run(dir: &Path, listen: Option<IpAddr>) -> Result<(), SandboxError> {
     Ok(())
 }
 
-/// Names and addresses of the nodes.
+/// Reads the nodes' names and addresses.
 fn nodes(dir: &Path) -> Result<BTreeMap<String, IpAddr>, SandboxError> {
     let io = |source| SandboxError::Io { what: "read sandbox.json".into(), source };
     let text = std::fs::read(dir.join("sandbox.json")).map_err(io)?;
@@ -117,13 +117,13 @@ fn learn(view: &mut NodeView, news: Said, turn: u64) {
     }
 }
 
-/// Where to listen: at the loopback addresses always, so that `localhost` works.
+/// Returns the addresses to listen on. They always cover loopback, so that `localhost` works.
 fn addresses(listen: Option<IpAddr>) -> Vec<IpAddr> {
     let (mut v4, mut v6) = (vec![IpAddr::V4(Ipv4Addr::LOCALHOST)], vec![IpAddr::V6(Ipv6Addr::LOCALHOST)]);
     if let Some(address) = listen {
         let all = if address.is_ipv4() { &mut v4 } else { &mut v6 };
         if address.is_unspecified() {
-            // stands for every other of its family
+            // The wildcard address covers all others of its family.
             all.clear();
         }
         if !all.contains(&address) {
@@ -134,7 +134,7 @@ fn addresses(listen: Option<IpAddr>) -> Vec<IpAddr> {
     v4
 }
 
-/// The ports that are listened at.
+/// The listeners for the forwarded ports.
 struct Switchboard {
     addresses: Vec<IpAddr>,
     nodes: BTreeMap<String, IpAddr>,
@@ -144,10 +144,10 @@ struct Switchboard {
 }
 
 impl Switchboard {
-    /// Makes the ports that are listened at those that are published; where each is reachable. A port stays where it
-    /// is as long as it is published.
+    /// Opens and closes listeners to match `ports`, and returns where each port is reachable. A port keeps its local
+    /// number while it is published.
     fn set(&mut self, ports: &Ports) -> Vec<Forward> {
-        // first what goes: it may be in the way of what comes. What could not be opened is tried again.
+        // Close first, because a new listener may need an old one's port. Failed listeners are retried.
         self.open.retain(|key, relay| ports.contains_key(key) && relay.is_ok());
         for key in ports.keys() {
             if !self.open.contains_key(key) {
@@ -188,8 +188,8 @@ impl Switchboard {
     }
 }
 
-/// The port itself, then what people expect instead of one below 1024, then one that is easy to recognize, then any
-/// that is free.
+/// Returns the local ports to try: the same number, the usual alternative to a privileged port, a recognizable variant,
+/// and finally any free port.
 fn candidates(port: u16) -> impl Iterator<Item = u16> {
     let alike = (port < 1024).then(|| port + 8000);
     let recognized = port.checked_add(10_000);

@@ -1,4 +1,4 @@
-//! What the nodes' Docker APIs say to the ports that a lab publishes. Pure.
+//! Derives a lab's published ports from Docker API responses. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -7,33 +7,34 @@ use serde_json::Value;
 
 use lab_sandbox::Protocol;
 
-/// Most ports that are forwarded; what comes after them is left out.
+/// The maximum number of forwarded ports. Further ports are ignored.
 pub const MOST_PORTS: usize = 256;
 
-/// A port of the lab.
+/// A published port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Key {
-    /// The node whose port it is; none for the routing mesh's. First, so that the mesh's come first in order.
+    /// The node that publishes the port, or `None` for the routing mesh. This field is first so that mesh ports sort
+    /// first.
     pub node: Option<String>,
     /// The port.
     pub port: u16,
-    /// The transport.
+    /// The transport protocol.
     pub protocol: Protocol,
 }
 
-/// The ports, each with the names of who publishes it.
+/// The published ports, each with the names of the services or containers that publish it.
 pub type Ports = BTreeMap<Key, BTreeSet<String>>;
 
-/// What one manager says of its swarm.
+/// One manager's view of its swarm.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SwarmView {
     /// The swarm's id.
     pub cluster: String,
-    /// Its ports on every node.
+    /// The ports of the routing mesh.
     pub ports: Ports,
     /// The addresses of the nodes that are ready, managers first.
     pub addresses: Vec<IpAddr>,
-    /// Whether some port is asked for but not yet given: then look again soon.
+    /// Whether a port has been requested but not allocated yet, so the caller should poll again soon.
     pub pending: bool,
 }
 
@@ -53,7 +54,7 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-/// From the answers to `GET /swarm`, `/services` and `/nodes`.
+/// Builds a view from the responses to `GET /swarm`, `/services` and `/nodes`.
 pub fn swarm(swarm: &Value, services: &Value, nodes: &Value) -> SwarmView {
     let mut view = SwarmView { cluster: swarm["ID"].as_str().unwrap_or_default().to_owned(), ..SwarmView::default() };
     let ingress = |wanted: &&Value| wanted["PublishMode"].as_str().unwrap_or("ingress") == "ingress";
@@ -77,12 +78,12 @@ pub fn swarm(swarm: &Value, services: &Value, nodes: &Value) -> SwarmView {
     view
 }
 
-/// From the answer to a node's `GET /containers/json`: what its containers publish on the node itself.
+/// Returns the ports that a node's containers publish, given the response to `GET /containers/json`.
 pub fn containers(node: &str, containers: &Value) -> Ports {
     let mut ports = Ports::new();
     for container in list(containers) {
         for entry in list(&container["Ports"]) {
-            // what is published at the node's loopback only is not for others
+            // A port that is published on the node's loopback address isn't reachable from outside.
             let inward =
                 entry["IP"].as_str().and_then(|ip| ip.parse::<IpAddr>().ok()).is_some_and(|ip| ip.is_loopback());
             let (Some(port), Some(protocol), false) = (port(&entry["PublicPort"]), protocol(&entry["Type"]), inward)
@@ -97,23 +98,23 @@ pub fn containers(node: &str, containers: &Value) -> Ports {
     ports
 }
 
-/// What one node last said.
+/// A node's latest report.
 #[derive(Debug, Clone, Default)]
 pub struct NodeView {
-    /// Whether its socket answers now.
+    /// Whether the node's socket is responding.
     pub connected: bool,
-    /// When it said so: a count that only grows.
+    /// The sequence number of the report in `swarm`.
     pub turn: u64,
-    /// Its swarm, if it is a manager.
+    /// The node's view of its swarm, if it is a manager.
     pub swarm: Option<SwarmView>,
-    /// Its own ports.
+    /// The ports that the node's containers publish.
     pub own: Ports,
 }
 
-/// What all nodes together publish, and at which addresses the mesh's ports are answered.
+/// Merges all nodes' published ports, and returns them with the addresses of the routing mesh.
 ///
-/// Of each swarm the manager that spoke last is believed, and as long as none answers, what one said before: services
-/// go on without their managers.
+/// For each swarm, the latest report from a connected manager wins. If none is connected, the latest stale report is
+/// used, because services keep running without their managers.
 pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
     let mut swarms: BTreeMap<&str, (bool, u64, &SwarmView)> = BTreeMap::new();
     let mut ports = Ports::new();

@@ -1,4 +1,4 @@
-//! One forwarded port: listens on the learner's machine and hands on what comes to a node of the lab.
+//! Forwards one port from the learner's machine to a node of the lab.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,25 +13,25 @@ use tokio::task::JoinSet;
 use super::dial::Dialer;
 use lab_sandbox::Protocol;
 
-/// Most TCP connections of one lab at a time. Whoever opens more waits until others are closed.
+/// The maximum number of concurrent TCP connections per lab. Further clients wait.
 pub const MOST_CONNECTIONS: usize = 512;
-/// Most clients of one UDP port at a time; the one that was silent longest makes way.
+/// The maximum number of clients per UDP port. The least recently active one is evicted.
 const MOST_CLIENTS: usize = 64;
-/// How long an answer by UDP is waited for, as connection tracking in a kernel does.
+/// How long to wait for a UDP reply, similar to the kernel's connection tracking.
 const UDP_SILENCE: Duration = Duration::from_secs(60);
-/// Connections that may wait for being taken.
+/// The length of the TCP listen queue.
 const BACKLOG: u32 = 128;
-/// Largest datagram.
+/// The maximum size of a datagram.
 const DATAGRAM: usize = 65_535;
 
-/// The addresses of the nodes that answer at a port, in order, and the one that answered last.
+/// The addresses of the nodes that serve a port, and the one that last accepted a connection.
 #[derive(Debug, Default)]
 pub struct Targets {
     addresses: Vec<IpAddr>,
     good: Option<IpAddr>,
 }
 
-/// Shared by all connections of a port.
+/// The targets that all connections of a port share.
 pub type SharedTargets = Arc<Mutex<Targets>>;
 
 impl Targets {
@@ -40,7 +40,7 @@ impl Targets {
         self.addresses = addresses;
     }
 
-    /// The one that answered last, then the others.
+    /// Returns the addresses to try, starting with the last one that worked.
     fn order(&self) -> Vec<IpAddr> {
         let good = self.good.filter(|good| self.addresses.contains(good));
         good.into_iter().chain(self.addresses.iter().copied().filter(|address| Some(*address) != good)).collect()
@@ -51,25 +51,25 @@ fn order(targets: &SharedTargets) -> Vec<IpAddr> {
     targets.lock().unwrap_or_else(PoisonError::into_inner).order()
 }
 
-/// A port that is listened at. Dropping it ends that, and every conversation over it.
+/// A forwarded port. Dropping it closes the listeners and all their connections.
 pub struct Relay {
     _tasks: JoinSet<()>,
     /// The port on this machine.
     pub port: u16,
 }
 
-/// What a relay needs of its surroundings.
+/// The resources that all relays share.
 #[derive(Clone)]
 pub struct Surroundings {
-    /// Sockets towards the lab.
+    /// Opens sockets in the lab's network.
     pub dialer: Dialer,
-    /// Counts the connections.
+    /// Limits the number of TCP connections.
     pub connections: Arc<Semaphore>,
 }
 
 impl Relay {
-    /// Listens at the same port of all these addresses and hands on to `published` of the targets. An address that
-    /// this machine does not have at all (it may do without IPv6) is left out, as long as one remains.
+    /// Listens on `port` at all `addresses` and forwards to port `published` of the targets. Addresses that this
+    /// machine lacks, such as IPv6 ones, are skipped unless none is left.
     pub fn open(
         addresses: &[IpAddr],
         port: u16,
@@ -109,14 +109,14 @@ impl Relay {
     }
 }
 
-/// Whether an address could not be listened at because this machine does not have it.
+/// Returns `true` if binding failed because this machine doesn't have the address.
 fn absent(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrNotAvailable || error.raw_os_error() == Some(nix::libc::EAFNOSUPPORT)
 }
 
 fn listen(at: SocketAddr) -> io::Result<TcpListener> {
     let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // a lab that is started anew finds its port again, though old connections to it are still being forgotten
+    // Let a restarted lab reuse its port while old connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
     socket.bind(at)?;
     socket.listen(BACKLOG)
@@ -131,7 +131,7 @@ fn bind(at: SocketAddr) -> io::Result<UdpSocket> {
 async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, with: Surroundings) {
     let mut conversations = JoinSet::new();
     loop {
-        // first room, then the client: those that are too many wait in the kernel
+        // Get a permit before accepting, so that excess clients wait in the kernel's queue.
         let Ok(room) = Arc::clone(&with.connections).acquire_owned().await else { return };
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -145,7 +145,7 @@ async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, with
                     drop(room);
                 });
             }
-            // too many open files, say: nothing tells when that is over
+            // The process may be out of descriptors, and there is no event to wait for.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
@@ -158,18 +158,18 @@ async fn converse(mut client: TcpStream, published: u16, targets: &SharedTargets
                 targets.lock().unwrap_or_else(PoisonError::into_inner).good = Some(peer.ip());
             }
             let _ = (client.set_nodelay(true), node.set_nodelay(true));
-            // however it ends: both sides see it
+            // Ignore the result, because both sides see the connection close.
             let _ = tokio::io::copy_bidirectional(&mut client, &mut node).await;
         }
         Err(why) => {
             eprintln!("port {published}: {why}");
-            // a reset tells the client that nobody was there; a plain end would look like an empty answer
+            // Reset the connection, because a normal close would look like an empty response.
             let _ = client.set_zero_linger();
         }
     }
 }
 
-/// Conversations of one UDP port, by the client's address.
+/// Forwards one UDP port, with a separate socket for each client address.
 async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: Dialer) {
     let socket = Arc::new(socket);
     let mut clients: HashMap<SocketAddr, Client> = HashMap::new();
@@ -185,7 +185,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
                 continue;
             }
         };
-        // an error tells of a client that is gone
+        // An error only means that an earlier client is gone.
         let Ok((length, from)) = received else { continue };
         if !clients.contains_key(&from) {
             if clients.len() >= MOST_CLIENTS
@@ -208,7 +208,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         }
         if let Some(client) = clients.get_mut(&from) {
             client.heard = Instant::now();
-            // lost datagrams are UDP's way
+            // UDP is allowed to lose datagrams.
             let _ = client.node.send(&bytes[..length]).await;
         }
     }
@@ -226,7 +226,7 @@ impl Drop for Client {
     }
 }
 
-/// Hands a node's answers to one client, until it has been silent for long.
+/// Forwards a node's replies to one client until the node has been idle for too long.
 async fn answer(node: Arc<UdpSocket>, socket: Arc<UdpSocket>, client: SocketAddr) -> SocketAddr {
     let mut bytes = vec![0; DATAGRAM];
     loop {
@@ -234,7 +234,7 @@ async fn answer(node: Arc<UdpSocket>, socket: Arc<UdpSocket>, client: SocketAddr
             Ok(Ok(length)) => {
                 let _ = socket.send_to(&bytes[..length], client).await;
             }
-            // the node refused; the next datagram tries again
+            // The node refused or timed out. The client's next datagram opens a new socket.
             Ok(Err(_)) | Err(_) => return client,
         }
     }
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(targets.order(), [ip(1), ip(3)]);
     }
 
-    /// What a relay needs, with a sandbox-init that never answers.
+    /// Creates the shared resources with a sandbox-init that never replies.
     fn surroundings(dir: &std::path::Path) -> (OwnedFd, Surroundings) {
         let (family, kind) = (AddressFamily::Unix, SockType::SeqPacket);
         let init = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();
@@ -283,7 +283,7 @@ mod tests {
             }
             let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &with).unwrap();
             assert!(std::net::TcpStream::connect((v4, relay.port)).is_ok());
-            // where there is no IPv6 a client is refused at once, and turns to 127.0.0.1
+            // Without IPv6, a client is refused immediately and falls back to 127.0.0.1.
             let machine_has = std::net::TcpListener::bind((v6, 0)).is_ok();
             assert_eq!(std::net::TcpStream::connect((v6, relay.port)).is_ok(), machine_has);
         });

@@ -1,4 +1,4 @@
-//! Watches a node's Docker API: asks once when it answers, then after each event that can change a published port.
+//! Watches a node's published ports. It queries the Docker API on connecting and after each relevant event.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,44 +14,44 @@ use tokio::time::{Instant, timeout_at};
 use super::published::{Ports, SwarmView, containers, swarm};
 use crate::engine::api::{self, ApiError};
 
-/// Longest time for one answer.
+/// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Nothing tells when a socket that is there begins to answer, or a daemon that froze goes on.
+/// The reconnect interval. There is no event for a daemon that starts or resumes.
 const AGAIN: Duration = Duration::from_secs(1);
-/// Events come in groups: one look for each group.
+/// How long to wait for more events, so that a burst causes only one query.
 const GROUP: Duration = Duration::from_millis(30);
-/// A port that is asked for is given a moment later, which not every daemon tells by an event.
+/// The polling interval while a port is being allocated, which not every daemon reports with an event.
 const PENDING: Duration = Duration::from_millis(200);
-/// Looked at without any event too, since a slow reader of events loses some.
+/// The minimum interval between queries without an event. They are needed because a slow reader loses events.
 const AT_LEAST: Duration = Duration::from_secs(10);
-/// On a slow machine after so many times as long as a look took, up to [`AT_LAST`].
+/// On a slow machine, that interval grows to this multiple of a query's duration, up to [`AT_LAST`].
 const SELDOM: u32 = 1000;
 const AT_LAST: Duration = Duration::from_secs(120);
 
-/// What a node said, or that it does not answer.
+/// A report about one node.
 pub enum Said {
-    /// Its socket does not answer (any more).
+    /// The node's socket isn't responding.
     Silent,
-    /// What it publishes.
+    /// The node's published ports.
     Ports {
-        /// What it knows of its swarm.
+        /// The node's view of its swarm.
         swarm: Swarm,
-        /// Its own containers' ports.
+        /// The ports that the node's containers publish.
         own: Ports,
     },
 }
 
-/// What a node knows of its swarm.
+/// A node's view of its swarm.
 pub enum Swarm {
-    /// It is no manager.
+    /// The node isn't a manager.
     NotManager,
-    /// It is one, but cannot tell right now: there is no leader.
+    /// The node is a manager, but the swarm has no leader.
     Unknown,
-    /// What it knows.
+    /// The manager's current view.
     Known(SwarmView),
 }
 
-/// Watches for ever; ends when nobody listens any more.
+/// Watches a node until the receiver of the reports is dropped.
 pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(String, Said)>) {
     loop {
         if let Ok(mut events) = subscribe(&socket).await {
@@ -60,7 +60,7 @@ pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(
                 let Ok((said, pending)) = look(&name, &socket).await else { break };
                 let (wait, nodes_matter) = match &said {
                     _ if pending => (PENDING, true),
-                    // no event tells that there is a leader again
+                    // There is no event for the election of a new leader.
                     Said::Ports { swarm: Swarm::Unknown, .. } => (AT_LEAST, true),
                     Said::Ports { swarm: Swarm::Known(view), .. } => (seldom(began), !view.ports.is_empty()),
                     _ => (seldom(began), true),
@@ -80,12 +80,12 @@ pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(
     }
 }
 
-/// The longest wait after a look that began then.
+/// Returns the polling interval after a query that started at `began`.
 fn seldom(began: Instant) -> Duration {
     (began.elapsed() * SELDOM).clamp(AT_LEAST, AT_LAST)
 }
 
-/// Opens the stream of the events that matter here.
+/// Subscribes to the events that can change published ports.
 async fn subscribe(socket: &Path) -> Result<Incoming, String> {
     let open = async {
         let stream = UnixStream::connect(socket).await.map_err(|error| error.to_string())?;
@@ -105,7 +105,8 @@ async fn subscribe(socket: &Path) -> Result<Incoming, String> {
     tokio::time::timeout(TIMEOUT, open).await.map_err(|_| "no answer".to_owned())?
 }
 
-/// Waits for a group of events, or this long; `false` where the stream has ended. Nodes matter only as ways to the mesh's ports.
+/// Waits for a burst of events or a timeout, and returns `false` if the stream has ended. Node events only matter while
+/// the routing mesh has ports.
 async fn change(events: &mut Incoming, longest: Duration, nodes_matter: bool) -> bool {
     let mut end = Instant::now() + longest;
     loop {
@@ -118,13 +119,13 @@ async fn change(events: &mut Incoming, longest: Duration, nodes_matter: bool) ->
     }
 }
 
-/// Whether these are whole events, and all of them of nodes.
+/// Returns `true` if the data consists only of complete node events.
 fn are_of_nodes(events: &[u8]) -> bool {
     let mut events = serde_json::Deserializer::from_slice(events).into_iter::<Value>();
     events.all(|event| event.is_ok_and(|event| event["Type"] == "node"))
 }
 
-/// Asks the node; also whether to ask again soon.
+/// Queries a node. The flag says whether to query it again soon.
 async fn look(name: &str, socket: &Path) -> Result<(Said, bool), ApiError> {
     let get = |path: &'static str| api::get(socket, path, TIMEOUT);
     let own = containers(name, &get("/containers/json").await?);

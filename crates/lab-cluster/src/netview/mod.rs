@@ -1,8 +1,8 @@
-//! `netview`: what the kernel's network of a node looks like, for a machine that has neither iproute2 nor nft.
+//! `netview` shows a node's kernel network configuration without needing iproute2 or nft.
 //!
-//! A program of every node, beside `docker`: `netview` shows the node's own namespace, `netview NETWORK` that of an
-//! overlay network (or the bridge of a local one), `netview --container NAME` that of a container. The learner's
-//! `swarmlab net` calls it in the node. It reads by netlink, so it shows genuine Docker's namespaces as well.
+//! It is installed on every node. `netview` shows the node's own namespace, `netview NETWORK` an overlay network's
+//! namespace or a local network's bridge, and `netview --container NAME` a container's namespace. `swarmlab net` runs
+//! it in a node. It uses netlink, so it also works with Docker Engine.
 
 mod target;
 mod text;
@@ -25,7 +25,7 @@ pub struct Args {
     pub what: What,
 }
 
-/// What is looked at.
+/// The namespace to show and the output format.
 #[derive(Debug, Clone, clap::Args)]
 pub struct What {
     /// A network by name or id, or a namespace of /var/run/docker/netns; without it the node's own
@@ -39,7 +39,7 @@ pub struct What {
 }
 
 impl What {
-    /// The command that shows it on a node.
+    /// Returns the equivalent `netview` command line.
     pub fn argv(&self) -> Vec<String> {
         let mut argv = vec!["netview".to_owned()];
         argv.extend(self.network.clone());
@@ -51,7 +51,7 @@ impl What {
     }
 }
 
-/// The mode `netview`; `args` begin with the program's name.
+/// The entry point of `netview`. `args` starts with the program name.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     let what = Args::parse_from(args).what;
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
@@ -60,7 +60,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     };
     match runtime.block_on(show(&what)) {
         Ok(text) => {
-            // a closed pipe is the reader's choice
+            // Ignore write errors, because the reader may have closed the pipe on purpose.
             let _ = std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes());
             ExitCode::SUCCESS
         }

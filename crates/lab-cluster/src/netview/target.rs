@@ -1,4 +1,4 @@
-//! Which namespace is meant, by Docker's words for it.
+//! Resolves a Docker network or container name to a network namespace.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,28 +12,28 @@ use super::What;
 use crate::engine::api::{self, ApiError};
 use lab::suggestion;
 
-/// Where Docker keeps the namespaces of networks, for `nsenter --net=FILE`.
+/// The directory in which Docker pins network namespaces, as used with `nsenter --net=FILE`.
 const NAMESPACES: &str = "/var/run/docker/netns";
 /// The node's own Docker socket.
 const SOCKET: &str = "/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Characters of a network's id in the name of its namespace, `1-x2mdqjzxy6`.
+/// The length of the network ID's prefix in a namespace name such as `1-x2mdqjzxy6`.
 const ID_IN_FILE: usize = 10;
 
-/// A namespace, or the part of the node's own that is a bridge network.
+/// A network namespace, or one bridge network in the node's namespace.
 pub struct Target {
-    /// In words.
+    /// A description, such as `overlay network web`.
     pub title: String,
-    /// The namespace's file; none for the node's own.
+    /// The namespace's file, or `None` for the node's own namespace.
     pub file: Option<PathBuf>,
-    /// Only this bridge and its ports.
+    /// Limits the view to this bridge and its ports.
     pub(super) bridge: Option<String>,
-    /// For the node's own: the namespaces that have names, and the networks that they are of.
+    /// The pinned namespaces and their networks' names. Only set for the node's own namespace.
     pub namespaces: Vec<(String, Option<String>)>,
 }
 
 impl Target {
-    /// Finds it. Where nothing is named a node without Docker will do.
+    /// Resolves the target. The node's own namespace can be shown even if Docker isn't running.
     pub async fn find(what: &What) -> Result<Self, String> {
         if let Some(name) = &what.container {
             return container(name).await;
@@ -49,7 +49,7 @@ impl Target {
         network(wanted).await
     }
 
-    /// Reads what is there.
+    /// Reads the target's network configuration.
     pub async fn look(&self) -> Result<View, String> {
         let namespace = match &self.file {
             None => NetNamespace::current(),
@@ -63,14 +63,14 @@ impl Target {
     }
 }
 
-/// The part of a view that is about a bridge and its ports.
+/// Reduces a view to one bridge and its ports.
 fn only(mut view: View, bridge: &str) -> View {
     view.links.retain(|link| link.name == bridge || link.master.as_deref() == Some(bridge));
     let ours: Vec<String> = view.links.iter().map(|link| link.name.clone()).collect();
     view.routes.retain(|route| ours.contains(&route.dev));
     view.neighbors.retain(|entry| ours.contains(&entry.dev));
     view.forwarding.retain(|entry| ours.contains(&entry.dev));
-    // the node's rules are about all bridges at once; `netview` alone shows them
+    // The node's firewall rules cover all bridges, so only plain `netview` shows them.
     view.tables.clear();
     view
 }
@@ -88,7 +88,7 @@ async fn own() -> Result<Target, String> {
         .filter_map(|entry| entry.file_name().into_string().ok())
         .collect();
     files.sort();
-    // without an answer the files are shown without their networks' names
+    // If Docker doesn't respond, list the files without network names.
     let names = if files.is_empty() { BTreeMap::new() } else { networks().await.unwrap_or_default() };
     let named = |file: String| {
         let of = |id: &str| names.iter().find(|(whole, _)| whole.starts_with(id)).map(|(_, name)| name.clone());
@@ -103,8 +103,8 @@ async fn own() -> Result<Target, String> {
     })
 }
 
-/// The names of the networks that the node knows, by their ids. Those of its containers too: a node may have the
-/// namespace of a network that it does not list.
+/// Returns network names by ID. This includes the containers' networks, because a node may have the namespace of a
+/// network that it doesn't list.
 async fn networks() -> Result<BTreeMap<String, String>, ApiError> {
     let (listed, containers) = (get("/networks").await?, get("/containers/json").await?);
     let mut names = BTreeMap::new();
@@ -123,7 +123,7 @@ async fn networks() -> Result<BTreeMap<String, String>, ApiError> {
     Ok(names)
 }
 
-/// The namespace of the overlay network with this id.
+/// Returns the namespace file of the overlay network with this ID.
 fn pinned(id: &str) -> PathBuf {
     let short: String = id.chars().take(ID_IN_FILE).collect();
     Path::new(NAMESPACES).join(format!("1-{short}"))
@@ -161,7 +161,7 @@ async fn network(wanted: &str) -> Result<Target, String> {
     }
 }
 
-/// A network that the node does not list, but has the namespace of.
+/// Finds a network that has a namespace on this node but isn't listed by it.
 async fn unlisted(wanted: &str) -> Result<Target, String> {
     let names = networks().await.unwrap_or_default();
     let meant = names.iter().find(|(id, name)| *name == wanted || id.starts_with(wanted));

@@ -1,4 +1,4 @@
-//! A namespace as a page of plain, aligned text.
+//! Formats a namespace's network configuration as aligned plain text.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use overlay_network::look::{Link, Table, View};
 
 use super::target::Target;
 
-/// The whole page. Parts that hold nothing are left out.
+/// Renders the whole view, omitting empty sections.
 pub fn page(target: &Target, view: &View) -> String {
     let mut page = match &target.file {
         Some(file) => format!("{} ({})\n", target.title, file.display()),
@@ -53,7 +53,7 @@ fn section(page: &mut String, title: &str, lines: Vec<String>) {
     }
 }
 
-/// Columns as wide as their widest cell, two blanks apart, none behind the last.
+/// Aligns rows in columns that are two spaces apart, without trailing spaces.
 fn aligned(rows: impl Iterator<Item = Vec<String>>) -> Vec<String> {
     let rows: Vec<Vec<String>> = rows.collect();
     let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -67,7 +67,7 @@ fn aligned(rows: impl Iterator<Item = Vec<String>>) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// A bridge is followed by its ports.
+/// Lists the interfaces, with each bridge followed by its ports.
 fn links(links: &[Link]) -> Vec<String> {
     let mut rows = Vec::new();
     for link in links.iter().filter(|link| !is_port(link, links)) {
@@ -86,11 +86,11 @@ fn is_port(link: &Link, links: &[Link]) -> bool {
 fn row(link: &Link, indent: &str) -> Vec<String> {
     let state = match (link.up, link.carrier) {
         (false, _) => "down",
-        // a bridge without a port that is up, or a cable without an other end
+        // This is a bridge with no active port, or a veth whose peer is down.
         (true, false) => "no carrier",
         (true, true) => "up",
     };
-    // every link has one of fe80::/10 by itself, which tells nothing
+    // Skip link-local addresses, which every interface has.
     let mut more: Vec<String> = link.addresses.iter().filter(|text| !text.starts_with("fe80:")).cloned().collect();
     if let Some(vxlan) = &link.vxlan {
         more.push(format!("vni {} port {}", vxlan.vni, vxlan.port));
@@ -108,7 +108,7 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
     ]
 }
 
-/// As `nft list table` shows it.
+/// Formats a table like `nft list table`.
 fn table(page: &mut String, table: &Table) {
     let _ = writeln!(page, "table {} {} {{", table.family, table.name);
     let mut blocks = Vec::new();

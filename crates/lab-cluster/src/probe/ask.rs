@@ -1,4 +1,4 @@
-//! The other side of the probe: has a node run it, as its judge, and reads what it prints.
+//! The runner's side of the probe: runs it in a node, isolated like other checks, and parses its output.
 
 use std::time::Duration;
 
@@ -6,23 +6,23 @@ use serde::de::DeserializeOwned;
 
 use crate::engine::{Cluster, Command, EngineError, ExecOptions};
 
-/// Longest time for all requests of one probe.
+/// The timeout for all requests of one probe.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What came of a probe.
+/// The outcome of a probe.
 pub enum Answer<T> {
-    /// Each line that it printed.
+    /// The parsed output lines.
     Lines(Vec<T>),
-    /// The container that was to ask has just ended.
+    /// The container that should have sent the requests has exited.
     NoContainer,
-    /// It could not ask, for this reason.
+    /// The probe failed for this reason.
     Trouble(String),
 }
 
-/// Runs `swarmlab probe ARGS` in the node.
+/// Runs `swarmlab probe ARGS` in a node.
 ///
 /// # Errors
-/// When the node cannot run anything.
+/// Fails if the node can't run commands.
 pub fn ask<T: DeserializeOwned>(cluster: &dyn Cluster, node: &str, args: &[&str]) -> Result<Answer<T>, EngineError> {
     let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
     let argv = ["swarmlab", "probe"].iter().chain(args).map(|word| (*word).to_owned()).collect();

@@ -1,4 +1,4 @@
-//! A container as the probe sees it: the first process's network namespace, hosts file and name server.
+//! Gives the probe access to a container's network namespace, hosts file and DNS server.
 
 use std::fs::{self, File};
 use std::net::IpAddr;
@@ -17,7 +17,7 @@ pub struct Container {
 }
 
 impl Container {
-    /// The container of this id; none where it does not run (any more).
+    /// Looks up a container by ID. Returns `None` if it isn't running.
     pub async fn find(id: &str) -> Result<Option<Self>, String> {
         let path = lab::encode_query(&format!("/containers/{id}/json"));
         match api::get(Path::new(SOCKET), &path, TIMEOUT).await {
@@ -38,19 +38,19 @@ impl Container {
         enter().map_err(|error: std::io::Error| format!("enter the container's network: {error}"))
     }
 
-    /// Whether it has ended since it was found.
+    /// Returns `true` if the container has exited since it was found.
     pub fn ended(&self) -> bool {
-        // a process that nobody has waited for yet is still in /proc, but without namespaces
+        // A zombie process is still in `/proc`, but has no namespaces.
         fs::read_link(format!("/proc/{}/ns/net", self.pid)).is_err()
     }
 
-    /// The first name server of its `/etc/resolv.conf`.
+    /// Returns the first DNS server in the container's `/etc/resolv.conf`.
     pub fn name_server(&self) -> Option<IpAddr> {
         let text = self.file("etc/resolv.conf")?;
         text.lines().find_map(|line| line.trim().strip_prefix("nameserver")?.trim().parse().ok())
     }
 
-    /// What its `/etc/hosts` says of a name.
+    /// Looks up a name in the container's `/etc/hosts`.
     pub fn host(&self, name: &str) -> Option<IpAddr> {
         host(&self.file("etc/hosts")?, name)
     }
@@ -60,7 +60,7 @@ impl Container {
     }
 }
 
-/// The first address of a name in the text of a hosts file.
+/// Returns the first address for `name` in the contents of a hosts file.
 fn host(text: &str, name: &str) -> Option<IpAddr> {
     text.lines().find_map(|line| {
         let mut words = line.split('#').next()?.split_whitespace();
@@ -80,7 +80,7 @@ mod tests {
         let container = Container { pid: child.id().cast_signed() };
         assert!(!container.ended());
         child.kill().unwrap();
-        // it has ended, but nobody has waited for it
+        // Wait for the exit without reaping the child, so that it stays a zombie.
         let one = nix::sys::wait::Id::Pid(nix::unistd::Pid::from_raw(child.id().try_into().unwrap()));
         let flags = nix::sys::wait::WaitPidFlag::WEXITED | nix::sys::wait::WaitPidFlag::WNOWAIT;
         nix::sys::wait::waitid(one, flags).unwrap();

@@ -1,4 +1,4 @@
-//! One HTTP request, each on a connection of its own, as a load balancer shares out connections.
+//! Sends HTTP requests, each on a new connection because a load balancer distributes connections.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -11,12 +11,12 @@ use overlay_network::dns::{Wanted, lookup};
 
 use super::container::Container;
 
-/// Largest body that is kept.
+/// The maximum size of a response body.
 const MAX_BODY: usize = 64 << 10;
-/// Longest time for one request.
+/// The timeout for one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where a URL's host and port are, for a client in the container or else in this process's own surroundings.
+/// Resolves a URL's host and port, using the container's hosts file and DNS server if one is given.
 pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr, String> {
     let uri: hyper::Uri = url.parse().map_err(|error| format!("{url}: {error}"))?;
     let host = uri.host().ok_or_else(|| format!("{url}: no host"))?.trim_matches(['[', ']']);
@@ -43,7 +43,7 @@ pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr
     Err(format!("{host}: the name doesn't resolve"))
 }
 
-/// `GET` a URL whose host is at this address.
+/// Sends a GET request for `url` to the address `at`.
 pub async fn get(url: &str, at: SocketAddr) -> Reply {
     match tokio::time::timeout(TIMEOUT, request(url, at)).await {
         Ok(Ok(reply)) => reply,

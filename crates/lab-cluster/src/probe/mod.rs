@@ -1,8 +1,7 @@
-//! `swarmlab probe`: what a check sends from inside a node or one of its containers. Hidden; the runner calls it in the
-//! node by `exec`.
+//! The hidden `swarmlab probe` command, which the runner executes in a node to send a check's HTTP or DNS requests.
 //!
-//! A node has no client of its own that could be relied on, a container's image may have none at all, and what a client
-//! there sees is what counts. So the probe enters the container's network and asks itself.
+//! A check needs to see what a client in the container would see, but nodes and images may not include a client. So the
+//! probe enters the container's network namespace and sends the requests itself.
 
 mod ask;
 mod container;
@@ -19,13 +18,13 @@ pub use http::get;
 
 use container::Container;
 
-/// Exit code: there is no such container.
+/// The exit code for a container that isn't running.
 const NO_CONTAINER: u8 = 44;
 
 const USAGE: &str = "swarmlab probe: expected `http URL COUNT [CONTAINER-ID]` or `dns CONTAINER-ID A|AAAA|PTR NAME`";
 
-/// `http URL COUNT [CONTAINER-ID]` prints one JSON line for each reply; `dns CONTAINER-ID RECORD NAME` prints one: what the
-/// container's name server answers.
+/// The entry point of `swarmlab probe`. `http URL COUNT [CONTAINER-ID]` prints one JSON line per response, and `dns
+/// CONTAINER-ID RECORD NAME` prints the answer of the container's DNS server.
 pub fn main(args: &[std::ffi::OsString]) -> ExitCode {
     let args: Vec<&str> = args.iter().filter_map(|a| a.to_str()).collect();
     match args.as_slice() {
@@ -51,7 +50,7 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
-/// Enters the container's network, if one is named, before anything else of this process exists.
+/// Enters the container's network namespace, if one is given, and only then starts the runtime for the requests.
 fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) -> Option<()>) -> ExitCode {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string());
     let prepared = id.map_or(Ok(None), |id| runtime()?.block_on(Container::find(id)).map(Some));
@@ -93,7 +92,7 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
         };
         tell(&reply)?;
         if matches!(reply, Reply::Err(_)) {
-            // one failure decides; more would only take their time
+            // One failure decides the check, so further requests would only waste time.
             break;
         }
     }

@@ -1,7 +1,8 @@
-//! Nodes' machines as containers, by `testcontainers`: an image of nothing but names, a network without a way out, and a container
-//! for each node. The keeper of such a lab, `swarmlab docker-containers DIR`.
+//! `swarmlab docker-containers DIR`, which supervises a lab of the `docker` engine. It uses `testcontainers` to create
+//! a skeleton image, an internal network and one container per node.
 //!
-//! Whatever ends this process ends the containers, which remove themselves; only the network then stays until the next lab.
+//! If this process dies, the containers exit and remove themselves. Only the network remains, until the next lab
+//! starts.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -23,24 +24,25 @@ use lab_sandbox::{SandboxError, SandboxSpec};
 
 /// The interface that Docker gives a container on its only network.
 const UPLINK: &str = "eth0";
-/// The image's name; its tag tells what is in it.
+/// The image's name. Its tag is a hash of its contents.
 const IMAGE: &str = "swarmlab/machine";
-/// Marks our networks.
+/// The label on swarmlab's networks.
 const LABEL: &str = "org.swarmlab.lab";
-/// Where a machine keeps its sandbox: in memory, as containers' own files cannot lie under others.
+/// The state directory in a container. It is a tmpfs, because overlayfs can't be stacked on the container's own file
+/// system.
 const STATE: &str = "/state";
-/// Options of the file system there, with room for what the nodes' containers write.
+/// The mount options of that tmpfs.
 const STATE_OPTIONS: &str = "exec,mode=755";
-/// Where the lab's folders are shown.
+/// The mount point of the lab's directories in a container.
 const SHOWN: &str = "/shown";
-/// What mounts and namespaces need, and what networks do. All else a container has anyway.
+/// The capabilities that mounts, namespaces and networking need, beyond Docker's defaults.
 const CAPABILITIES: [&str; 2] = ["SYS_ADMIN", "NET_ADMIN"];
-/// Else Docker forbids namespaces, and mounts of a /proc that shows all that is the container's own.
+/// Docker's default profiles forbid creating namespaces and mounting `/proc`.
 const UNCONFINED: [&str; 3] = ["seccomp=unconfined", "apparmor=unconfined", "label=disable"];
-/// For delays of packets where the kernel has none.
+/// The device that is used to delay packets if the kernel has no netem.
 const TAP: &str = "/dev/net/tun";
 
-/// The mode `swarmlab docker-containers DIR`.
+/// The entry point of `swarmlab docker-containers DIR`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let (Some(dir), Ok(runtime)) = (args.first().map(PathBuf::from), runtime) else {
@@ -55,7 +57,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
 struct Containers {
     runtime: Runtime,
     dir: PathBuf,
-    /// Its network's name, and the beginning of its containers'.
+    /// The network's name and the prefix of the containers' names.
     lab: String,
     started: Vec<ContainerAsync<GenericImage>>,
 }
@@ -78,7 +80,7 @@ impl Machines for Containers {
     fn remove(&mut self) {
         let started = std::mem::take(&mut self.started);
         self.runtime.block_on(async {
-            // one that has ended has removed itself
+            // Ignore errors, because a container that has exited has already removed itself.
             future::join_all(started.into_iter().map(ContainerAsync::rm)).await;
             if let Ok(docker) = docker_client_instance().await {
                 let _ = docker.remove_network(&self.lab).await;
@@ -91,7 +93,7 @@ fn refused(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
     SandboxError::Refused(format!("Docker did not {what}: {why}"))
 }
 
-/// Makes sure of the image and makes the network; the image's tag.
+/// Imports the image if necessary, creates the network and returns the image's tag.
 async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     let docker = docker_client_instance().await.map_err(|error| refused("answer", &error))?;
     let archive = image(parts).map_err(|error| refused("get an image", &error))?;
@@ -104,14 +106,14 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     forget_networks(&docker).await;
     let network = NetworkCreateRequest {
         name: lab.to_owned(),
-        // nodes reach each other and nothing else: not this machine either, which so gets no address there
+        // Nodes may only reach each other. The bridge gets no address, so they can't reach this machine either.
         internal: Some(true),
         options: Some(HashMap::from([("com.docker.network.bridge.inhibit_ipv4".to_owned(), "true".to_owned())])),
         ipam: Some(Ipam {
             config: Some(vec![IpamConfig {
                 subnet: Some("10.77.0.0/24".into()),
                 gateway: Some("10.77.0.1".into()),
-                // containers' own addresses, which none uses, away from those of the nodes
+                // Keep the containers' own addresses, which are unused, apart from the nodes' addresses.
                 ip_range: Some("10.77.0.128/25".into()),
                 ..IpamConfig::default()
             }]),
@@ -132,7 +134,7 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     Ok(tag)
 }
 
-/// Removes what labs left that were killed. Docker keeps networks that are in use.
+/// Removes the networks that killed labs left behind. Docker refuses to remove those in use.
 async fn forget_networks(docker: &Docker) {
     let ours = HashMap::from([("label", vec![LABEL])]);
     let options = ListNetworksOptionsBuilder::default().filters(&ours).build();
@@ -143,7 +145,7 @@ async fn forget_networks(docker: &Docker) {
     }
 }
 
-/// An archive of empty folders and links, over which a container is shown the rest.
+/// Builds a tar archive of empty directories and symlinks. Everything else is bind-mounted.
 fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let header = |kind, mode| {
@@ -165,7 +167,7 @@ fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
     archive.into_inner()
 }
 
-/// The container that is a node's machine.
+/// Describes the container that acts as a node's machine.
 fn machine(
     lab: &str,
     tag: &str,
@@ -196,9 +198,9 @@ fn machine(
     request
 }
 
-/// What testcontainers has no words for.
+/// Sets the options that `testcontainers` has no methods for.
 fn open_up(config: &mut HostConfig) {
-    // whoever ends it, it leaves nothing
+    // Leave nothing behind, however the container exits.
     config.auto_remove = Some(true);
     config.tmpfs = Some(HashMap::from([(STATE.to_owned(), STATE_OPTIONS.to_owned())]));
     (config.masked_paths, config.readonly_paths) = (Some(Vec::new()), Some(Vec::new()));

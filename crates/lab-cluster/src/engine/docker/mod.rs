@@ -1,12 +1,12 @@
-//! The engine `docker`: every node is a container of the Docker that the learner has, and in it runs our own node daemon. For
-//! machines where Docker may make what their users may not: namespaces.
+//! The `docker` engine: each node is a container on the learner's Docker Engine and runs swarmlab's node daemon. It is
+//! for machines where Docker may create namespaces but ordinary users may not.
 //!
-//! A container is a node's whole machine. In it `swarmlab sandbox-init machine` makes a [sandbox](lab_sandbox) for that one node,
-//! so that people there are no more on the learner's machine than elsewhere, and a [switch](lab_sandbox::switch) joins them all.
-//! Docker must run on this machine: its containers are shown the programs that are here.
+//! A container is a node's whole machine. Inside it, `swarmlab sandbox-init machine` creates a [sandbox](lab_sandbox)
+//! for that node, so users are as isolated as with other engines, and `lab_sandbox::switch` connects the sandboxes.
+//! Docker must run locally, because the containers bind-mount this machine's programs.
 //!
-//! [`containers`] makes them, by `testcontainers`. That brings some eighty crates, which a first build need not wait for: they are
-//! in the feature `docker`.
+//! The `containers` module uses `testcontainers`, which adds about eighty crates to the build, so it is behind the
+//! `docker` feature.
 
 #[cfg(feature = "docker")]
 pub mod containers;
@@ -21,13 +21,13 @@ use super::{Cluster, ClusterSpec, Engine, EngineError, Progress, api, cluster};
 use crate::machine::{self, Finding, Severity};
 use lab_sandbox::{Keeper, state};
 
-/// The hidden mode of this program that makes the containers, as a sandbox's keeper.
+/// The hidden subcommand that creates and supervises the containers.
 pub const MODE: &str = "docker-containers";
 
-/// Longest wait for Docker's word on itself.
+/// The timeout for `GET /info`.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The learner's own Docker.
+/// The engine that runs nodes in containers on the learner's Docker Engine.
 pub struct Docker;
 
 impl Engine for Docker {
@@ -36,7 +36,7 @@ impl Engine for Docker {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        // the kernel is the same, and so is what runs in the nodes
+        // The kernel and the daemon are the same as for the `embedded` engine.
         machine::kernel_lacks(feature)
     }
 
@@ -53,7 +53,7 @@ impl Engine for Docker {
     }
 }
 
-/// For a machine whose users may not make namespaces: that its Docker may, where it has one that can be used.
+/// Suggests this engine to a user who can't create namespaces, if a usable Docker Engine is running.
 pub fn instead() -> Option<Finding> {
     usable().ok()?;
     let remedy = if cfg!(feature = "docker") { "" } else { "cargo build --release --features docker, then " };
@@ -73,14 +73,14 @@ fn not_built() -> Finding {
     missing("this swarmlab was built without the engine docker".into(), "cargo build --release --features docker")
 }
 
-/// Where the learner's Docker is, if nodes can be its containers.
+/// Returns the address of the learner's Docker Engine, if it can run nodes.
 fn usable() -> Result<String, Finding> {
     let found = docker_endpoint::find(&Default::default(), &|name| std::env::var(name).ok());
     let host = found.map_err(|why| missing(why, "docker context use default"))?.to_string();
     check(&host).map(|()| host)
 }
 
-/// Whether nodes can be containers of the Docker at this address.
+/// Checks that the Docker Engine at `host` can run nodes.
 fn check(host: &str) -> Result<(), Finding> {
     let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
         let what = format!("Docker is at {host}, and its containers must see the programs of this machine");

@@ -1,5 +1,5 @@
-//! The built-in lab images as an archive that genuine Docker loads: one layer with programs of this machine and the
-//! swarmlab binary, and a configuration per image over it. Built once and kept in the user's cache.
+//! Packs the built-in lab images for `docker load`. The images share one layer, with programs from this machine and the
+//! swarmlab binary. The archive is cached.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::userland;
 use lab_sandbox::SandboxError;
 
-/// Programs that labs use in containers, as far as the machine has them.
+/// The programs that labs use in containers. Those that the machine lacks are skipped.
 const PROGRAMS: &[&str] = &[
     "sh",
     "bash",
@@ -97,16 +97,16 @@ const PROGRAMS: &[&str] = &[
     "setsid",
 ];
 
-/// Where the archive is kept, once it was made.
+/// Returns the archive's path in the cache.
 pub fn archive_path() -> Result<PathBuf, SandboxError> {
     let failed = |source: io::Error| SandboxError::Io { what: "look at our own binary".into(), source };
     let binary = fs::metadata("/proc/self/exe").map_err(failed)?;
-    // another build of swarmlab has another time and size; the machine's programs change rarely, and harmlessly
+    // Size and modification time identify the build. Changes to the machine's programs are rare and harmless.
     let key = format!("{:x}-{:x}-{:x}", binary.size(), binary.mtime(), binary.mtime_nsec());
     Ok(cache_dir().join(format!("lab-images-{key}.tar")))
 }
 
-/// The archive, from the cache or newly made.
+/// Returns the archive, building it if it isn't cached.
 pub fn archive() -> Result<Vec<u8>, SandboxError> {
     let failed = |what: String| move |source: io::Error| SandboxError::Io { what, source };
     let (folder, path) = (cache_dir(), archive_path()?);
@@ -114,7 +114,7 @@ pub fn archive() -> Result<Vec<u8>, SandboxError> {
         return Ok(bytes);
     }
     let bytes = build().map_err(failed("pack the lab images from this machine's programs".into()))?;
-    // a cache that cannot be written only costs time
+    // Ignore errors: without the cache, the next call just builds it again.
     if fs::create_dir_all(&folder).is_ok() {
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
             if entry.file_name().to_string_lossy().starts_with("lab-images-") {
@@ -154,10 +154,10 @@ fn build() -> io::Result<Vec<u8>> {
     archive.into_inner()
 }
 
-/// The file system that all lab images share.
+/// Builds the layer that all lab images share.
 fn layer() -> io::Result<Vec<u8>> {
     let mut tar = tar::Builder::new(Vec::new());
-    // Docker refuses a layer that holds a path twice
+    // Docker rejects a layer that contains a path twice.
     let mut made = BTreeSet::new();
     for dir in ["usr", "etc", "tmp", "var", "var/tmp", "root", "home", "proc", "sys", "dev", "run", "mnt", ".swarmlab"]
     {
@@ -171,7 +171,7 @@ fn layer() -> io::Result<Vec<u8>> {
     ] {
         append(&mut tar, name, 0o644, text.as_bytes(), text.len())?;
     }
-    // as on the machine: links into /usr where it has them
+    // Mirror the machine's symlinks into `/usr`.
     for name in ["bin", "sbin", "lib", "lib32", "lib64", "libx32"] {
         if let Ok(target) = fs::read_link(Path::new("/").join(name)) {
             link(&mut tar, name, &target)?;

@@ -1,8 +1,8 @@
-//! The engine `dockerd`: genuine Docker, one daemon per node of the same sandbox. The oracle that keeps our own engine
-//! and the labs honest.
+//! The `dockerd` engine: one Docker Engine daemon per node. It is the reference that swarmlab's own engine and the labs
+//! are tested against.
 //!
-//! Needs root, and dockerd and docker on the machine. The built-in lab images, which no registry has, are packed from
-//! the machine's own programs once per machine and loaded into every node.
+//! It needs root and an installed `dockerd` and `docker`. The lab images aren't in any registry, so they are built from
+//! the machine's programs and loaded into every node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,16 +21,16 @@ use lab_sandbox::{Keeper, NODE_STATE, SandboxError, state};
 pub mod images;
 mod userland;
 
-/// Where dockerd keeps its state inside a node.
+/// dockerd's data directory in a node.
 const STATE: &str = "/var/lib/docker";
-/// Longest time to load the lab images into one node.
+/// The timeout for loading the lab images into one node.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// Set by the benchmark, which loads the images itself: their time is not that of the daemons.
+/// The benchmark sets this variable and loads the images itself, to time the daemons separately.
 const WITHOUT_IMAGES: &str = "SWARMLAB_BENCH_WITHOUT_IMAGES";
-/// Where distributions and Docker's own packages put programs.
+/// The directories in which distributions and Docker's packages install programs.
 const FOLDERS: [&str; 5] = ["/usr/local/bin", "/usr/bin", "/usr/local/sbin", "/usr/sbin", "/bin"];
 
-/// Genuine Docker.
+/// The engine that runs Docker Engine in every node.
 pub struct Dockerd;
 
 impl Engine for Dockerd {
@@ -47,7 +47,7 @@ impl Engine for Dockerd {
             }),
             "encryption" => (!has_module("esp4"))
                 .then(|| "genuine Docker has the kernel encrypt (ESP), and this kernel cannot".to_owned()),
-            // what the kernel does for the lab's own network is the same for both
+            // The lab's own network has the same kernel requirements on every engine.
             other => machine::kernel_lacks(other),
         }
     }
@@ -76,7 +76,7 @@ impl Engine for Dockerd {
     }
 }
 
-/// Whether the kernel has this module, or can load it: dockerd asks for it when it first needs it.
+/// Returns `true` if the kernel module is loaded, built in or available. dockerd loads modules on demand.
 fn has_module(name: &str) -> bool {
     let release = nix::sys::utsname::uname().map(|uname| uname.release().to_string_lossy().into_owned());
     let modules = PathBuf::from("/lib/modules").join(release.unwrap_or_default());
@@ -92,7 +92,7 @@ fn missing(what: &str, remedy: &str) -> Finding {
     Finding { id: "dockerd", severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
 }
 
-/// A program of the machine; ours does not count, should it be installed under the name `docker`.
+/// Finds an installed program, ignoring swarmlab itself if it is installed as `docker`.
 fn program(name: &str) -> Option<PathBuf> {
     let ours = fs::canonicalize("/proc/self/exe").ok();
     FOLDERS
@@ -101,20 +101,20 @@ fn program(name: &str) -> Option<PathBuf> {
         .find(|path| path.is_file() && fs::canonicalize(path).ok() != ours)
 }
 
-/// What the daemon reads as its `daemon.json`. Genuine Docker cannot be told how long managers wait for their leader.
+/// The contents of `daemon.json`. Docker Engine has no setting for the election timeout.
 #[derive(Serialize)]
 struct Config<'a> {
     #[serde(flatten)]
     settings: &'a DaemonSettings,
-    /// Versions before 23 know `metrics-addr` only with this.
+    /// Versions before 23 require this for `metrics-addr`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     experimental: bool,
 }
 
-/// Starts dockerd and gives it the lab images.
+/// Starts dockerd and loads the lab images into it.
 #[derive(Default)]
 pub struct Daemons {
-    /// Read once for all nodes.
+    /// The image archive, which is read once for all nodes.
     archive: Mutex<Option<Bytes>>,
 }
 
@@ -136,12 +136,12 @@ impl Daemon for Daemons {
     }
 
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {
-        // the machine's own /etc/docker/daemon.json is made for another daemon
+        // Pass a separate configuration, because `/etc/docker/daemon.json` is meant for the machine's own daemon.
         let config = Config { settings: &node.settings, experimental: node.settings.metrics_addr.is_some() };
         let config = serde_json::to_string_pretty(&config)
             .map_err(|error| SandboxError::Remote(format!("write the configuration of {}: {error}", node.name)))?;
         let socket = format!("unix://{NODE_STATE}/docker.sock");
-        // as systemd hands a socket over (sd_listen_fds(3)): only to the process that it is meant for
+        // Socket activation (sd_listen_fds(3)) requires `LISTEN_PID` to be the daemon's PID, so a shell sets it.
         let argv = [
             "sh",
             "-c",

@@ -1,5 +1,5 @@
-//! Which files of this machine a set of programs needs to run elsewhere: themselves, their loader and, transitively,
-//! their shared libraries, read from the programs' own ELF tables. Leaves out what is opened at run time by name.
+//! Finds the files that a set of programs needs to run in a container: the programs, their loader and, transitively,
+//! the shared libraries in their ELF tables. Libraries loaded with `dlopen` aren't detected.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,10 +7,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const FOLDERS: [&str; 6] = ["/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/sbin"];
-/// Opened by older C libraries for names of hosts and users, without being listed anywhere.
+/// Libraries that older versions of glibc load with `dlopen` to look up hosts and users.
 const UNLISTED: [&str; 2] = ["libnss_files.so.2", "libnss_dns.so.2"];
 
-/// Path inside -> file of this machine, for the programs that exist here and for all that they and `binary` need.
+/// Maps image paths to local files, for the installed `programs` and everything that they and `binary` need.
 pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf, PathBuf>> {
     let folders = library_folders();
     let mut files = BTreeMap::new();
@@ -24,7 +24,7 @@ pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf,
     queue.extend(UNLISTED.iter().filter_map(|name| find(name, &folders)));
     while let Some(path) = queue.pop() {
         let Some(needs) = elf_needs(&fs::read(&path)?) else {
-            continue; // a script: its interpreter is one of the programs, or it is not
+            continue; // A script only works if its interpreter is in `programs`.
         };
         let libraries = needs.libraries.iter().filter_map(|name| find(name, &folders));
         for need in libraries.chain(needs.loader.map(PathBuf::from)) {
@@ -37,7 +37,7 @@ pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf,
     Ok(files)
 }
 
-/// Where a file goes: its folder without symbolic links, its name as it is asked for.
+/// Resolves the symlinks in a path's directory, but keeps the file name.
 fn canonical(path: &Path) -> PathBuf {
     match (path.parent().map(fs::canonicalize), path.file_name()) {
         (Some(Ok(folder)), Some(name)) => folder.join(name),
@@ -49,7 +49,7 @@ fn find(name: &str, folders: &[PathBuf]) -> Option<PathBuf> {
     folders.iter().map(|folder| folder.join(name)).find(|path| path.is_file())
 }
 
-/// Where the dynamic loader looks by default, with the folders that /etc/ld.so.conf.d adds.
+/// Returns the dynamic loader's default search path and the directories in `/etc/ld.so.conf.d`.
 fn library_folders() -> Vec<PathBuf> {
     let triplet = format!("{}-linux-gnu", std::env::consts::ARCH);
     let mut folders: Vec<PathBuf> = ["/lib/", "/usr/lib/"].iter().map(|dir| Path::new(dir).join(&triplet)).collect();
@@ -70,7 +70,7 @@ struct Needs {
     libraries: Vec<String>,
 }
 
-/// What a 64-bit little-endian ELF file names as its loader and libraries; `None` when it is no such file.
+/// Reads the loader and libraries of a 64-bit little-endian ELF file. Returns `None` for any other file.
 fn elf_needs(bytes: &[u8]) -> Option<Needs> {
     const PT_LOAD: u64 = 1;
     const PT_DYNAMIC: u64 = 2;
@@ -106,7 +106,7 @@ fn elf_needs(bytes: &[u8]) -> Option<Needs> {
             _ => {}
         }
     }
-    // a static program has no dynamic table, and needs nothing
+    // A static binary has no dynamic section and needs no libraries.
     let Some((offset, size)) = dynamic else {
         return Some(needs);
     };

@@ -1,5 +1,5 @@
-//! The door between a lab's commands and a swarm that is not the lab's: a Docker socket that shows what this run made, and lets
-//! nothing else be made or touched. What is allowed is decided by [`rules`].
+//! A filtering proxy between a lab's commands and an external swarm. It shows only the objects that this run created
+//! and protects everything else. [`rules`] decides what is allowed.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -22,51 +22,51 @@ use tokio::sync::{Semaphore, oneshot};
 use super::rules::{self, Kind, LABEL, MADE, Wish};
 use super::upstream::{Upstream, whole};
 
-/// The largest specification.
+/// The maximum size of a spec in a request.
 const MOST: usize = 4 << 20;
-/// Longest time to remove what a run made: a network stays until the last task on it has ended.
+/// How long the cleanup may take. A network can't be removed until its last task has exited.
 const REMOVAL: Duration = Duration::from_secs(60);
 const A_MOMENT: Duration = Duration::from_millis(200);
 
-/// At most so many connections at each socket.
+/// The maximum number of connections per socket.
 const CONNECTIONS: usize = 64;
 
 type Body = BoxBody<Bytes, hyper::Error>;
-/// Status and message of what is refused.
+/// The status and message of a rejected request.
 type Refusal = (StatusCode, String);
 
-/// Open until it is closed or dropped.
+/// The proxy. It runs until it is closed or dropped.
 pub struct Gate {
-    /// The label of what is made.
+    /// The label on the objects that this run creates.
     label: String,
-    /// `None` once it is closed.
+    /// The running proxy, or `None` once it is closed.
     open: Mutex<Option<Open>>,
 }
 
 struct Open {
-    /// Dropped to close it.
+    /// Dropping this stops the proxy.
     hold: oneshot::Sender<()>,
-    /// Ends when everything is removed.
+    /// The proxy's thread, which exits after the cleanup.
     keeper: JoinHandle<Result<(), String>>,
 }
 
 struct State {
     swarm: Upstream,
     run: String,
-    /// Whether the lab's images were brought there.
+    /// Whether this run loaded the lab images into the swarm.
     lent: bool,
-    /// Held while something is made: whoever removes everything waits for it.
+    /// Held while an object is being created, so that the cleanup doesn't miss it.
     making: tokio::sync::Mutex<()>,
 }
 
 impl Gate {
-    /// Opens it at these sockets. Where the swarm was `lent` the lab's images, they go as well in the end.
+    /// Starts the proxy on `sockets`. If `lent` is set, the cleanup also removes the lab images.
     pub fn open(swarm: Upstream, run: String, lent: bool, sockets: &[&Path]) -> io::Result<Self> {
         let mut listeners = Vec::new();
         for path in sockets {
             let listener = std::os::unix::net::UnixListener::bind(path)?;
             listener.set_nonblocking(true)?;
-            // the lab's users are others than ours, and the folder is closed to everybody else
+            // The lab runs as other users. The parent directory keeps everyone else out.
             std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
             listeners.push(listener);
         }
@@ -87,10 +87,10 @@ impl Gate {
         Ok(Self { label, open: Mutex::new(Some(Open { hold, keeper })) })
     }
 
-    /// Lets nothing be made any more, and removes what the run made.
+    /// Stops the proxy and removes the objects that this run created.
     ///
     /// # Errors
-    /// With what is left, and how to find it.
+    /// Fails if objects remain. The message says how to find them.
     pub fn close(&self) -> Result<(), String> {
         let Some(Open { hold, keeper }) = self.open.lock().unwrap_or_else(PoisonError::into_inner).take() else {
             return Ok(());
@@ -117,7 +117,7 @@ async fn serve(listener: UnixListener, state: Arc<State>) {
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, _)) = listener.accept().await else {
-            // out of descriptors, most likely: others may close some
+            // The process has probably run out of descriptors, so wait for some to be closed.
             tokio::time::sleep(A_MOMENT).await;
             continue;
         };
@@ -145,7 +145,7 @@ fn away(why: String) -> Refusal {
     (StatusCode::BAD_GATEWAY, format!("the swarm does not answer: {why}"))
 }
 
-/// Docker's words for what is not there.
+/// Returns Docker's error for a missing object.
 fn unknown(kind: Kind, name: &str) -> Refusal {
     (StatusCode::NOT_FOUND, format!("{} {name} not found", kind.word()))
 }
@@ -175,7 +175,7 @@ impl State {
             Wish::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
             Wish::Make(kind) => {
                 let spec = self.marked(kind, body).await?;
-                // whoever asked may go away meanwhile: what is made then is removed at the end as well
+                // Use a separate task, so that the cleanup waits for this object even if the client disconnects.
                 let making = tokio::spawn(async move {
                     let _one_by_one = self.making.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
@@ -196,14 +196,14 @@ impl State {
                 }
                 let spec = if rest == "update" { self.marked(kind, body).await? } else { Bytes::new() };
                 let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
-                // by its id: a name may be another's by now
+                // Use the ID, because the name may refer to another object by now.
                 let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
                 Ok(self.swarm.send(&method, &path, spec).await.map_err(away)?.map(BodyExt::boxed))
             }
         }
     }
 
-    /// What this run made of a kind, and what is everybody's.
+    /// Lists this run's objects of one kind, and the predefined networks.
     async fn list(&self, kind: Kind, path: &str) -> Result<Response<Body>, Refusal> {
         let answer = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(away)?;
         let status = answer.status();
@@ -220,7 +220,8 @@ impl State {
         Ok(text(status, &all))
     }
 
-    /// An object that the lab may see, read at this path, and whether the lab may change it. `name`: what it was asked for by.
+    /// Fetches an object that the lab may see, and returns whether the lab may also change it. `name` is used in
+    /// errors.
     async fn find(&self, kind: Kind, path: &str, name: &str) -> Result<(Value, bool), Refusal> {
         let (status, object) = self.swarm.ask(&Method::GET, path, Bytes::new()).await.map_err(away)?;
         let own = match kind {
@@ -240,7 +241,7 @@ impl State {
         kind.run(object) == Some(&self.run)
     }
 
-    /// A specification with the run's label, if it names only networks that the lab may use.
+    /// Validates a spec and adds the run's label. The spec may only refer to networks that this run created.
     async fn marked(&self, kind: Kind, body: Incoming) -> Result<Bytes, Refusal> {
         let wrong = |why: String| (StatusCode::BAD_REQUEST, why);
         let body = Limited::new(body, MOST).collect().await.map_err(|error| wrong(error.to_string()))?;
@@ -283,7 +284,7 @@ impl State {
         Ok(())
     }
 
-    /// Removes what is at these paths; false where something is in use, after a moment.
+    /// Deletes the objects at `paths`. If one is still in use, waits briefly and returns `false`.
     async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, String> {
         let mut used = None;
         for path in paths {
@@ -296,7 +297,7 @@ impl State {
             None => Ok(true),
             Some(why) if Instant::now() > deadline => Err(why),
             Some(_) => {
-                // its last task is just ending, and the swarm tells no end of it to wait for
+                // Its last task is still exiting, and there is no event to wait for.
                 tokio::time::sleep(A_MOMENT).await;
                 Ok(false)
             }
@@ -304,7 +305,7 @@ impl State {
     }
 }
 
-/// Everything of a kind that the swarm has.
+/// Lists all objects of one kind in the swarm.
 pub async fn list(swarm: &Upstream, kind: Kind) -> Result<Vec<Value>, String> {
     let (status, all) = swarm.ask(&Method::GET, &format!("/{}", kind.path()), Bytes::new()).await?;
     match all {

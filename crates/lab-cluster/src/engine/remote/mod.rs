@@ -1,7 +1,8 @@
-//! The engine `remote`: a swarm that was there before us, found as the `docker` command finds it. A class outgrows one machine by it.
+//! The `remote` engine, which uses an existing swarm, located as the `docker` CLI does. It lets a class scale beyond
+//! one machine.
 //!
-//! The lab's commands run on this machine, in a sandbox with one node, `manager1`, and no way out but a [gate](gate) to the
-//! swarm's API. So there are no shells on the swarm's machines and no faults, and steps that need them are skipped.
+//! The lab's commands run locally in a sandbox with a single node, `manager1`, whose only outside connection is a
+//! [proxy](gate) to the swarm's API. Steps that need faults or shells on the swarm's machines are skipped.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -25,10 +26,10 @@ use gate::Gate;
 use rules::{LABEL, MADE};
 use upstream::Upstream;
 
-/// One of the lab's images: where it is, the others are.
+/// The path of one lab image. If it exists, the others are assumed to exist too.
 const AN_IMAGE: &str = "/images/swarmlab/web:1.0/json";
 
-/// A swarm elsewhere.
+/// The engine that uses an existing swarm.
 pub struct Remote;
 
 impl Engine for Remote {
@@ -46,7 +47,7 @@ impl Engine for Remote {
             for kind in MADE {
                 for object in gate::list(&swarm, kind).await? {
                     let name = kind.name(&object);
-                    // a stack puts its name before those of its services
+                    // A stack's objects are named `STACK_NAME`.
                     let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
                     if kind.is_everybodys(&object) || !(words.contains(name) || words.contains(stack)) {
                         continue;
@@ -90,7 +91,7 @@ impl Engine for Remote {
     }
 }
 
-/// Tells runs apart that have the same process number on two machines.
+/// Returns a random number that distinguishes runs with the same PID on different machines.
 fn tag() -> u32 {
     use std::hash::{BuildHasher, Hasher};
     let seed = std::collections::hash_map::RandomState::new().build_hasher().finish();
@@ -102,15 +103,15 @@ fn find() -> Result<Upstream, EngineError> {
     found.map(Upstream).map_err(EngineError::Spec)
 }
 
-/// Runs it to its end; what fails is about the swarm.
+/// Blocks on requests to the swarm and adds that context to their error.
 fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| EngineError::Spec(format!("start an event loop: {error}")))?;
     runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` speaks to: {why}")))
 }
 
-/// What the swarm has in common with the lab's own; gives it the lab's images where it has one machine and lacks them, and says whether
-/// it did.
+/// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
+/// flag says whether it loaded them.
 async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), String> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
@@ -136,11 +137,11 @@ async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool),
     Ok((Elsewhere { same_machines: names == wanted && nodes.len() == wanted.len() }, lent))
 }
 
-/// The swarm while a lab uses it.
+/// An external swarm that a lab is using.
 struct Borrowed {
-    /// Closed before the sandbox is dropped.
+    /// Declared first, so that it is closed before the sandbox is dropped.
     gate: Gate,
-    /// Where the lab's commands run.
+    /// The local sandbox that runs the lab's commands.
     sandbox: Box<dyn Cluster>,
     elsewhere: Elsewhere,
 }
@@ -191,7 +192,7 @@ impl Cluster for Borrowed {
     }
 
     fn shutdown(&self) -> Result<(), EngineError> {
-        // first whoever could make something
+        // Stop the commands first, so that nothing is created during the cleanup.
         let ended = self.sandbox.shutdown();
         self.gate.close().map_err(EngineError::Spec)?;
         ended

@@ -1,20 +1,21 @@
-//! What a lab may ask of a swarm that is not its own, and whose an object is. Pure: requests and objects in, verdicts out.
+//! Decides which requests a lab may send to an external swarm, and which objects belong to a run. This module does no
+//! I/O.
 //!
-//! An object is a run's if it bears its label. Labs may come from strangers, so they see and change nothing else, and get no
-//! container that could harm its machine. What Go takes for the same key as ours counts as the same.
+//! An object belongs to a run if it has the run's label. Labs may be untrusted, so they can't see or change other
+//! objects, or create containers that could harm a node. JSON keys are compared case-insensitively, as Go does.
 
 use serde_json::{Map, Value, json};
 
 /// The label that says which run an object belongs to.
 pub const LABEL: &str = "swarmlab.run";
 
-/// The most replicas of one service: more than any chapter needs, and few enough for somebody's swarm.
+/// The maximum number of replicas per service: more than any chapter needs, and few enough for a shared swarm.
 const REPLICAS: u64 = 100;
 
 /// Networks that every swarm has, and every lab may see.
 const PREDEFINED: [&str; 5] = ["ingress", "bridge", "host", "none", "docker_gwbridge"];
 
-/// What a lab can make there, and the tasks that come of it.
+/// The kinds of object that a lab can access.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// `/services`
@@ -29,19 +30,20 @@ pub enum Kind {
     Task,
 }
 
-/// In the order in which they can be removed.
+/// The kinds that a lab can create, in the order in which they can be removed.
 pub const MADE: [Kind; 4] = [Kind::Service, Kind::Network, Kind::Secret, Kind::Config];
 
-/// A request that is allowed at all.
+/// A permitted API request.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Wish<'a> {
-    /// Something about the swarm that is nobody's in particular.
+    /// Reads general information, such as the version or the nodes.
     Look,
-    /// All of a kind.
+    /// Lists the objects of one kind.
     List(Kind),
-    /// A new one.
+    /// Creates an object.
     Make(Kind),
-    /// To see, follow, change or remove one: by its name or id, with what follows in the path.
+    /// Inspects, updates or removes an object, or reads its logs. The strings are its name or ID and the rest of the
+    /// path.
     Of(Kind, &'a str, &'a str),
 }
 
@@ -52,7 +54,7 @@ impl Kind {
             .find(|kind| kind.path() == word)
     }
 
-    /// Its word in paths.
+    /// Returns the kind's segment in API paths, such as `services`.
     pub fn path(self) -> &'static str {
         match self {
             Self::Service => "services",
@@ -63,37 +65,37 @@ impl Kind {
         }
     }
 
-    /// For people.
+    /// Returns the singular noun for messages, such as `service`.
     pub fn word(self) -> &'static str {
         self.path().trim_end_matches('s')
     }
 
-    /// An object's id.
+    /// Returns an object's ID.
     pub fn id(self, object: &Value) -> &str {
         object[if self == Self::Network { "Id" } else { "ID" }].as_str().unwrap_or_default()
     }
 
-    /// An object's name.
+    /// Returns an object's name.
     pub fn name(self, object: &Value) -> &str {
         let named = if self == Self::Network { object } else { &object["Spec"] };
         named["Name"].as_str().unwrap_or_default()
     }
 
-    /// The run that an object belongs to, if any. Tasks have none; they belong to their services.
+    /// Returns the run that owns an object, if any. Tasks have no label and belong to their service.
     pub fn run(self, object: &Value) -> Option<&str> {
         let labelled = if self == Self::Network { object } else { &object["Spec"] };
         labelled["Labels"][LABEL].as_str()
     }
 
-    /// Whether everybody may see it.
+    /// Returns `true` for a predefined network, which every lab may see.
     pub fn is_everybodys(self, object: &Value) -> bool {
         self == Self::Network && PREDEFINED.contains(&self.name(object))
     }
 }
 
-/// What a request wants; nothing that a lab may have where it is none of these. The path is without its version and query.
+/// Classifies a request, or returns `None` if it is forbidden. `path` must not include the API version or query.
 pub fn wish<'a>(method: &str, path: &'a str) -> Option<Wish<'a>> {
-    // names have none of these, and a server might make another path of it
+    // Names never contain these, and the server might normalize them into a different path.
     if ["..", "//", "%"].iter().any(|odd| path.contains(odd)) {
         return None;
     }
@@ -102,7 +104,7 @@ pub fn wish<'a>(method: &str, path: &'a str) -> Option<Wish<'a>> {
     let reads = matches!(method, "GET" | "HEAD");
     match (first, second) {
         ("_ping" | "version" | "info" | "nodes", None) if reads => return Some(Wish::Look),
-        // for the digest of an image
+        // These requests are read-only. The CLI needs `distribution` to resolve an image's digest.
         ("nodes", Some(_)) if reads && rest.is_empty() => return Some(Wish::Look),
         ("distribution", Some(_)) if reads => return Some(Wish::Look),
         _ => {}
@@ -121,7 +123,7 @@ pub fn wish<'a>(method: &str, path: &'a str) -> Option<Wish<'a>> {
     }
 }
 
-/// A key as Go's JSON compares it: whatever its case, with the two letters outside ASCII that fold into it.
+/// Case-folds a key as Go's JSON decoder does, including the two non-ASCII letters that fold to ASCII.
 fn folded(key: &str) -> String {
     key.to_uppercase().to_lowercase()
 }
@@ -137,8 +139,8 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
-/// Why a specification is refused, if it is: what would reach for a machine's files or powers, or for too much of it.
-/// Collects the networks that it names.
+/// Returns the reason to reject a spec that asks for a node's files, privileges or too many replicas. Also collects the
+/// networks that it refers to.
 fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
     let entries = match value {
         Value::Array(all) => return all.iter().find_map(|one| objection(one, networks)),
@@ -169,7 +171,7 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
         if let Some(what) = refused {
             return Some(format!("on a swarm that is not its own, a lab gets no {what}"));
         }
-        // the values of these are free text by free names
+        // These maps have arbitrary keys and values.
         if matches!(key.as_str(), "labels" | "options" | "sysctls") {
             continue;
         }
@@ -185,10 +187,10 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
     None
 }
 
-/// A specification as the swarm gets it, with the run's label; and the networks that it names.
+/// Adds the run's label to a spec, and returns it with the networks that it refers to.
 ///
 /// # Errors
-/// With the reason for whoever sent it.
+/// Fails if the spec isn't allowed. The error is meant for the client.
 pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), String> {
     let Value::Object(all) = body else { return Err("the request's body is no JSON object".into()) };
     if kind == Kind::Network {
@@ -208,7 +210,7 @@ pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>)
         }
     }
     let mut spec = Value::Object(spec);
-    // the contents of secrets and configs are text
+    // Only services need checking, because secrets and configs just hold data.
     if kind == Kind::Service
         && let Some(why) = objection(&spec, &mut networks)
     {
@@ -219,7 +221,7 @@ pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>)
     Ok((spec, networks))
 }
 
-/// Takes the label out of an answer: chapters show what readers see in their own lab.
+/// Strips the run's label from a response, so that the output matches the book's.
 pub fn unmark(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(unmark),

@@ -1,4 +1,4 @@
-//! A manager of a swarm that was there before us: one request after the other.
+//! An HTTP client for a manager of an external swarm.
 
 use std::time::Duration;
 
@@ -9,24 +9,24 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
-/// Longest time until an answer begins.
+/// How long to wait for a response to start.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// The same for images, which have some hundred megabytes.
+/// The timeout for loading images, which can be hundreds of megabytes.
 const LOADING: Duration = Duration::from_secs(180);
-/// The most bytes of an answer that is read whole.
+/// The maximum size of a buffered response.
 const MOST: usize = 16 << 20;
 
-/// A manager.
+/// The manager that requests are sent to.
 #[derive(Debug)]
 pub struct Upstream(pub Endpoint);
 
 impl Upstream {
-    /// Sends a request on a connection of its own; the answer may go on for as long as it likes.
+    /// Sends a request on a new connection. The response body can stream indefinitely.
     pub async fn send(&self, method: &Method, path: &str, body: Bytes) -> Result<Response<Incoming>, String> {
         self.send_within(PATIENCE, method, path, body).await
     }
 
-    /// Gives the machine images, packed as by `docker save`.
+    /// Loads an archive in the format of `docker save`.
     pub async fn load(&self, archive: Bytes) -> Result<(), String> {
         let answer = self.send_within(LOADING, &Method::POST, "/images/load?quiet=1", archive).await?;
         let status = answer.status();
@@ -52,7 +52,7 @@ impl Upstream {
         answer.unwrap_or_else(|_| Err(format!("no answer within {} s", patience.as_secs())))
     }
 
-    /// The same for a short answer: its status and JSON, null where it is none.
+    /// Sends a request and returns the status and the JSON body, or `null` if the body isn't JSON.
     pub async fn ask(&self, method: &Method, path: &str, body: Bytes) -> Result<(StatusCode, Value), String> {
         let answer = self.send(method, path, body).await?;
         let status = answer.status();
@@ -60,7 +60,7 @@ impl Upstream {
     }
 }
 
-/// Reads an answer as JSON.
+/// Reads a response body as JSON.
 pub async fn whole(body: Incoming) -> Result<Value, String> {
     let bytes = tokio::time::timeout(PATIENCE, Limited::new(body, MOST).collect()).await;
     let bytes = bytes.map_err(|_| "the answer did not end".to_owned())?.map_err(|error| error.to_string())?;
@@ -75,7 +75,7 @@ async fn exchange(
 ) -> Result<Response<Incoming>, String> {
     let failed = |error: hyper::Error| docker_endpoint::reason(&error);
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
-    // ends with the answer
+    // The task exits when the response is complete.
     tokio::spawn(connection);
     let request = Request::builder().method(method).uri(path).header("Host", "docker");
     let request = request.header("Content-Type", "application/json").body(Full::new(body));
