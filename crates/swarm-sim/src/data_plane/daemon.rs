@@ -8,9 +8,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use network_plan::overlay::{self, OverlayPort, cable_name};
+use network_plan::overlay::{self, OverlayPort, veth_name};
 use network_plan::rules::overlay_table;
-use network_plan::{NetPlan, OverlayWish, Step, Underlay, diff, wishes};
+use network_plan::{DesiredOverlay, NetPlan, Step, Underlay, desired, diff};
 use swarm_gossip::view::NetworkView;
 use swarm_types::*;
 
@@ -40,7 +40,7 @@ pub(crate) struct Inputs<'a> {
 #[derive(Default)]
 pub(crate) struct Daemon {
     /// The desired state of each network that has a namespace on this host.
-    pub desired: BTreeMap<NetworkId, OverlayWish>,
+    pub desired: BTreeMap<NetworkId, DesiredOverlay>,
     /// The networks of each attached container, in interface order.
     joined: BTreeMap<String, Vec<NetworkId>>,
 }
@@ -105,7 +105,7 @@ impl Reconciler<'_> {
         for container in left {
             for network in self.daemon.joined.remove(&container).unwrap_or_default() {
                 self.step()?;
-                self.kernel.delete_link(network, &cable_name(&container));
+                self.kernel.delete_link(network, &veth_name(&container));
                 let Some(desired) = self.daemon.desired.get_mut(&network) else { continue };
                 if let Some(port) = desired.ports.remove(&container)
                     && desired.is_claimed(&port)
@@ -126,7 +126,7 @@ impl Reconciler<'_> {
             self.ensure(*network)?;
             let hosts: Vec<_> = addresses.iter().map(|cidr| cidr.address).collect();
             let mac =
-                wishes::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
+                desired::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
             // Record this immediately: the next network may be unavailable, and the container must still leave this one
@@ -140,7 +140,7 @@ impl Reconciler<'_> {
     }
 
     fn reconcile_network(&mut self, id: NetworkId) -> Result<(), Stop> {
-        if !self.inputs.networks.get(&id).is_some_and(|network| wishes::is_overlay(network)) {
+        if !self.inputs.networks.get(&id).is_some_and(|network| desired::is_overlay(network)) {
             let used = self.daemon.joined.values().any(|networks| networks.contains(&id));
             if !used && self.daemon.desired.remove(&id).is_some() {
                 self.remove(id)?;
@@ -149,7 +149,7 @@ impl Reconciler<'_> {
         }
         self.ensure(id)?;
         let view = (self.inputs.view)(id);
-        let (peers, services) = (wishes::peers(&view), wishes::services(&view));
+        let (peers, services) = (desired::peers(&view), desired::services(&view));
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
         // The previous desired state was just applied, so only changes need more work.
         if desired.peers.replace(peers) != desired.peers {
@@ -165,10 +165,10 @@ impl Reconciler<'_> {
 
     fn ensure(&mut self, id: NetworkId) -> Result<(), Stop> {
         let network = self.inputs.networks.get(&id).ok_or(Stop::Retry)?;
-        let network = wishes::overlay(network, self.inputs.attachments.get(&id)).map_err(|_| Stop::Retry)?;
+        let network = desired::overlay(network, self.inputs.attachments.get(&id)).map_err(|_| Stop::Retry)?;
         network.check().map_err(Stop::Invalid)?;
         self.kernel.overlays.entry(id).or_default();
-        let desired = self.daemon.desired.entry(id).or_insert_with(|| OverlayWish::new(network.clone()));
+        let desired = self.daemon.desired.entry(id).or_insert_with(|| DesiredOverlay::new(network.clone()));
         desired.network = network;
         self.apply_plan(id)?;
         self.repair(id)
@@ -191,7 +191,7 @@ impl Reconciler<'_> {
             return Ok(());
         };
         let observed = overlay.namespace.observe(&plan);
-        let plan = desired.without_missing_cables(plan, &observed);
+        let plan = desired.without_missing_veths(plan, &observed);
         self.execute(id, &diff(&observed, &plan))
     }
 
@@ -220,14 +220,14 @@ impl Reconciler<'_> {
     fn repair(&mut self, id: NetworkId) -> Result<(), Stop> {
         self.apply_rules(id)?;
         let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
-        let broken = desired.ports.values().filter(|port| !self.kernel.carries(id, &cable_name(&port.endpoint)));
+        let broken = desired.ports.values().filter(|port| !self.kernel.carries(id, &veth_name(&port.endpoint)));
         let alive = |port: &&OverlayPort| self.kernel.pid_of(&port.endpoint) == Some(port.pid);
         let broken: Vec<OverlayPort> = broken.filter(alive).cloned().collect();
         broken.iter().try_for_each(|port| self.attach(id, port))
     }
 
     fn apply_rules(&mut self, id: NetworkId) -> Result<(), Stop> {
-        let Some(rules) = self.daemon.desired.get(&id).and_then(OverlayWish::rules) else { return Ok(()) };
+        let Some(rules) = self.daemon.desired.get(&id).and_then(DesiredOverlay::rules) else { return Ok(()) };
         let table = overlay_table(&rules);
         if self.kernel.overlays.get(&id).is_some_and(|overlay| overlay.table != table) {
             self.step()?;
@@ -239,7 +239,7 @@ impl Reconciler<'_> {
     }
 
     fn attach(&mut self, id: NetworkId, port: &OverlayPort) -> Result<(), Stop> {
-        let name = cable_name(&port.endpoint);
+        let name = veth_name(&port.endpoint);
         if !self.kernel.is_pair(id, &name, port.pid, &port.interface) {
             let inside = self.kernel.containers.get(&port.pid);
             if inside.is_some_and(|inside| inside.namespace.links().any(|link| link == port.interface)) {
@@ -252,9 +252,9 @@ impl Reconciler<'_> {
             self.kernel.delete_link(id, &name);
         }
         let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
-        let (cable, interface) = (overlay::cable(&desired.network, port), overlay::interface(&desired.network, port));
+        let (veth, interface) = (overlay::veth(&desired.network, port), overlay::interface(&desired.network, port));
         let Some(overlay) = self.kernel.overlays.get(&id) else { return Ok(()) };
-        self.execute(id, &diff(&overlay.namespace.observe(&cable), &cable))?;
+        self.execute(id, &diff(&overlay.namespace.observe(&veth), &veth))?;
         let Some(inside) = self.kernel.containers.get(&port.pid) else { return Ok(()) };
         for step in diff(&inside.namespace.observe(&interface), &interface) {
             self.step()?;
