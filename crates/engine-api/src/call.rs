@@ -32,15 +32,15 @@ pub(crate) struct Call {
 }
 
 /// The maximum number of bytes drained from the body of a rejected request. The timeout below applies too.
-const REST: usize = 16 << 20;
-const PATIENCE: Duration = Duration::from_secs(5);
+const MAX_DRAIN_BYTES: usize = 16 << 20;
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A shared request body that can be taken once.
 #[derive(Clone)]
-pub(crate) struct Body(Arc<Mutex<Option<Sent>>>);
+pub(crate) struct Body(Arc<Mutex<Option<BodyStream>>>);
 
 /// A streaming request body.
-pub(crate) type Sent = UnsyncBoxBody<Bytes, io::Error>;
+pub(crate) type BodyStream = UnsyncBoxBody<Bytes, io::Error>;
 
 /// The error type of an HTTP server's request body.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -51,7 +51,7 @@ impl Body {
     }
 
     /// Takes the body. Returns `None` if it has already been taken.
-    pub fn take(&self) -> Option<Sent> {
+    pub fn take(&self) -> Option<BodyStream> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
@@ -59,7 +59,7 @@ impl Body {
     /// report a broken pipe instead of the error.
     pub async fn skip(&self) {
         let Some(body) = self.take() else { return };
-        let _ = tokio::time::timeout(PATIENCE, Limited::new(body, REST).collect()).await;
+        let _ = tokio::time::timeout(DRAIN_TIMEOUT, Limited::new(body, MAX_DRAIN_BYTES).collect()).await;
     }
 }
 

@@ -34,7 +34,7 @@ impl Metrics {
         if path != "/metrics" {
             return reply::plain(StatusCode::NOT_FOUND, "404 page not found\n");
         }
-        match told(&self.api, &self.actions).await {
+        match scrape(&self.api, &self.actions).await {
             Ok(text) => reply::plain(StatusCode::OK, text),
             Err(error) => reply::plain(StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")),
         }
@@ -54,9 +54,9 @@ fn actions() -> Result<HistogramVec> {
 }
 
 /// A registry with helpers for recording the values of one scrape.
-struct Told(Registry);
+struct Scrape(Registry);
 
-impl Told {
+impl Scrape {
     fn one(&self, name: &str, help: &str, value: f64) -> Result<()> {
         let gauge = Gauge::new(name, help)?;
         gauge.set(value);
@@ -91,49 +91,53 @@ impl Told {
     }
 }
 
-async fn told(api: &Api, actions: &HistogramVec) -> Result<String> {
-    let told = Told(Registry::new());
-    told.0.register(Box::new(actions.clone()))?;
-    engine(&told, api)?;
-    swarm(&told, api).await?;
-    process(&told)?;
+async fn scrape(api: &Api, actions: &HistogramVec) -> Result<String> {
+    let scrape = Scrape(Registry::new());
+    scrape.0.register(Box::new(actions.clone()))?;
+    engine(&scrape, api)?;
+    swarm(&scrape, api).await?;
+    process(&scrape)?;
     let mut text = Vec::new();
-    TextEncoder::new().encode(&told.0.gather(), &mut text)?;
+    TextEncoder::new().encode(&scrape.0.gather(), &mut text)?;
     Ok(String::from_utf8_lossy(&text).into_owned())
 }
 
-fn engine(told: &Told, api: &Api) -> Result<()> {
+fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
     let counts = api.engine.count();
     let count = |state| counts.iter().filter(|one| **one == state).count() as f64;
     let states = [("paused", 0.0), ("running", count(LocalState::Running)), ("stopped", count(LocalState::Stopped))];
-    told.each(
+    scrape.each(
         "engine_daemon_container_states_containers",
         "The count of containers in various states",
         "state",
         states,
     )?;
     let (events, listeners) = api.engine.events().counts();
-    told.total("engine_daemon_events_total", "The number of events logged", events as f64)?;
-    told.one(
+    scrape.total("engine_daemon_events_total", "The number of events logged", events as f64)?;
+    scrape.one(
         "engine_daemon_events_subscribers_total",
         "The number of current subscribers to events",
         listeners as f64,
     )?;
     let (checks, failed) = api.engine.runtime().health_checks();
-    told.total("engine_daemon_health_checks_total", "The total number of health checks", checks as f64)?;
-    told.total("engine_daemon_health_checks_failed_total", "The total number of failed health checks", failed as f64)?;
-    told.one(
+    scrape.total("engine_daemon_health_checks_total", "The total number of health checks", checks as f64)?;
+    scrape.total(
+        "engine_daemon_health_checks_failed_total",
+        "The total number of failed health checks",
+        failed as f64,
+    )?;
+    scrape.one(
         "engine_daemon_engine_cpus_cpus",
         "The number of cpus that the host system of the engine has",
         container_engine::processors() as f64,
     )?;
-    told.one(
+    scrape.one(
         "engine_daemon_engine_memory_bytes",
         "The number of bytes of memory that the host system of the engine has",
         container_engine::memory_bytes() as f64,
     )?;
     let kernel = nix::sys::utsname::uname().map(|name| name.release().to_string_lossy().into_owned());
-    told.info(
+    scrape.info(
         "engine_daemon_engine_info",
         "The information related to the engine and the OS it is running on",
         &[
@@ -145,17 +149,17 @@ fn engine(told: &Told, api: &Api) -> Result<()> {
     )
 }
 
-async fn swarm(told: &Told, api: &Api) -> Result<()> {
+async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
     let info = api.swarm.info().await;
     let manager = if info.control_available { 1.0 } else { 0.0 };
-    told.one("swarm_node_manager", "Whether this node is a manager or not", manager)?;
+    scrape.one("swarm_node_manager", "Whether this node is a manager or not", manager)?;
     if let Some(node) = info.node_id {
         let swarm = info.cluster.map(|cluster| cluster.id.to_string()).unwrap_or_default();
         let labels = [("node_id", &*node.to_string()), ("swarm_id", &*swarm)];
-        told.info("swarm_node_info", "Information related to the swarm", &labels)?;
+        scrape.info("swarm_node_info", "Information related to the swarm", &labels)?;
     }
     let counts = api.swarm.counts().await.unwrap_or_default();
-    told.one(
+    scrape.one(
         "swarm_manager_leader",
         "Indicates if this manager node is a leader",
         if counts.leads { 1.0 } else { 0.0 },
@@ -167,16 +171,16 @@ async fn swarm(told: &Told, api: &Api) -> Result<()> {
         ("configs", counts.configs),
     ] {
         let help = format!("The number of {name} in the cluster object store");
-        told.one(&format!("swarm_manager_{name}_total"), &help, count as f64)?;
+        scrape.one(&format!("swarm_manager_{name}_total"), &help, count as f64)?;
     }
     let nodes = counts.nodes.iter().map(|(state, count)| (state.as_str(), *count as f64));
-    told.each("swarm_manager_nodes", "The number of nodes", "state", nodes)?;
+    scrape.each("swarm_manager_nodes", "The number of nodes", "state", nodes)?;
     let tasks = counts.tasks.iter().map(|(state, count)| (state.as_str(), *count as f64));
-    told.each("swarm_manager_tasks_total", "The number of tasks in the cluster object store", "state", tasks)
+    scrape.each("swarm_manager_tasks_total", "The number of tasks in the cluster object store", "state", tasks)
 }
 
 /// Records the standard process metrics that Prometheus client libraries export.
-fn process(told: &Told) -> Result<()> {
+fn process(scrape: &Scrape) -> Result<()> {
     // Parse the fields after the command name (see `proc_pid_stat(5)`). Fields 14 and 15 are CPU times, and field 24 is
     // the RSS in pages.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
@@ -186,12 +190,12 @@ fn process(told: &Told) -> Result<()> {
     let (ticks, page) = unsafe {
         (nix::libc::sysconf(nix::libc::_SC_CLK_TCK) as f64, nix::libc::sysconf(nix::libc::_SC_PAGESIZE) as f64)
     };
-    told.total(
+    scrape.total(
         "process_cpu_seconds_total",
         "Total user and system CPU time spent in seconds.",
         (field(14) + field(15)) / ticks,
     )?;
-    told.one("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
+    scrape.one("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |all| all.count());
-    told.one("process_open_fds", "Number of open file descriptors.", open as f64)
+    scrape.one("process_open_fds", "Number of open file descriptors.", open as f64)
 }

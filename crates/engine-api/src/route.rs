@@ -29,10 +29,10 @@ pub fn answer(
     let (parts, body) = request.into_parts();
     // Box the future. The combined state of all handlers exceeds the compiler's type limits, and idle connections don't
     // need it.
-    whole(api, parts, Body::new(body)).boxed()
+    respond(api, parts, Body::new(body)).boxed()
 }
 
-async fn whole(api: Arc<Api>, parts: Parts, body: Body) -> Answer {
+async fn respond(api: Arc<Api>, parts: Parts, body: Body) -> Answer {
     let mut answer = match dispatch(api, parts, body.clone()).await {
         Ok(answer) => answer,
         Err(error) => {

@@ -126,7 +126,7 @@ async fn unknown_pages_and_methods_are_not_found() {
 }
 
 #[tokio::test]
-async fn what_is_not_supported_is_refused_by_name() {
+async fn unsupported_features_are_rejected_by_name() {
     let node = Node::start().await;
     for host in [
         json!({"Links": ["db:db"]}),
@@ -194,7 +194,7 @@ async fn a_container_is_found_by_name_and_by_unambiguous_prefix() {
 }
 
 #[tokio::test]
-async fn a_container_shows_what_was_asked_and_what_the_image_adds() {
+async fn inspect_merges_the_request_with_the_image_config() {
     let node = Node::start().await;
     let mut body = tools();
     body["Env"] = json!(["A=b"]);
@@ -267,21 +267,21 @@ async fn unknown_filters_and_values_are_named() {
 }
 
 #[tokio::test]
-async fn events_since_a_time_tell_what_happened_until_another() {
+async fn events_are_filtered_by_since_and_until() {
     let node = Node::start().await;
     let id = node.create("told", tools()).await;
     // The engine relays the runtime's events asynchronously, so the second query waits until the next full second.
     let path = "/events?since=1&until=2&filters={%22container%22:[%22told%22]}";
     assert_eq!(node.get(path).await.body, "");
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
-    let told = node.get(&format!("/events?since=1&until={until}&filters={{%22event%22:[%22create%22]}}")).await.body;
-    let first: Value = serde_json::from_str(told.lines().next().unwrap()).unwrap();
+    let events = node.get(&format!("/events?since=1&until={until}&filters={{%22event%22:[%22create%22]}}")).await.body;
+    let first: Value = serde_json::from_str(events.lines().next().unwrap()).unwrap();
     assert_eq!((&first["Type"], &first["Action"]), (&json!("container"), &json!("create")));
     assert_eq!((&first["Actor"]["ID"], &first["Actor"]["Attributes"]["name"]), (&json!(id), &json!("told")));
 }
 
 #[tokio::test]
-async fn a_prune_goes_by_labels_and_age() {
+async fn prune_filters_by_label_and_age() {
     let node = Node::start().await;
     for (name, label) in [("one", "1"), ("two", "2")] {
         let mut body = tools();
@@ -320,7 +320,7 @@ async fn a_damaged_image_archive_changes_nothing() {
 }
 
 #[tokio::test]
-async fn local_networks_are_there_and_stay() {
+async fn predefined_networks_exist_and_cannot_be_removed() {
     let node = Node::start().await;
     let names: Vec<Value> =
         node.get("/networks").await.json().as_array().unwrap().iter().map(|one| one["Name"].clone()).collect();

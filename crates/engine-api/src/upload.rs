@@ -10,10 +10,10 @@ use tokio::sync::mpsc;
 use crate::call::Call;
 
 /// How long an upload may stall. Containers and images stay locked during the upload.
-const STALL: Duration = Duration::from_secs(300);
+const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The maximum number of bytes drained from a rejected upload.
-const REST: u64 = 16 << 20;
+const MAX_DRAIN_BYTES: u64 = 16 << 20;
 
 /// Returns a reader for a request body of at most `limit` bytes. A truncated, stalled or oversized upload results in a
 /// read error, never in a short read.
@@ -23,7 +23,7 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
         tokio::spawn(async move {
             let mut left = limit;
             loop {
-                let piece = match tokio::time::timeout(STALL, body.frame()).await {
+                let piece = match tokio::time::timeout(STALL_TIMEOUT, body.frame()).await {
                     Ok(None) => return,
                     Ok(Some(Ok(frame))) => match frame.into_data() {
                         Ok(data) if data.len() as u64 <= left => Ok(data),
@@ -31,7 +31,7 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
                         Err(_) => continue,
                     },
                     Ok(Some(Err(error))) => Err(error),
-                    Err(_) => Err(Error::other(format!("the upload stalled for {} seconds", STALL.as_secs()))),
+                    Err(_) => Err(Error::other(format!("the upload stalled for {} seconds", STALL_TIMEOUT.as_secs()))),
                 };
                 left -= piece.as_ref().map_or(0, |piece| piece.len() as u64);
                 if piece.is_err() {
@@ -41,7 +41,7 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
                 // Drain part of a rejected upload, because many clients report a broken pipe instead of the error if
                 // they can't finish sending.
                 if send.send(piece).await.is_err() {
-                    left = left.min(REST);
+                    left = left.min(MAX_DRAIN_BYTES);
                 }
             }
         });

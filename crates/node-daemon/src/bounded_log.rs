@@ -6,12 +6,12 @@ use std::io::{self, Write};
 use std::os::fd::AsFd;
 
 /// The size in bytes at which the file is truncated. This is about 50,000 lines.
-const MOST: u64 = 8 << 20;
+const MAX_BYTES: u64 = 8 << 20;
 
 /// A writer for standard error that truncates it if it is a file and grows too large.
 pub struct BoundedLog {
     file: File,
-    most: u64,
+    max_bytes: u64,
 }
 
 impl BoundedLog {
@@ -21,15 +21,15 @@ impl BoundedLog {
     ///
     /// Fails if standard error is closed.
     pub fn of_stderr() -> io::Result<Self> {
-        Ok(Self { file: File::from(io::stderr().as_fd().try_clone_to_owned()?), most: MOST })
+        Ok(Self { file: File::from(io::stderr().as_fd().try_clone_to_owned()?), max_bytes: MAX_BYTES })
     }
 }
 
 impl Write for BoundedLog {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let about = self.file.metadata()?;
+        let metadata = self.file.metadata()?;
         // A terminal or a pipe needs no limit.
-        if about.is_file() && about.len() >= self.most {
+        if metadata.is_file() && metadata.len() >= self.max_bytes {
             self.file.set_len(0)?;
             self.file.write_all(b"(log truncated: size limit reached)\n")?;
         }
@@ -51,7 +51,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("daemon.log");
         let file = File::options().create(true).append(true).open(&path).unwrap();
-        let mut log = BoundedLog { file, most: 1000 };
+        let mut log = BoundedLog { file, max_bytes: 1000 };
         for line in 0..10_000 {
             writeln!(log, "line {line}").unwrap();
         }

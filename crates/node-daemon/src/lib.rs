@@ -44,13 +44,13 @@ const READY_FD: &str = "SWARMLAB_READY_FD";
 const LOG_FILTER: &str = "SWARMLAB_LOG";
 
 /// How long a restarted manager waits for a leader before it opens its API anyway. Docker's managers also wait.
-const ELECTION: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum Raft tick. On a busy machine, a manager can be scheduled this late and must not be considered dead.
-const SHORTEST_TICK: Duration = Duration::from_millis(20);
+const MIN_TICK: Duration = Duration::from_millis(20);
 
 /// How long an idle blocking thread is kept, since each one uses memory. They mostly work on images.
-const IDLE_THREADS_LIVE: Duration = Duration::from_secs(2);
+const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 /// The maximum number of blocking threads. A node has few disks and even fewer CPUs.
 const BLOCKING_THREADS: usize = 8;
@@ -59,8 +59,8 @@ const BLOCKING_THREADS: usize = 8;
 const BLOCKING_STACK_BYTES: usize = 1024 * 1024;
 
 /// When to first release unused memory. This is soon after startup, which uses the most, and then repeats periodically.
-const FIRST_REST: Duration = Duration::from_secs(3);
-const REST: Duration = Duration::from_secs(60);
+const FIRST_TRIM_DELAY: Duration = Duration::from_secs(3);
+const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The daemon's JSON configuration.
 #[derive(Debug, Clone, Deserialize)]
@@ -141,7 +141,7 @@ fn run(config: DaemonConfig) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS)
-        .thread_keep_alive(IDLE_THREADS_LIVE)
+        .thread_keep_alive(THREAD_KEEP_ALIVE)
         .thread_stack_size(BLOCKING_STACK_BYTES)
         .build()
         .map_err(|error| format!("failed to start the event loop: {error}"))?;
@@ -155,7 +155,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|error| format!("failed to handle SIGTERM: {error}"))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("failed to handle SIGINT: {error}"))?;
-    let handed = config.listener.map(take_listener).transpose()?;
+    let inherited = config.listener.map(take_listener).transpose()?;
     let cgroups = match config.cgroup_parent.clone() {
         Some(parent) => CgroupMode::Enforce { parent },
         None => CgroupMode::Ignore,
@@ -189,7 +189,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
     // Don't wait after restoring a checkpoint. The caller knows whether the cluster had a leader.
-    handle.led(if restores { Duration::ZERO } else { ELECTION }).await;
+    handle.wait_for_leader(if restores { Duration::ZERO } else { LEADER_TIMEOUT }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
     if let Some(addr) = config.metrics_addr {
@@ -197,14 +197,14 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     }
     let listener = early_listener.map_or_else(|| listen(&config.socket), Ok)?;
     info!("node {} is serving the API on {}", config.node_name, config.socket.display());
-    announce();
-    tokio::spawn(give_back_memory());
+    signal_ready();
+    tokio::spawn(trim_memory());
 
     let outcome = tokio::select! {
         served = serve::api(listener, api.clone()) => {
             served.map_err(|error| format!("the API socket failed: {error}"))
         }
-        served = serve_if_any(handed, api) => served.map_err(|error| format!("the inherited API socket failed: {error}")),
+        served = serve_if_any(inherited, api) => served.map_err(|error| format!("the inherited API socket failed: {error}")),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };
@@ -231,16 +231,16 @@ pub fn clear_network(state_dir: &Path) -> Result<(), String> {
 /// scales the heartbeat interval. On a slow machine, the tick is stretched up to Docker's default, so that a busy
 /// leader isn't repeatedly considered dead.
 fn tick(election_timeout_ms: u64) -> Duration {
-    Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(SHORTEST_TICK, TICK)
+    Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(MIN_TICK, TICK)
 }
 
 /// Periodically returns memory to the kernel that was used during startup or a burst of work.
-async fn give_back_memory() {
-    let mut wait = FIRST_REST;
+async fn trim_memory() {
+    let mut wait = FIRST_TRIM_DELAY;
     loop {
         tokio::time::sleep(wait).await;
         container_runtime::memory::give_back();
-        wait = REST;
+        wait = TRIM_INTERVAL;
     }
 }
 
@@ -281,7 +281,7 @@ fn listen(socket: &Path) -> Result<UnixListener, String> {
 }
 
 /// Tells the parent process that the API is ready.
-fn announce() {
+fn signal_ready() {
     let Some(fd) = std::env::var(READY_FD).ok().and_then(|text| text.parse::<RawFd>().ok()) else { return };
     if fd <= 2 {
         return;

@@ -24,20 +24,20 @@ use tokio::sync::mpsc;
 
 const NODES: usize = 1_000;
 /// The number of threads that the workers run on.
-const SHARES: usize = 4;
+const WORKER_THREADS: usize = 4;
 /// The number of workers that join concurrently.
-const AT_ONCE: usize = 50;
+const CONCURRENT_JOINS: usize = 50;
 /// How long the idle swarm is measured. This covers six heartbeats per node.
-const AT_REST: Duration = Duration::from_secs(30);
+const IDLE_TIME: Duration = Duration::from_secs(30);
 const MANAGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 88, 0, 1));
 /// The name of the manager's threads.
 const NAME: &str = "bench-manager";
 
 /// A fake runner that tracks running tasks in a set.
 #[derive(Default)]
-struct Table(Mutex<BTreeSet<TaskId>>);
+struct FakeRunner(Mutex<BTreeSet<TaskId>>);
 
-impl TaskRunner for Table {
+impl TaskRunner for FakeRunner {
     fn prepare(&self, task: Arc<Task>, _: TaskInputs) -> RunnerFuture<'_, Result<String, RunnerError>> {
         Box::pin(async move { Ok(task.id.to_string()) })
     }
@@ -79,7 +79,7 @@ impl TaskRunner for Table {
 }
 
 /// Returns the CPU time used by the manager's threads, in seconds.
-fn work() -> f64 {
+fn cpu_time() -> f64 {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten().map(|thread| thread.path().join("stat"));
     let stats = threads.filter_map(|path| std::fs::read_to_string(path).ok());
     let of_manager = stats.filter(|stat| stat.contains(&format!("({NAME})")));
@@ -94,7 +94,7 @@ fn node(dir: &Path, ip: IpAddr) -> NodeHandle {
     let options = NodeOptions {
         advertise_addr: Some(ip),
         listen_addr: Some(ip),
-        ..NodeOptions::new(dir.to_owned(), Arc::new(Table::default()))
+        ..NodeOptions::new(dir.to_owned(), Arc::new(FakeRunner::default()))
     };
     start(options).unwrap().0
 }
@@ -133,7 +133,7 @@ fn manager(dir: &Path) -> (NodeHandle, SecretString) {
 }
 
 /// Starts a runtime thread for workers.
-fn share() -> Handle {
+fn worker_runtime() -> Handle {
     let (send, receive) = blocking::channel();
     std::thread::spawn(move || {
         let runtime = Builder::new_current_thread().enable_all().build().unwrap();
@@ -188,26 +188,26 @@ fn main() {
     let dir = tempfile::tempdir().unwrap();
     let (handle, token) = manager(dir.path());
     let began = Instant::now();
-    let shares: Vec<Handle> = (0..SHARES).map(|_| share()).collect();
+    let runtimes: Vec<Handle> = (0..WORKER_THREADS).map(|_| worker_runtime()).collect();
     let here = Builder::new_current_thread().enable_all().build().unwrap();
-    for first in (0..nodes).step_by(AT_ONCE) {
+    for first in (0..nodes).step_by(CONCURRENT_JOINS) {
         let joining = |number: usize| {
             let (dir, token) = (dir.path().to_owned(), token.clone());
-            shares[number % SHARES].spawn(async move { join(&dir, number, token).await })
+            runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await })
         };
-        let joined: Vec<_> = (first..nodes.min(first + AT_ONCE)).map(joining).collect();
+        let joined: Vec<_> = (first..nodes.min(first + CONCURRENT_JOINS)).map(joining).collect();
         joined.into_iter().for_each(|one| here.block_on(one).unwrap());
     }
     here.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
     println!(
         "{nodes} nodes joined in {:.1} s; {:.1} s of CPU time on the manager",
         began.elapsed().as_secs_f64(),
-        work()
+        cpu_time()
     );
 
-    let before = work();
-    std::thread::sleep(AT_REST);
-    println!("idle: {:.1} % of one CPU", (work() - before) / AT_REST.as_secs_f64() * 100.0);
+    let before = cpu_time();
+    std::thread::sleep(IDLE_TIME);
+    println!("idle: {:.1} % of one CPU", (cpu_time() - before) / IDLE_TIME.as_secs_f64() * 100.0);
 
     let mut task = TaskSpec::default();
     task.container.image = "web:1".to_owned();
@@ -219,7 +219,7 @@ fn main() {
         rollback: None,
         endpoint: None,
     };
-    let (before, began) = (work(), Instant::now());
+    let (before, began) = (cpu_time(), Instant::now());
     here.block_on(async {
         handle.control(ControlRequest::CreateService(Box::new(spec))).await.unwrap();
         until(&handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
@@ -227,7 +227,7 @@ fn main() {
     println!(
         "a task on each node runs after {:.1} s; {:.1} s of CPU time on the manager",
         began.elapsed().as_secs_f64(),
-        work() - before
+        cpu_time() - before
     );
     // Skip the graceful shutdown of a thousand nodes.
     drop(dir);

@@ -12,7 +12,7 @@ use swarm_types::Timestamp;
 use tokio::time::Instant;
 
 /// The largest clock jump that isn't reported. No timeout here is shorter than this.
-const UNNOTICED: Duration = Duration::from_millis(50);
+const MAX_UNREPORTED_JUMP: Duration = Duration::from_millis(50);
 
 /// Returns the current system time, which can jump at any moment.
 pub fn now() -> Timestamp {
@@ -64,18 +64,18 @@ impl Clock {
     /// Resynchronizes with the system clock. Returns the difference in nanoseconds if it exceeds 50 ms, which happens
     /// when the system clock is set or the machine is suspended.
     pub fn follow(&self) -> Option<i64> {
-        let by = self.machine().as_nanos().saturating_sub(self.now().as_nanos());
+        let by = self.system_time().as_nanos().saturating_sub(self.now().as_nanos());
         self.at.fetch_add(by, Ordering::Relaxed);
-        (u128::from(by.unsigned_abs()) > UNNOTICED.as_nanos()).then_some(by)
+        (u128::from(by.unsigned_abs()) > MAX_UNREPORTED_JUMP.as_nanos()).then_some(by)
     }
 
     #[cfg(not(test))]
-    fn machine(&self) -> Timestamp {
+    fn system_time(&self) -> Timestamp {
         now()
     }
 
     #[cfg(test)]
-    fn machine(&self) -> Timestamp {
+    fn system_time(&self) -> Timestamp {
         now().moved(self.set.load(Ordering::Relaxed))
     }
 

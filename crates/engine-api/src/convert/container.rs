@@ -355,17 +355,15 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
             Some(known) => *known = attachment,
             None => all.push(attachment),
         }
-        if all.len() > MOST_NETWORKS {
-            return Err(InvalidField::Value(format!(
-                "a container can be attached to at most {MOST_NETWORKS} networks"
-            )));
+        if all.len() > MAX_NETWORKS {
+            return Err(InvalidField::Value(format!("a container can be attached to at most {MAX_NETWORKS} networks")));
         }
     }
     Ok(all)
 }
 
 /// The maximum number of networks that a container can be created with. Each one needs an interface.
-const MOST_NETWORKS: usize = 64;
+const MAX_NETWORKS: usize = 64;
 
 /// Parses an `EndpointSettings` object, which holds a container's settings for one network.
 pub fn read_endpoint(endpoint: &Fields<'_>, network: &str) -> Result<Attachment> {
@@ -545,7 +543,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_genuine_client_sends_by_default_is_no_setting() {
+    fn docker_cli_defaults_count_as_unset() {
         let request = host(json!({
             "MemorySwappiness": -1, "OomKillDisable": false, "ConsoleSize": [24, 80], "BlkioDeviceReadBps": [],
             "MaskedPaths": null, "NetworkMode": "default", "ShmSize": 0, "MemorySwap": 0, "PidsLimit": 0,
@@ -562,7 +560,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_may_want_several_networks_addresses_and_aliases() {
+    fn parses_multiple_networks_with_addresses_and_aliases() {
         let request = read_create(&json!({
             "Image": "x",
             "HostConfig": {"NetworkMode": "front", "PortBindings": {"80/tcp": [{"HostPort": "8080"}]}},
@@ -580,7 +578,7 @@ mod tests {
     }
 
     #[test]
-    fn wishes_that_cannot_be_meant_are_refused_in_dockers_words() {
+    fn invalid_network_settings_fail_with_dockers_messages() {
         let refused = |body: Value| read_create(&body).unwrap_err().to_string();
         let endpoint = |settings: Value| json!({"Image": "x", "HostConfig": {"NetworkMode": "n"}, "NetworkingConfig": {"EndpointsConfig": {"n": settings}}});
         assert_eq!(

@@ -333,7 +333,7 @@ mod tests {
     use super::ago;
 
     #[test]
-    fn spans_read_as_docker_prints_them() {
+    fn durations_are_formatted_as_in_docker() {
         for (seconds, text) in [
             (0, "Less than a second"),
             (1, "1 second"),

@@ -353,7 +353,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn names_match_without_case_and_null_is_absence() {
+    fn names_are_case_insensitive_and_null_is_absent() {
         let value = json!({"healthCheck": {"Test": ["NONE"]}, "Name": null, "name": "x"});
         let fields = Fields::new(&value, "Spec").unwrap();
         assert_eq!(fields.object("Healthcheck").unwrap().unwrap().strings("Test").unwrap(), ["NONE"]);
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_objects_and_zeros_are_no_settings() {
+    fn empty_objects_and_zeros_count_as_unset() {
         let value = json!({"A": {"B": null, "C": 0}, "D": [1]});
         let fields = Fields::new(&value, "X").unwrap();
         assert!(fields.refuse("A", "").is_ok());

@@ -43,7 +43,7 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
 }
 
 /// Adds a participating node's local view to the JSON of a swarm network.
-pub fn take_part(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
+pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
     let mut containers = containers(members);
     let own = status.endpoints.iter().filter(|(peer, _)| peer.id == status.node);
@@ -61,6 +61,12 @@ pub fn take_part(shown: &mut Value, status: &NetworkStatus, members: Vec<Network
             shown["Services"] = Value::Object(services);
         }
     }
+}
+
+/// The former name of [`add_local_view`].
+#[deprecated(since = "0.2.0", note = "renamed to `add_local_view`")]
+pub fn take_part(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
+    add_local_view(shown, status, members, verbose);
 }
 
 /// Returns the key under which the node's load balancer is listed in `Containers`.
@@ -214,7 +220,7 @@ mod tests {
     fn shown(status: &NetworkStatus, verbose: bool) -> Value {
         let mut shown = crate::convert::network::network(&status.network);
         assert!(shown["Containers"].is_null() && shown["Labels"].is_null(), "{shown}");
-        take_part(&mut shown, status, Vec::new(), verbose);
+        add_local_view(&mut shown, status, Vec::new(), verbose);
         shown
     }
 
@@ -249,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_routing_mesh_s_load_balancers_are_among_the_services() {
+    fn only_ingress_load_balancers_are_listed_under_services() {
         let services = |ingress| {
             let balancer = record(EndpointKind::LoadBalancer, "lb-1", "10.5.0.4", None);
             shown(&status(ingress, vec![(1, balancer)]), true)["Services"].clone()

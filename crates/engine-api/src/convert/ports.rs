@@ -1,34 +1,34 @@
 //! Parses a container's exposed and published ports: `ExposedPorts`, `PortBindings` and `PublishAllPorts`.
 
-use container_engine::{MOST_PORTS, Port, PortWish, PortWishes, port_range};
+use container_engine::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};
 use serde_json::{Map, Value};
 
 use super::{Fields, InvalidField, Result};
 
 /// Parses the port settings from `Config` and `HostConfig`.
-pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<PortWishes> {
-    let mut wishes = PortWishes::default();
+pub fn read_ports(config: &Fields<'_>, host: Option<&Fields<'_>>) -> Result<DesiredPorts> {
+    let mut settings = DesiredPorts::default();
     for text in config.set("ExposedPorts")? {
-        wishes.exposed.extend(read_port(&text)?);
+        settings.exposed.extend(read_port(&text)?);
     }
-    let Some(host) = host else { return Ok(wishes) };
-    wishes.publish_all = host.boolean("PublishAllPorts")?;
+    let Some(host) = host else { return Ok(settings) };
+    settings.publish_all = host.boolean("PublishAllPorts")?;
     if let Some(bindings) = host.get("PortBindings") {
         let Value::Object(bindings) = bindings else {
             return Err(InvalidField::Value(format!("{} must be an object", host.path("PortBindings"))));
         };
-        read_bindings(bindings, &mut wishes)?;
+        read_bindings(bindings, &mut settings)?;
     }
-    match wishes.publish.len() > MOST_PORTS || wishes.exposed.len() > MOST_PORTS {
-        true => Err(InvalidField::Value(format!("a container may publish and expose at most {MOST_PORTS} ports"))),
-        false => Ok(wishes),
+    match settings.publish.len() > MAX_PORTS || settings.exposed.len() > MAX_PORTS {
+        true => Err(InvalidField::Value(format!("a container may publish and expose at most {MAX_PORTS} ports"))),
+        false => Ok(settings),
     }
 }
 
-fn read_bindings(bindings: &Map<String, Value>, wishes: &mut PortWishes) -> Result<()> {
+fn read_bindings(bindings: &Map<String, Value>, settings: &mut DesiredPorts) -> Result<()> {
     for (text, list) in bindings {
         let ports = read_port(text)?;
-        wishes.exposed.extend(&ports);
+        settings.exposed.extend(&ports);
         let none = Vec::new();
         let list = match list {
             Value::Array(list) => list,
@@ -44,7 +44,7 @@ fn read_bindings(bindings: &Map<String, Value>, wishes: &mut PortWishes) -> Resu
             let host_port = binding.string("HostPort")?;
             let host_ports = port_range(host_port.split('/').next().unwrap_or(""))
                 .ok_or_else(|| InvalidField::Value(format!("invalid port specification: \"{host_port}\"")))?;
-            wishes.publish.extend(ports.iter().map(|port| PortWish { port: *port, host_ip, host_ports }));
+            settings.publish.extend(ports.iter().map(|port| DesiredPort { port: *port, host_ip, host_ports }));
         }
     }
     Ok(())
@@ -66,7 +66,7 @@ mod tests {
 
     use super::*;
 
-    fn read(config: Value, host: Value) -> Result<PortWishes> {
+    fn read(config: Value, host: Value) -> Result<DesiredPorts> {
         read_ports(&Fields::new(&config, "Config")?, Some(&Fields::new(&host, "HostConfig")?))
     }
 
@@ -75,8 +75,8 @@ mod tests {
     }
 
     #[test]
-    fn bindings_name_addresses_ports_and_ranges_or_leave_them_open() {
-        let wishes = read(
+    fn bindings_accept_addresses_ports_ranges_and_defaults() {
+        let settings = read(
             json!({"ExposedPorts": {"90": {}}}),
             json!({"PortBindings": {
                 "80/tcp": [{"HostIp": "127.0.0.1", "HostPort": "8080"}, {"HostIp": "", "HostPort": ""}],
@@ -87,30 +87,30 @@ mod tests {
         .unwrap();
         let dns = Port { number: 53, protocol: PortProtocol::Udp };
         assert_eq!(
-            wishes.all(),
+            settings.all(),
             [
-                PortWish { port: dns, host_ip: None, host_ports: (5300, 5310) },
-                PortWish { port: tcp(80), host_ip: None, host_ports: (0, 0) },
-                PortWish { port: tcp(80), host_ip: Some([127, 0, 0, 1].into()), host_ports: (8080, 8080) },
+                DesiredPort { port: dns, host_ip: None, host_ports: (5300, 5310) },
+                DesiredPort { port: tcp(80), host_ip: None, host_ports: (0, 0) },
+                DesiredPort { port: tcp(80), host_ip: Some([127, 0, 0, 1].into()), host_ports: (8080, 8080) },
             ]
         );
-        assert_eq!(wishes.exposed, BTreeSet::from([dns, tcp(80), tcp(81), tcp(90)]));
+        assert_eq!(settings.exposed, BTreeSet::from([dns, tcp(80), tcp(81), tcp(90)]));
     }
 
     #[test]
-    fn publishing_all_opens_what_is_exposed_and_not_published_already() {
-        let mut wishes = read(
+    fn publish_all_adds_the_remaining_exposed_ports() {
+        let mut settings = read(
             json!({"ExposedPorts": {"80/tcp": {}, "90-91/tcp": {}}}),
             json!({"PublishAllPorts": true, "PortBindings": {"80/tcp": [{"HostPort": "8080"}]}}),
         )
         .unwrap();
-        wishes.expose(&["92/tcp".into(), "nonsense".into()]);
-        let ports: Vec<_> = wishes.all().iter().map(|wish| (wish.port.number, wish.host_ports.0)).collect();
+        settings.expose(&["92/tcp".into(), "nonsense".into()]);
+        let ports: Vec<_> = settings.all().iter().map(|wish| (wish.port.number, wish.host_ports.0)).collect();
         assert_eq!(ports, [(80, 8080), (90, 0), (91, 0), (92, 0)]);
     }
 
     #[test]
-    fn what_is_no_port_is_refused() {
+    fn rejects_invalid_ports() {
         for host in [
             json!({"PortBindings": {"0/tcp": []}}),
             json!({"PortBindings": {"80/xyz": []}}),

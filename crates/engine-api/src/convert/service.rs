@@ -431,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_place_here_is_refused_by_name() {
+    fn invalid_and_unsupported_fields_are_rejected_by_name() {
         for (pointer, value, message) in [
             ("/TaskTemplate/Runtime", json!("plugin"), "unsupported runtime"),
             ("/TaskTemplate/PluginSpec", json!({"Name": "x"}), "ServiceSpec.TaskTemplate.PluginSpec is not supported"),

@@ -212,22 +212,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outside_authorities_come_back_as_they_were_told_and_a_given_root_apart() {
+    fn external_cas_round_trip_and_a_supplied_root_is_parsed_separately() {
         let mut spec = ClusterSpec::default();
         spec.external_cas.push(ExternalCa {
             url: "https://ca.example/sign".into(),
             options: [("a".into(), "b".into())].into(),
             certificate: "root".into(),
         });
-        let mut told = cluster_spec(&spec);
-        assert_eq!(told["CAConfig"]["ExternalCAs"][0]["Protocol"], "cfssl");
-        assert_eq!(read_given_root(&told).unwrap(), None);
-        told["CAConfig"]["SigningCACert"] = json!("certificate");
-        told["CAConfig"]["SigningCAKey"] = json!("key");
-        assert_eq!(read_update(&told, &ClusterSpec::default()).unwrap(), spec);
+        let mut body = cluster_spec(&spec);
+        assert_eq!(body["CAConfig"]["ExternalCAs"][0]["Protocol"], "cfssl");
+        assert_eq!(read_given_root(&body).unwrap(), None);
+        body["CAConfig"]["SigningCACert"] = json!("certificate");
+        body["CAConfig"]["SigningCAKey"] = json!("key");
+        assert_eq!(read_update(&body, &ClusterSpec::default()).unwrap(), spec);
         let given = GivenRoot { certificate: "certificate".into(), key: SecretString("key".into()) };
-        assert_eq!(read_given_root(&told).unwrap(), Some(given));
-        told["CAConfig"]["ExternalCAs"][0]["Protocol"] = json!("mine");
-        assert_eq!(read_update(&told, &spec).unwrap_err().to_string(), "invalid protocol: \"mine\"");
+        assert_eq!(read_given_root(&body).unwrap(), Some(given));
+        body["CAConfig"]["ExternalCAs"][0]["Protocol"] = json!("mine");
+        assert_eq!(read_update(&body, &spec).unwrap_err().to_string(), "invalid protocol: \"mine\"");
     }
 }

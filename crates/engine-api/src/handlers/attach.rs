@@ -40,22 +40,22 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
         return Ok(reply::stream(content_type(&call, tty), body));
     }
     let attached = engine.attach(&id, stdin, query.stdout, query.stderr).await?;
-    Ok(hand_over(&mut call, Source::Coming(attached), past, tty, stdin))
+    Ok(hijack(&mut call, Source::Pending(attached), past, tty, stdin))
 }
 
 /// The streams of a container or an exec.
 pub(crate) enum Source {
     /// The streams are already open.
-    Here(Attached),
+    Open(Attached),
     /// The streams open when the container starts.
-    Coming(oneshot::Receiver<Attached>),
+    Pending(oneshot::Receiver<Attached>),
 }
 
 impl Source {
     async fn get(self) -> Option<Attached> {
         match self {
-            Self::Here(attached) => Some(attached),
-            Self::Coming(receiver) => receiver.await.ok(),
+            Self::Open(attached) => Some(attached),
+            Self::Pending(receiver) => receiver.await.ok(),
         }
     }
 }
@@ -73,7 +73,7 @@ pub(crate) fn content_type(call: &Call, tty: bool) -> &'static str {
 
 /// Responds with 101 and proxies both directions. If the client didn't request an upgrade, responds with 200 and
 /// streams only the output.
-pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
+pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
     if !call.parts.headers.contains_key(UPGRADE) {
         let output = futures_util::stream::once(async move { source.get().await })
             .filter_map(std::future::ready)
@@ -88,8 +88,8 @@ pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: boo
     tokio::spawn(async move {
         match hyper::upgrade::on(request).await {
             Ok(upgraded) => {
-                head_is_read(unread).await;
-                carry(TokioIo::new(upgraded), source, past, tty, stdin).await;
+                wait_for_headers_read(unread).await;
+                proxy(TokioIo::new(upgraded), source, past, tty, stdin).await;
             }
             Err(error) => tracing::debug!("connection upgrade failed: {error}"),
         }
@@ -108,15 +108,15 @@ pub(crate) fn hand_over(call: &mut Call, source: Source, past: Vec<u8>, tty: boo
 pub struct Unread(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
 /// The longest wait for a client to read the response headers.
-const HEAD: Duration = Duration::from_secs(1);
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits until the client has read the response headers.
 ///
 /// Some clients, such as Docker's Python SDK, lose output that arrives together with the headers. Docker Engine is slow
 /// enough not to trigger this. The kernel has no notification for it, so this polls.
-async fn head_is_read(unread: Option<Unread>) {
+async fn wait_for_headers_read(unread: Option<Unread>) {
     let Some(Unread(unread)) = unread else { return };
-    let end = Instant::now() + HEAD;
+    let end = Instant::now() + HEADER_READ_TIMEOUT;
     while unread() && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
@@ -145,7 +145,7 @@ fn framed(output: Output, tty: bool) -> Option<Bytes> {
     Some(frame.into())
 }
 
-async fn carry(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<u8>, tty: bool, stdin: bool) {
+async fn proxy(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<u8>, tty: bool, stdin: bool) {
     let (mut reader, mut writer) = tokio::io::split(io);
     if writer.write_all(&past).await.is_err() {
         return;

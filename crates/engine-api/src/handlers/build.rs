@@ -21,7 +21,7 @@ use crate::upload::upload;
 
 /// A silent build sends an empty line at this interval. A failed write is the only sign that the client has
 /// disconnected, which cancels the build.
-const SILENCE: Duration = Duration::from_secs(1);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
 fn name_of(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
@@ -36,7 +36,7 @@ fn name_of(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
     Ok(Some(reference.with_default_tag()))
 }
 
-fn texts(text: &str, what: &str) -> Result<BTreeMap<String, Option<String>>> {
+fn parse_string_map(text: &str, what: &str) -> Result<BTreeMap<String, Option<String>>> {
     match text {
         "" => Ok(BTreeMap::new()),
         text => serde_json::from_str(text)
@@ -97,8 +97,9 @@ pub(crate) async fn build(call: &Call) -> Result {
         ));
     }
     let names = query.names.iter().map(|name| name_of(name, "")).collect::<Result<Vec<_>>>()?;
-    let labels = texts(&query.labels, "labels")?.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
-    let arguments = texts(&query.arguments, "build args")?;
+    let labels =
+        parse_string_map(&query.labels, "labels")?.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
+    let arguments = parse_string_map(&query.arguments, "build args")?;
     let request = BuildRequest {
         dockerfile: if query.dockerfile.is_empty() { "Dockerfile".into() } else { query.dockerfile },
         names: names.into_iter().flatten().collect(),
@@ -110,10 +111,10 @@ pub(crate) async fn build(call: &Call) -> Result {
         no_cache: query.no_cache,
         labels: labels.collect(),
     };
-    let (told, lines) = mpsc::channel(64);
+    let (progress, lines) = mpsc::channel(64);
     let (context, engine) = (upload(call, MAX_IMAGE_ARCHIVE), call.api.engine.clone());
-    let errors = told.clone();
-    let build = blocking(move || engine.prepare_build(request, context, told)).await?;
+    let errors = progress.clone();
+    let build = blocking(move || engine.prepare_build(request, context, progress)).await?;
     let quiet = query.quiet;
     tokio::spawn(async move {
         let line = match build.run().await {
@@ -131,7 +132,7 @@ pub(crate) async fn build(call: &Call) -> Result {
         let _ = errors.send(line).await;
     });
     let lines = unfold(lines, |mut lines: mpsc::Receiver<Value>| async move {
-        let text = match tokio::time::timeout(SILENCE, lines.recv()).await {
+        let text = match tokio::time::timeout(KEEPALIVE_INTERVAL, lines.recv()).await {
             Ok(line) => format!("{}\n", line?),
             Err(_) => "\n".into(),
         };

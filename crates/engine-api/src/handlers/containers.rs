@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::prune::Wanted;
+use super::prune::PruneFilter;
 use crate::call::{Call, blocking};
 use crate::convert::container::{grace_of, read_create, read_update};
 use crate::convert::container_inspect::{Shown, stamp};
@@ -153,7 +153,7 @@ pub(crate) async fn resize(call: &Call, id: &str) -> Result {
 
 /// `POST /containers/prune`
 pub(crate) async fn prune(call: &Call) -> Result {
-    let wanted = Wanted::read(call, &["label", "label!", "until"])?;
+    let wanted = PruneFilter::read(call, &["label", "label!", "until"])?;
     let engine = &call.api.engine;
     let (mut deleted, mut freed) = (Vec::new(), 0);
     for (inspect, ..) in engine.list() {

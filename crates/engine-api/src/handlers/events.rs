@@ -134,8 +134,8 @@ pub(crate) fn follow(swarm: &dyn Swarm, engine: Engine) {
         loop {
             match events.recv().await {
                 Ok(event) => {
-                    if let Some(told) = translate(&event) {
-                        engine.events().publish(told);
+                    if let Some(translated) = translate(&event) {
+                        engine.events().publish(translated);
                     }
                 }
                 Err(RecvError::Lagged(_)) => {}

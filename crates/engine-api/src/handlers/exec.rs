@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde_json::json;
 use tokio::sync::mpsc;
 
-use super::attach::{Source, hand_over};
+use super::attach::{Source, hijack};
 use crate::call::Call;
 use crate::convert::Fields;
 use crate::convert::container::console_size;
@@ -68,7 +68,7 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     }
     let (tty, stdin) = (state.config.tty, state.config.stdin);
     call.api.remember_exec(id, &attached.input);
-    Ok(hand_over(&mut call, Source::Here(attached), Vec::new(), tty, stdin))
+    Ok(hijack(&mut call, Source::Open(attached), Vec::new(), tty, stdin))
 }
 
 /// Returns streams that print Docker's error for a command that couldn't be started.

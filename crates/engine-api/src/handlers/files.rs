@@ -46,7 +46,7 @@ pub(crate) async fn read(call: &Call, name: &str) -> Result {
     let ContainerPath { path, .. } = query(call)?;
     let id = call.api.engine.resolve(name)?;
     let (stat, pieces) = call.api.engine.runtime().read_path(&id, &path).await.map_err(in_container(name))?;
-    call.api.engine.tell(&id, "archive-path", &[]);
+    call.api.engine.emit_container_event(&id, "archive-path", &[]);
     with_stat(reply::archive(pieces), &stat)
 }
 
@@ -57,7 +57,7 @@ pub(crate) async fn write(call: &Call, name: &str) -> Result {
     let body = upload(call, MAX_IMAGE_ARCHIVE);
     let written = call.api.engine.runtime().write_path(&id, &path, Unpacking { users, same_kind }, body).await;
     written.map_err(in_container(name))?;
-    call.api.engine.tell(&id, "extract-to-dir", &[]);
+    call.api.engine.emit_container_event(&id, "extract-to-dir", &[]);
     Ok(reply::empty(StatusCode::OK))
 }
 
@@ -74,7 +74,7 @@ pub(crate) async fn changes(call: &Call, name: &str) -> Result {
 pub(crate) fn export(call: &Call, name: &str) -> Result {
     let id = call.api.engine.resolve(name)?;
     let pieces = call.api.engine.runtime().export(&id)?;
-    call.api.engine.tell(&id, "export", &[]);
+    call.api.engine.emit_container_event(&id, "export", &[]);
     Ok(reply::archive(pieces))
 }
 

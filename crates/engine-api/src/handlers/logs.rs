@@ -17,14 +17,14 @@ use crate::convert::log_notes::notes;
 use crate::reply::{self, ApiError, Result};
 
 /// A logs query with its times and line count parsed.
-struct Wanted {
+struct LogQuery {
     query: Logs,
     since: Option<i64>,
     until: Option<i64>,
     tail: Option<u64>,
 }
 
-fn wanted(call: &Call) -> Result<Wanted> {
+fn log_query(call: &Call) -> Result<LogQuery> {
     let query: Logs = call.query()?;
     if !(query.stdout || query.stderr) {
         return Err(ApiError::bad_request("Bad parameters: you must choose at least one stream"));
@@ -37,27 +37,27 @@ fn wanted(call: &Call) -> Result<Wanted> {
     let (since, until) = (time(&query.since)?, time(&query.until)?);
     // As in Docker, any value that isn't a number means all lines.
     let tail = query.tail.parse().ok();
-    Ok(Wanted { query, since, until, tail })
+    Ok(LogQuery { query, since, until, tail })
 }
 
 /// `GET /containers/{id}/logs`
 pub(crate) async fn container(call: &Call, id: &str) -> Result {
     let engine = &call.api.engine;
     let id = engine.resolve(id)?;
-    let wanted = wanted(call)?;
+    let log_query = log_query(call)?;
     let (inspect, record, _) = engine.inspect(&id)?;
     let tty = inspect.config.tty;
     let options = LogOptions {
-        follow: wanted.query.follow,
-        tail: wanted.tail.map(|tail| usize::try_from(tail).unwrap_or(usize::MAX)),
-        since: wanted.since,
-        until: wanted.until,
-        stdout: wanted.query.stdout,
-        stderr: wanted.query.stderr,
+        follow: log_query.query.follow,
+        tail: log_query.tail.map(|tail| usize::try_from(tail).unwrap_or(usize::MAX)),
+        since: log_query.since,
+        until: log_query.until,
+        stdout: log_query.query.stdout,
+        stderr: log_query.query.stderr,
     };
     let lines = engine.runtime().logs(&id, options).await?;
-    let timestamps = wanted.query.timestamps;
-    let details = match wanted.query.details {
+    let timestamps = log_query.query.timestamps;
+    let details = match log_query.query.details {
         true => {
             let notes = notes(&record.log_options(), &inspect);
             // Docker encodes spaces as `+`, as in HTML forms.
@@ -128,11 +128,11 @@ pub(crate) async fn stored(
 
 /// `GET /services/{id}/logs`
 pub(crate) async fn service(call: &Call, id: &str) -> Result {
-    let wanted = wanted(call)?;
+    let log_query = log_query(call)?;
     match call.object(ControlRequest::GetService(id.to_owned())).await? {
         Object::Service(service) => {
             let tty = service.spec.task.container.tty;
-            swarm(call, wanted, tty, LogRequest { services: vec![service.id], ..LogRequest::default() }).await
+            swarm(call, log_query, tty, LogRequest { services: vec![service.id], ..LogRequest::default() }).await
         }
         other => Err(unexpected(&ControlResponse::Object(other))),
     }
@@ -140,29 +140,29 @@ pub(crate) async fn service(call: &Call, id: &str) -> Result {
 
 /// `GET /tasks/{id}/logs`
 pub(crate) async fn task(call: &Call, id: &str) -> Result {
-    let wanted = wanted(call)?;
+    let log_query = log_query(call)?;
     match call.object(ControlRequest::GetTask(id.to_owned())).await? {
         Object::Task(task) => {
             let tty = task.spec.container.tty;
-            swarm(call, wanted, tty, LogRequest { tasks: vec![task.id], ..LogRequest::default() }).await
+            swarm(call, log_query, tty, LogRequest { tasks: vec![task.id], ..LogRequest::default() }).await
         }
         other => Err(unexpected(&ControlResponse::Object(other))),
     }
 }
 
-async fn swarm(call: &Call, wanted: Wanted, tty: bool, request: LogRequest) -> Result {
-    if wanted.until.is_some() {
+async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest) -> Result {
+    if log_query.until.is_some() {
         return Err(ApiError::bad_request("until is not supported for service logs"));
     }
     let options = swarm_types::LogOptions {
-        follow: wanted.query.follow,
-        since: wanted.since.map(Timestamp::from_nanos),
-        tail: wanted.tail,
-        stdout: wanted.query.stdout,
-        stderr: wanted.query.stderr,
+        follow: log_query.query.follow,
+        since: log_query.since.map(Timestamp::from_nanos),
+        tail: log_query.tail,
+        stdout: log_query.query.stdout,
+        stderr: log_query.query.stderr,
     };
     let lines = call.api.swarm.logs(LogRequest { options, ..request }).await?;
-    let (timestamps, details) = (wanted.query.timestamps, wanted.query.details);
+    let (timestamps, details) = (log_query.query.timestamps, log_query.query.details);
     let body = futures_util::stream::unfold(lines, |mut lines| async move { Some((lines.recv().await?, lines)) })
         .map(move |message| swarm_line(&message, timestamps, details, tty));
     Ok(reply::stream(content_type(call, tty), body))

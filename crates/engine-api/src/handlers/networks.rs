@@ -11,11 +11,11 @@ use serde_json::{Map, Value, json};
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters};
 use swarm_types::{IpamConfig, Labels, Network, Object};
 
-use super::prune::Wanted;
+use super::prune::PruneFilter;
 use crate::call::Call;
 use crate::convert::container::read_endpoint;
 use crate::convert::network::{network, read_network_create};
-use crate::convert::network_inspect::{containers, take_part};
+use crate::convert::network_inspect::{add_local_view, containers};
 use crate::convert::{Fields, Writer};
 use crate::reply::{self, ApiError, Result};
 
@@ -140,7 +140,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     } else if let Ok(id) = id.parse()
         && let Some(status) = call.api.swarm.network(id).await
     {
-        take_part(&mut found, &status, members, verbose);
+        add_local_view(&mut found, &status, members, verbose);
     }
     Ok(reply::json(found))
 }
@@ -248,7 +248,7 @@ pub(crate) async fn disconnect(mut call: Call, id: &str) -> Result {
 /// `POST /networks/prune`. Removes local networks without containers and, on managers, swarm networks that no service
 /// uses.
 pub(crate) async fn prune(call: &Call) -> Result {
-    let wanted = Wanted::read(call, &["label", "label!", "until"])?;
+    let wanted = PruneFilter::read(call, &["label", "label!", "until"])?;
     let chosen = |created: i64, labels: &Labels| {
         wanted.has(UnixTime::from_nanos(created.into()), |key| labels.get(key).map(String::as_str))
     };
@@ -268,7 +268,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
             deleted.push(one.name);
         }
     }
-    engine.tell_of("network", "prune", "", &[("reclaimed", "0")]);
+    engine.emit_event("network", "prune", "", &[("reclaimed", "0")]);
     let deleted = if deleted.is_empty() { Value::Null } else { json!(deleted) };
     Ok(reply::json(json!({"NetworksDeleted": deleted})))
 }

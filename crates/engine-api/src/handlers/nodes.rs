@@ -48,12 +48,12 @@ fn node_filters(filters: &Filters) -> Result<NodeFilters> {
 
 /// `GET /nodes/{id}`
 pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
-    let object = call.object(ControlRequest::GetNode(own(call, id).await)).await?;
+    let object = call.object(ControlRequest::GetNode(resolve_self(call, id).await)).await?;
     Ok(reply::json(node(&object)?))
 }
 
 /// Resolves `self` to this node's ID.
-async fn own(call: &Call, id: &str) -> String {
+async fn resolve_self(call: &Call, id: &str) -> String {
     if id != "self" {
         return id.to_owned();
     }
@@ -66,7 +66,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     let body = call.json().await?;
     let version = required_version(version, "", "node")?;
     let spec = convert::node::read_node_spec(&body)?;
-    call.control(ControlRequest::UpdateNode { node: own(&call, id).await, version, spec }).await?;
+    call.control(ControlRequest::UpdateNode { node: resolve_self(&call, id).await, version, spec }).await?;
     Ok(reply::empty(StatusCode::OK))
 }
 
@@ -79,6 +79,6 @@ pub(crate) async fn lost(call: &Call, id: &str) -> Result {
 /// `DELETE /nodes/{id}`
 pub(crate) async fn remove(call: &Call, id: &str) -> Result {
     let Forced { force } = call.query()?;
-    call.control(ControlRequest::RemoveNode { node: own(call, id).await, force }).await?;
+    call.control(ControlRequest::RemoveNode { node: resolve_self(call, id).await, force }).await?;
     Ok(reply::empty(StatusCode::OK))
 }

@@ -13,13 +13,13 @@ use crate::call::Call;
 use crate::reply::{self, ApiError, Result};
 
 /// The filters that select which unused objects a prune removes.
-pub(crate) struct Wanted {
+pub(crate) struct PruneFilter {
     /// All filters, including those specific to one kind of object.
     pub filters: Filters,
     until: Option<UnixTime>,
 }
 
-impl Wanted {
+impl PruneFilter {
     /// Parses a request's filters. `known` lists the filters that are valid for this kind of object.
     pub fn read(call: &Call, known: &[&str]) -> Result<Self> {
         let ListFiltered { filters } = call.query()?;
@@ -77,7 +77,7 @@ fn is_built_in(image: &Image) -> bool {
 
 /// `POST /images/prune`
 pub(crate) fn images(call: &Call) -> Result {
-    let wanted = Wanted::read(call, &["dangling", "label", "label!", "until"])?;
+    let wanted = PruneFilter::read(call, &["dangling", "label", "label!", "until"])?;
     let only_dangling = wanted.filters.boolean("dangling", true)?;
     let runtime = call.api.engine.runtime();
     let before = runtime.images().list();
@@ -86,7 +86,7 @@ pub(crate) fn images(call: &Call) -> Result {
         (one.tags.is_empty() || !only_dangling)
             && !is_built_in(&one.image)
             && !used.contains(&one.image.id)
-            && !call.api.engine.is_underway(&one.image.id)
+            && !call.api.engine.is_used_by_build(&one.image.id)
             && wanted.has(UnixTime::new(super::images::created(one), 0), |key| {
                 one.image.config.labels.get(key).map(String::as_str)
             })

@@ -19,7 +19,7 @@ use crate::call::Call;
 use crate::reply::{self, ApiError, Result};
 
 /// The number of progress lines buffered for a slow reader.
-const LINES: usize = 64;
+const PROGRESS_QUEUE: usize = 64;
 
 /// Returns the credentials in the `X-Registry-Auth` header.
 pub(crate) fn login(call: &Call) -> Option<Login> {
@@ -36,11 +36,11 @@ pub(crate) async fn pull(call: &Call) -> Result {
     };
     let reference: ImageReference = name.parse()?;
     if reference.domain == DOCKER_HUB {
-        return here_or_nowhere(call, reference);
+        return pull_local(call, reference);
     }
     let all = reference.tag.is_none() && reference.digest.is_none();
     let (engine, login, image) = (call.api.engine.clone(), login(call), reference.with_default_tag());
-    told(async move |progress| match all {
+    stream_progress(async move |progress| match all {
         true => engine.pull_all(&image, login, &progress).await,
         false => engine.pull(&image, login, &platform, &progress).await,
     })
@@ -48,7 +48,7 @@ pub(crate) async fn pull(call: &Call) -> Result {
 }
 
 /// Handles a pull from Docker Hub, which only succeeds if the node already has the image.
-fn here_or_nowhere(call: &Call, reference: ImageReference) -> Result {
+fn pull_local(call: &Call, reference: ImageReference) -> Result {
     let from_image = reference.familiar_name();
     let familiar = reference.with_default_tag().familiar();
     if call.api.engine.runtime().images().resolve(&familiar).is_err() {
@@ -72,7 +72,7 @@ pub(crate) async fn push(call: &Call, name: &str) -> Result {
     }
     let all = tag.is_empty() && !name.rsplit('/').next().unwrap_or_default().contains(':');
     let (engine, login) = (call.api.engine.clone(), login(call));
-    told(async move |progress| engine.push(&image, all, login, &progress).await).await
+    stream_progress(async move |progress| engine.push(&image, all, login, &progress).await).await
 }
 
 /// `POST /auth`
@@ -127,12 +127,12 @@ impl Running {
 
 /// Streams the progress of `work`. An error before the first line sets the HTTP status, and a later error becomes the
 /// last line.
-async fn told<W, F>(work: W) -> Result
+async fn stream_progress<W, F>(work: W) -> Result
 where
     W: FnOnce(Progress) -> F,
     F: Future<Output = container_runtime::Result<()>> + Send + 'static,
 {
-    let (send, mut lines) = mpsc::channel(LINES);
+    let (send, mut lines) = mpsc::channel(PROGRESS_QUEUE);
     let mut running = Running(tokio::spawn(work(Progress::to(send))));
     let Some(first) = lines.recv().await else {
         running.outcome().await?;

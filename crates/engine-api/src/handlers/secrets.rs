@@ -42,8 +42,9 @@ async fn list(call: &Call, secrets: bool) -> Result {
     if request.names.is_empty() {
         request.names.clone_from(&exact);
     }
-    let asked = if secrets { ControlRequest::ListSecrets(request) } else { ControlRequest::ListConfigs(request) };
-    let objects = call.objects(asked).await?;
+    let control_request =
+        if secrets { ControlRequest::ListSecrets(request) } else { ControlRequest::ListConfigs(request) };
+    let objects = call.objects(control_request).await?;
     let named = |object: &&Object| match object {
         _ if exact.is_empty() => true,
         Object::Secret(one) => exact.contains(&one.spec.annotations.name),
@@ -55,17 +56,17 @@ async fn list(call: &Call, secrets: bool) -> Result {
 
 async fn inspect(call: &Call, secrets: bool, id: &str) -> Result {
     let id = id.to_owned();
-    let asked = if secrets { ControlRequest::GetSecret(id) } else { ControlRequest::GetConfig(id) };
-    Ok(reply::json(shown(&call.object(asked).await?)?))
+    let control_request = if secrets { ControlRequest::GetSecret(id) } else { ControlRequest::GetConfig(id) };
+    Ok(reply::json(shown(&call.object(control_request).await?)?))
 }
 
 async fn create(mut call: Call, secrets: bool) -> Result {
     let body = call.json().await?;
-    let asked = match secrets {
+    let control_request = match secrets {
         true => ControlRequest::CreateSecret(Box::new(read_secret(&body)?)),
         false => ControlRequest::CreateConfig(Box::new(read_config(&body)?)),
     };
-    let (id, _) = call.create(asked).await?;
+    let (id, _) = call.create(control_request).await?;
     Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id})))
 }
 
@@ -73,17 +74,17 @@ async fn update(mut call: Call, secrets: bool, id: &str) -> Result {
     let UpdateVersioned { version } = call.query()?;
     let body = call.json().await?;
     let version = required_version(version, "", if secrets { "secret" } else { "config" })?;
-    let asked = match secrets {
+    let control_request = match secrets {
         true => ControlRequest::UpdateSecret { secret: id.to_owned(), version, spec: Box::new(read_secret(&body)?) },
         false => ControlRequest::UpdateConfig { config: id.to_owned(), version, spec: Box::new(read_config(&body)?) },
     };
-    call.control(asked).await?;
+    call.control(control_request).await?;
     Ok(reply::empty(StatusCode::OK))
 }
 
 async fn remove(call: &Call, secrets: bool, id: &str) -> Result {
     let id = id.to_owned();
-    let asked = if secrets { ControlRequest::RemoveSecret(id) } else { ControlRequest::RemoveConfig(id) };
-    call.control(asked).await?;
+    let control_request = if secrets { ControlRequest::RemoveSecret(id) } else { ControlRequest::RemoveConfig(id) };
+    call.control(control_request).await?;
     Ok(reply::no_content())
 }

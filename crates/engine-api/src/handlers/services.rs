@@ -108,7 +108,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
 pub(crate) async fn create(mut call: Call) -> Result {
     let body = call.json().await?;
     let mut spec = named(&call, convert::service::read_service_spec(&body)?).await?;
-    if let Some(login) = sent_login(&call) {
+    if let Some(login) = request_login(&call) {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
     let discarded = discarded_limits(&call, &spec);
@@ -150,9 +150,9 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
         _ => return Err(ApiError::bad_request("unrecognized rollback option")),
     };
     let mut spec = Box::new(named(&call, convert::service::read_service_spec(&body)?).await?);
-    let login = match sent_login(&call) {
+    let login = match request_login(&call) {
         Some(login) => login,
-        None => known_login(&call, id, &query.registry_auth_from).await?,
+        None => stored_login(&call, id, &query.registry_auth_from).await?,
     };
     if login.is_some() {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
@@ -165,14 +165,14 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
 
 /// Returns the request's registry credentials, which nodes use to pull the image. The outer `None` means that there is
 /// no header.
-fn sent_login(call: &Call) -> Option<Option<SecretString>> {
+fn request_login(call: &Call) -> Option<Option<SecretString>> {
     let value = call.parts.headers.get("X-Registry-Auth")?.to_str().ok().filter(|value| !value.is_empty())?;
     Some(registry::login(call).map(|_| SecretString(value.to_owned())))
 }
 
 /// Returns the service's stored registry credentials. Clients never see them, so an update without credentials keeps
 /// them.
-async fn known_login(call: &Call, id: &str, from: &str) -> Result<Option<SecretString>> {
+async fn stored_login(call: &Call, id: &str, from: &str) -> Result<Option<SecretString>> {
     // Let the update itself report an unknown service.
     let Ok(Object::Service(service)) = call.object(ControlRequest::GetService(id.to_owned())).await else {
         return Ok(None);

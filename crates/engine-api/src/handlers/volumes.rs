@@ -6,7 +6,7 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::prune::Wanted;
+use super::prune::PruneFilter;
 use crate::call::{Call, blocking};
 use crate::convert::Fields;
 use crate::reply::{self, ApiError, Result};
@@ -75,7 +75,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
     };
     let (made, new) = call.api.engine.volumes().ensure(&name, fields.map("Labels")?, fields.map("DriverOpts")?)?;
     if new {
-        call.api.engine.tell_of("volume", "create", &name, &[("driver", "local")]);
+        call.api.engine.emit_event("volume", "create", &name, &[("driver", "local")]);
     }
     Ok(reply::json_with(StatusCode::CREATED, volume(&call, &made)))
 }
@@ -93,13 +93,13 @@ pub(crate) fn remove(call: &Call, name: &str) -> Result {
         return Err(ApiError::conflict(format!("remove {name}: volume is in use - [{}]", users.join(", "))));
     }
     engine.volumes().remove(name)?;
-    engine.tell_of("volume", "destroy", name, &[("driver", "local")]);
+    engine.emit_event("volume", "destroy", name, &[("driver", "local")]);
     Ok(reply::no_content())
 }
 
 /// `POST /volumes/prune`. Removes unused anonymous volumes, and also named ones with `all=true`.
 pub(crate) async fn prune(call: &Call) -> Result {
-    let wanted = Wanted::read(call, &["label", "label!", "all"])?;
+    let wanted = PruneFilter::read(call, &["label", "label!", "all"])?;
     let all = wanted.filters.boolean("all", false)?;
     let engine = &call.api.engine;
     let (mut deleted, mut freed) = (Vec::new(), 0);

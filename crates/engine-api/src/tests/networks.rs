@@ -38,7 +38,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn a_network_is_made_shown_and_removed() {
+async fn a_network_is_created_inspected_and_removed() {
     let Some(node) = node().await else { return };
     let id = node
         .made(json!({
@@ -64,14 +64,14 @@ async fn a_network_is_made_shown_and_removed() {
     assert_eq!(node.delete("/networks/own").await.message(), "network own not found");
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;
     let path = format!("/events?since=1&until={until}&filters={{%22network%22:[%22own%22]}}");
-    let told = node.get(&path).await.body;
+    let events = node.get(&path).await.body;
     let actions: Vec<Value> =
-        told.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["Action"].clone()).collect();
+        events.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["Action"].clone()).collect();
     assert_eq!(actions, ["create", "destroy"]);
 }
 
 #[tokio::test]
-async fn only_what_the_user_named_is_shown_of_subnets() {
+async fn inspect_shows_only_the_ipam_fields_that_were_given() {
     let Some(node) = node().await else { return };
     let config =
         json!([{"Subnet": "10.5.0.0/16", "IPRange": "10.5.1.0/24", "AuxiliaryAddresses": {"router": "10.5.1.9"}}]);
@@ -80,7 +80,7 @@ async fn only_what_the_user_named_is_shown_of_subnets() {
 }
 
 #[tokio::test]
-async fn networks_are_refused_in_dockers_words() {
+async fn invalid_networks_fail_with_dockers_messages() {
     let Some(node) = node().await else { return };
     node.made(network("own", "10.5.0.0/16")).await;
     let already = "network with name own already exists".to_owned();
@@ -205,7 +205,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
 }
 
 #[tokio::test]
-async fn a_new_containers_wishes_are_checked_against_its_networks() {
+async fn a_new_containers_network_settings_are_validated() {
     let Some(node) = node().await else { return };
     node.made(json!({"Name": "own"})).await;
     let mut body = tools();
@@ -239,7 +239,7 @@ async fn a_new_containers_wishes_are_checked_against_its_networks() {
 }
 
 #[tokio::test]
-async fn networks_are_there_again_after_a_restart() {
+async fn networks_survive_a_restart() {
     let Some(node) = node().await else { return };
     let id = node.made(network("own", "10.5.0.0/16")).await;
     let again = engine(node.dir.path()).await;

@@ -8,7 +8,7 @@ fn service(name: &str, image: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_service_is_made_changed_by_its_version_and_removed() {
+async fn a_service_is_created_updated_by_version_and_removed() {
     let node = Node::of(FakeSwarm::new()).await;
     let made = node.post("/services/create", service("web", "swarmlab/web:1.0")).await;
     assert_eq!(made.status, 201, "{}", made.body);
@@ -54,7 +54,7 @@ async fn a_secret_is_shown_without_its_value_and_a_config_with_it() {
 }
 
 #[tokio::test]
-async fn an_overlay_is_the_swarms_and_its_name_nobody_elses() {
+async fn an_overlay_is_swarm_scoped_and_its_name_is_unique() {
     let node = Node::of(FakeSwarm::new()).await;
     let overlay = json!({"Name": "shop", "Driver": "overlay"});
     assert_eq!(node.post("/networks/create", overlay.clone()).await.status, 201);

@@ -35,11 +35,11 @@ pub async fn api(listener: UnixListener, api: Arc<Api>) -> std::io::Result<()> {
 
 /// Pauses after a transient `accept` error, such as running out of file descriptors, and returns any other error.
 async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
-    let passing = matches!(
+    let transient = matches!(
         error.raw_os_error(),
         Some(nix::libc::EMFILE | nix::libc::ENFILE | nix::libc::ECONNABORTED | nix::libc::EINTR)
     );
-    if !passing {
+    if !transient {
         return Err(error);
     }
     tracing::warn!("failed to accept a connection: {error}");

@@ -81,7 +81,7 @@ impl Node {
 }
 
 #[tokio::test]
-async fn a_ping_tells_version_system_and_swarm() {
+async fn ping_reports_version_os_and_swarm_state() {
     let node = Node::start().await;
     for method in [Method::GET, Method::HEAD] {
         let answer = node.send(method.clone(), "/_ping", "", "").await;

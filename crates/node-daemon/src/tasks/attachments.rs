@@ -19,7 +19,7 @@ use swarm_types::{JoiningContainer, NetworkId, SwarmAttachment, Task, TaskId};
 use tokio::sync::watch;
 
 /// How long to wait for an attachment task from the managers, as in Docker.
-const ATTACH_PATIENCE: Duration = Duration::from_secs(20);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Tracks the swarm network attachments of standalone containers.
 pub(super) struct Attachments {
@@ -67,7 +67,7 @@ impl Attachments {
 
     async fn wait(&self, task: TaskId) -> Result<SwarmAttachment> {
         let mut tasks = self.tasks.subscribe();
-        let arrived = tokio::time::timeout(ATTACH_PATIENCE, tasks.wait_for(|tasks| tasks.contains_key(&task))).await;
+        let arrived = tokio::time::timeout(ATTACH_TIMEOUT, tasks.wait_for(|tasks| tasks.contains_key(&task))).await;
         match arrived {
             Ok(Ok(tasks)) => tasks.get(&task).map(|(_, one)| one.clone()).ok_or_else(|| timed_out(task)),
             _ => Err(timed_out(task)),
@@ -100,7 +100,7 @@ impl Attachments {
 }
 
 fn timed_out(task: TaskId) -> Error {
-    let seconds = ATTACH_PATIENCE.as_secs();
+    let seconds = ATTACH_TIMEOUT.as_secs();
     Error::new(
         Kind::Internal,
         format!("attaching to network failed: attachment {task} did not arrive within {seconds} s"),

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use container_engine::settings::{extra_host, healthcheck, log_limits, ulimit};
-use container_engine::{Attachment, CreateContainer, Port, PortWish, PortWishes};
+use container_engine::{Attachment, CreateContainer, DesiredPort, DesiredPorts, Port};
 use container_runtime::ContainerConfig;
 use container_runtime::config::{Dns, HostEntry, Resources};
 use serde_json::Value;
@@ -31,7 +31,7 @@ pub(super) fn container(
     for mount in &mut mounts {
         mount.source = expand("mount", &mount.source)?;
         mount.target = expand("mount", &mount.target)?;
-        if let Some(why) = fault_of(mount) {
+        if let Some(why) = mount_error(mount) {
             return Err(refused(why));
         }
     }
@@ -81,7 +81,7 @@ pub(super) fn container(
         swarm: networks.swarm,
         attachments: vec![Attachment::to(&network)],
         network,
-        ports: PortWishes { publish: host_ports(task), ..PortWishes::default() },
+        ports: DesiredPorts { publish: host_ports(task), ..DesiredPorts::default() },
         log,
         ..CreateContainer::default()
     })
@@ -89,7 +89,7 @@ pub(super) fn container(
 
 /// Returns Docker's error for an invalid task mount, which is checked before the container is created. `docker run`
 /// words these errors differently.
-fn fault_of(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
+fn mount_error(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
     let is_path = source.starts_with('/');
     Some(match kind {
         MountKind::NamedPipe => return None,
@@ -171,13 +171,13 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
 }
 
 /// Returns the ports that the service publishes in host mode.
-fn host_ports(task: &Task) -> Vec<PortWish> {
+fn host_ports(task: &Task) -> Vec<DesiredPort> {
     let ports = task.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
     let on_node = ports.filter(|port| port.publish_mode == PublishMode::Host);
     let wish = |port: &PortConfig| {
         let target = Port { number: port.target_port, protocol: port.protocol };
         let host_ports = (port.published_port, port.published_port);
-        (port.target_port > 0).then_some(PortWish { port: target, host_ip: None, host_ports })
+        (port.target_port > 0).then_some(DesiredPort { port: target, host_ip: None, host_ports })
     };
     on_node.filter_map(wish).collect()
 }
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_task_is_told_of_the_resources_that_are_set_aside_for_it() {
+    fn assigned_resources_become_environment_variables() {
         let named = |value: &str| GenericResource::Named { kind: "gpu".into(), value: value.into() };
         let assigned = [named("UUID1"), GenericResource::Discrete { kind: "SSD".into(), value: 3 }, named("UUID2")];
         assert_eq!(environment(&assigned), ["DOCKER_RESOURCE_SSD=3", "DOCKER_RESOURCE_GPU=UUID1,UUID2"]);

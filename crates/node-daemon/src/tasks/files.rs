@@ -86,13 +86,13 @@ pub(super) fn write(
         std::fs::write(&file, data).map_err(failed)?;
         let mode = if target.mode == 0 { 0o444 } else { target.mode & 0o7777 };
         std::fs::set_permissions(&file, std::fs::Permissions::from_mode(mode)).map_err(failed)?;
-        own(&file, target)?;
+        set_owner(&file, target)?;
         mounts.push(config::Mount { target: path, read_only: true, source: MountSource::Own(file) });
     }
     Ok(mounts)
 }
 
-fn own(file: &Path, target: &FileTarget) -> Result<(), RunnerError> {
+fn set_owner(file: &Path, target: &FileTarget) -> Result<(), RunnerError> {
     let number = |text: &str| match text {
         "" => Ok(0),
         text => text
@@ -116,7 +116,7 @@ mod tests {
     use dockerfile::joined;
 
     #[test]
-    fn the_target_of_a_secret_may_lead_up_and_ends_at_the_root() {
+    fn a_secret_target_resolves_parent_components_up_to_the_root() {
         for (name, path) in [
             ("key", "/run/secrets/key"),
             ("a/b", "/run/secrets/a/b"),

@@ -90,7 +90,7 @@ impl EngineTasks {
         self.engine.of_task(&task.to_string())
     }
 
-    async fn make(&self, task: &Task, inputs: &TaskInputs) -> Result<String, RunnerError> {
+    async fn create_container(&self, task: &Task, inputs: &TaskInputs) -> Result<String, RunnerError> {
         if let Some(container) = self.networks.arrived(task, inputs).map_err(refused)? {
             return Ok(container);
         }
@@ -175,7 +175,7 @@ fn refused(message: impl Into<String>) -> RunnerError {
 
 impl TaskRunner for EngineTasks {
     fn prepare(&self, task: Arc<Task>, inputs: TaskInputs) -> RunnerFuture<'_, Result<String, RunnerError>> {
-        Box::pin(async move { self.make(&task, &inputs).await })
+        Box::pin(async move { self.create_container(&task, &inputs).await })
     }
 
     fn start(&self, task: TaskId) -> RunnerFuture<'_, Result<RunningTask, RunnerError>> {
@@ -238,14 +238,14 @@ impl TaskRunner for EngineTasks {
         let runtime = self.engine.runtime().clone();
         let networking = self.networking().clone();
         let task_of = |labels: &BTreeMap<String, String>| labels.get(TASK_LABEL).and_then(|id| id.parse().ok());
-        let tell = send.clone();
+        let sender = send.clone();
         let healthy = move |task: TaskId, container: &str| {
-            let (serving, tell) = (networking.serve(container, true), tell.clone());
+            let (serving, sender) = (networking.serve(container, true), sender.clone());
             // Wait in the background. The reconciler can be busy for seconds, and other tasks' exits must be reported
             // immediately.
             tokio::spawn(async move {
                 serving.await;
-                let _ = tell.send((task, RunnerEvent::Healthy));
+                let _ = sender.send((task, RunnerEvent::Healthy));
             });
         };
         tokio::spawn(async move {
@@ -271,7 +271,7 @@ impl TaskRunner for EngineTasks {
                     Err(RecvError::Closed) => return,
                 };
                 let Some(task) = task_of(&event.attributes) else { continue };
-                let told = match &event.cause {
+                let runner_event = match &event.cause {
                     Some(EventKind::Health(HealthStatus::Healthy)) => {
                         healthy(task, &event.id);
                         continue;
@@ -284,7 +284,7 @@ impl TaskRunner for EngineTasks {
                     }
                     _ => continue,
                 };
-                if send.send((task, told)).is_err() {
+                if send.send((task, runner_event)).is_err() {
                     return;
                 }
             }

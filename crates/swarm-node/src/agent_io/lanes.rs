@@ -14,13 +14,13 @@ use tokio::sync::mpsc;
 use crate::runner::{Recovered, RunnerEvent, RunningTask, Stopped, TaskInputs, TaskRunner};
 
 /// A callback that delivers a task's event to the event loop.
-type Tell = Arc<dyn Fn(TaskId, RuntimeEvent) -> Told + Send + Sync>;
-type Told = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
+type Report = Arc<dyn Fn(TaskId, RuntimeEvent) -> ReportFuture + Send + Sync>;
+type ReportFuture = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The command queues of all tasks, one per task.
 pub struct Lanes {
     runner: Arc<dyn TaskRunner>,
-    tell: Tell,
+    report: Report,
     lanes: BTreeMap<TaskId, Lane>,
 }
 
@@ -36,11 +36,11 @@ impl Lanes {
         mailbox: mpsc::Sender<M>,
         wrap: impl Fn(TaskId, RuntimeEvent) -> M + Send + Sync + 'static,
     ) -> Self {
-        let tell: Tell = Arc::new(move |task, event| {
+        let report: Report = Arc::new(move |task, event| {
             let (mailbox, mail) = (mailbox.clone(), wrap(task, event));
             Box::pin(async move { drop(mailbox.send(mail).await) })
         });
-        Self { runner, tell, lanes: BTreeMap::new() }
+        Self { runner, report, lanes: BTreeMap::new() }
     }
 
     /// Queues a command from the agent.
@@ -54,7 +54,7 @@ impl Lanes {
         let lane = self.lanes.entry(task).or_insert_with(|| {
             let (commands, next) = mpsc::unbounded_channel();
             let (events, happened) = mpsc::unbounded_channel();
-            tokio::spawn(run(task, self.runner.clone(), next, happened, self.tell.clone()));
+            tokio::spawn(run(task, self.runner.clone(), next, happened, self.report.clone()));
             Lane { commands, events }
         });
         // This can't fail, because the lane runs as long as its sender exists.
@@ -79,7 +79,7 @@ async fn run(
     runner: Arc<dyn TaskRunner>,
     mut commands: mpsc::UnboundedReceiver<RuntimeCommand>,
     mut events: mpsc::UnboundedReceiver<RunnerEvent>,
-    tell: Tell,
+    report: Report,
 ) {
     let mut next = None;
     loop {
@@ -88,7 +88,7 @@ async fn run(
             None => tokio::select! {
                 biased;
                 Some(event) = events.recv() => {
-                    tell(task, translate(event)).await;
+                    report(task, translate(event)).await;
                     continue;
                 }
                 command = commands.recv() => match command {
@@ -135,7 +135,7 @@ async fn run(
             }),
         };
         if let Some(event) = answer {
-            tell(task, event).await;
+            report(task, event).await;
         }
     }
 }

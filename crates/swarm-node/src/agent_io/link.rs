@@ -20,13 +20,13 @@ use crate::transport::{Connection, Sending, TransportError, dial};
 const QUEUE: usize = 256;
 
 /// How long a closing link may take to flush its queue.
-const FAREWELL: Duration = Duration::from_secs(5);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum number of log lines per frame.
-const LINES: usize = 64;
+const MAX_LINES_PER_FRAME: usize = 64;
 
 /// The maximum number of concurrent log streams. Further requests are ignored.
-const LOG_STREAMS: usize = 1000;
+const MAX_LOG_STREAMS: usize = 1000;
 
 /// An event on a link.
 #[derive(Debug)]
@@ -99,7 +99,7 @@ impl Link {
         if let Some(task) = self.task.take() {
             let abort = task.abort_handle();
             tokio::spawn(async move {
-                if timeout(FAREWELL, task).await.is_err() {
+                if timeout(FLUSH_TIMEOUT, task).await.is_err() {
                     abort.abort();
                 }
             });
@@ -129,7 +129,7 @@ async fn run<M>(
             ManagerFrame::Dispatcher(message) => drop(mailbox.send(wrap(LinkEvent::Message(message))).await),
             ManagerFrame::LogOpen { stream, request } => {
                 while tasks.try_join_next().is_some() {}
-                if tasks.len() <= LOG_STREAMS {
+                if tasks.len() <= MAX_LOG_STREAMS {
                     tasks.spawn(send_log(stream, request, logs.clone()));
                 }
             }
@@ -152,7 +152,7 @@ async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
         let mut connection = dial(&logs.addr, logs.config).await?;
         connection.hello(Request::LogStream { stream }, 0).await?;
         let (mut sending, mut receiving) = connection.split();
-        let mut lines = logs.runner.logs(&request, logs.node).ready_chunks(LINES);
+        let mut lines = logs.runner.logs(&request, logs.node).ready_chunks(MAX_LINES_PER_FRAME);
         loop {
             let messages: Vec<LogMessage> = tokio::select! {
                 messages = lines.next() => match messages {

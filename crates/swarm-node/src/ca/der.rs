@@ -1,7 +1,7 @@
 //! Splits and builds DER elements without interpreting them.
 
 /// The maximum size of a length field, in bytes. No certificate needs four.
-const LENGTH_BYTES: usize = 3;
+const MAX_LENGTH_BYTES: usize = 3;
 
 /// The tag of a `SEQUENCE`.
 pub(super) const SEQUENCE: u8 = 0x30;
@@ -29,7 +29,7 @@ fn measure(der: &[u8]) -> Option<(usize, usize)> {
     let first = usize::from(*der.get(1)?);
     let (header, length) = match first.checked_sub(0x80) {
         None => (2, first),
-        Some(1..=LENGTH_BYTES) => {
+        Some(1..=MAX_LENGTH_BYTES) => {
             let header = 2 + first - 0x80;
             (header, der.get(2..header)?.iter().fold(0, |length, byte| (length << 8) | usize::from(*byte)))
         }
@@ -62,7 +62,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_put_together_comes_apart(lengths in proptest::collection::vec(0..700usize, 0..4)) {
+        fn elements_round_trip(lengths in proptest::collection::vec(0..700usize, 0..4)) {
             let parts: Vec<Vec<u8>> = lengths.iter().map(|length| element(OCTET_STRING, &[&vec![7; *length]])).collect();
             let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
             let whole = element(SEQUENCE, &parts);
@@ -70,7 +70,7 @@ mod tests {
         }
 
         #[test]
-        fn no_bytes_make_reading_panic(bytes: Vec<u8>) {
+        fn parsing_never_panics(bytes: Vec<u8>) {
             let _ = elements(&bytes);
         }
     }

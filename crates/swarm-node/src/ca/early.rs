@@ -17,7 +17,7 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// Wraps a client certificate verifier so that it accepts certificates that aren't valid yet.
 #[derive(Debug)]
-pub(super) struct Early(pub Arc<dyn ClientCertVerifier>);
+pub(super) struct IgnoreNotBefore(pub Arc<dyn ClientCertVerifier>);
 
 /// Returns the later of `now` and the latest `notBefore` time in the chain.
 fn not_before(own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
@@ -29,13 +29,13 @@ fn not_before(own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: Unix
 }
 
 /// Wraps a server certificate verifier so that it accepts certificates that aren't valid yet.
-pub(super) fn servers(provider: Arc<CryptoProvider>, within: Arc<WebPkiServerVerifier>) -> Arc<dyn ServerCertVerifier> {
+pub(super) fn servers(provider: Arc<CryptoProvider>, inner: Arc<WebPkiServerVerifier>) -> Arc<dyn ServerCertVerifier> {
     known_server::judged_by(provider, move |own, others, name, ocsp, now| {
-        within.verify_server_cert(own, others, name, ocsp, not_before(own, others, now)).map(drop)
+        inner.verify_server_cert(own, others, name, ocsp, not_before(own, others, now)).map(drop)
     })
 }
 
-impl ClientCertVerifier for Early {
+impl ClientCertVerifier for IgnoreNotBefore {
     fn client_auth_mandatory(&self) -> bool {
         self.0.client_auth_mandatory()
     }

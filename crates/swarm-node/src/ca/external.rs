@@ -26,10 +26,10 @@ use super::tls::pem_certificate;
 use super::{CaError, NewKey, Peer, Root, pem, role_name};
 
 /// The timeout for a signing request, as in SwarmKit.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The maximum size of a response in bytes, as in SwarmKit.
-const MAX_ANSWER: usize = 256 << 10;
+const MAX_RESPONSE: usize = 256 << 10;
 
 /// The maximum number of characters of a response that an error message quotes.
 const MAX_QUOTE: usize = 300;
@@ -83,8 +83,8 @@ pub fn cross_request(root: &Root) -> Result<Value, CaError> {
 pub async fn sign(urls: &[String], tls: &Arc<ClientConfig>, request: &Value) -> Result<String, String> {
     let mut last = "no external CA URLs".to_owned();
     for url in urls {
-        let signed = timeout(PATIENCE, ask(url, tls, request)).await;
-        match signed.unwrap_or_else(|_| Err(format!("timed out after {} s", PATIENCE.as_secs()))) {
+        let signed = timeout(TIMEOUT, ask(url, tls, request)).await;
+        match signed.unwrap_or_else(|_| Err(format!("timed out after {} s", TIMEOUT.as_secs()))) {
             Ok(certificate) => return Ok(certificate),
             Err(error) => last = format!("external CA {url}: {error}"),
         }
@@ -95,8 +95,8 @@ pub async fn sign(urls: &[String], tls: &Arc<ClientConfig>, request: &Value) -> 
 /// Checks that the CA accepts a connection and presents a trusted certificate.
 pub async fn reach(url: &str, tls: &Arc<ClientConfig>) -> Result<(), String> {
     let uri = url.parse::<Uri>().map_err(|error| error.to_string())?;
-    let connected = timeout(PATIENCE, connect(&uri, tls)).await;
-    connected.map_err(|_| format!("timed out after {} s", PATIENCE.as_secs()))?.map(drop)
+    let connected = timeout(TIMEOUT, connect(&uri, tls)).await;
+    connected.map_err(|_| format!("timed out after {} s", TIMEOUT.as_secs()))?.map(drop)
 }
 
 async fn connect(uri: &Uri, tls: &Arc<ClientConfig>) -> Result<TlsStream<TcpStream>, String> {
@@ -128,7 +128,7 @@ async fn ask(url: &str, tls: &Arc<ClientConfig>, request: &Value) -> Result<Stri
     let exchange = async {
         let answer = sender.send_request(request).await.map_err(|error| failed(&error))?;
         let status = answer.status();
-        let body = Limited::new(answer.into_body(), MAX_ANSWER).collect().await;
+        let body = Limited::new(answer.into_body(), MAX_RESPONSE).collect().await;
         Ok::<_, String>((
             status,
             body.map_err(|error| format!("unable to read CSR response body: {error}"))?.to_bytes(),

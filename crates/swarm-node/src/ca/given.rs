@@ -149,7 +149,7 @@ impl Root {
     }
 
     /// Re-signs the certificate `other` with this root as its issuer, leaving all other fields unchanged.
-    pub fn sign_anew(&self, other: &str) -> Result<String, CaError> {
+    pub fn re_sign(&self, other: &str) -> Result<String, CaError> {
         let failed = CaError::new("re-sign a certificate");
         let broken = || failed(&"malformed DER");
         let key = KeyPair::from_pem(&self.key.0).map_err(|error| failed(&error))?;
@@ -167,6 +167,12 @@ impl Root {
         let body = element(SEQUENCE, &body);
         let signature = key.sign(&body).map_err(|error| failed(&error))?;
         Ok(pem("CERTIFICATE", &element(SEQUENCE, &[&body, algorithm, &element(BIT_STRING, &[&[0], &signature])])))
+    }
+
+    /// The former name of [`Self::re_sign`].
+    #[deprecated(since = "0.2.0", note = "renamed to `re_sign`")]
+    pub fn sign_anew(&self, other: &str) -> Result<String, CaError> {
+        self.re_sign(other)
     }
 }
 
@@ -189,12 +195,12 @@ mod tests {
     #[test]
     fn a_root_that_nodes_could_not_trust_is_refused_with_the_reason() {
         let root = made(0);
-        let intermediate = made(0).sign_anew(&root.certificate).unwrap();
+        let intermediate = made(0).re_sign(&root.certificate).unwrap();
         let new = NewKey::create().unwrap();
         let (request, _) = read_request(&new.request).unwrap();
         let (cluster, node) = (ClusterId::from_bits(1), NodeId::from_bits(1));
         let leaf = issue_node_certificate(&root, request, cluster, node, NodeRole::Worker, now(), ROOT_EXPIRY).unwrap();
-        for (certificate, key, words) in [
+        for (certificate, key, fragment) in [
             (
                 made(21).certificate.as_str(),
                 &root.key,
@@ -208,7 +214,7 @@ mod tests {
             (&root.certificate, &new.key, "certificate key mismatch"),
         ] {
             let refused = read(certificate, key).unwrap_err();
-            assert!(refused.contains(words), "{refused} instead of {words}");
+            assert!(refused.contains(fragment), "{refused} instead of {fragment}");
         }
         let late = Root::create(Timestamp::from_nanos(now().as_nanos() - 19 * YEAR - YEAR / 2)).unwrap();
         assert_eq!(read(&late.certificate, &late.key).unwrap_err(), "CA certificate expires too soon");
@@ -217,7 +223,7 @@ mod tests {
 
     /// `openssl ecparam -genkey` and CFSSL write keys in SEC 1 format.
     #[test]
-    fn a_key_in_the_old_form_is_the_same_key() {
+    fn a_sec1_key_is_converted() {
         let root = made(0);
         let key = PrivateKeyDer::from_pem_slice(root.key.0.as_bytes()).unwrap();
         let inner = elements(key.secret_der()).unwrap()[2];

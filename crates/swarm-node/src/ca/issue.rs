@@ -134,7 +134,7 @@ pub fn issue_node_certificate(
     // units. Re-signing restores the exact issuer name.
     let (name, _) = subject_and_key(&pem_certificate(&root.certificate)?)?;
     let is_named = CertificateFacts::read(issued.der())?.issuer == name;
-    if is_named { Ok(issued.pem()) } else { root.sign_anew(&issued.pem()) }
+    if is_named { Ok(issued.pem()) } else { root.re_sign(&issued.pem()) }
 }
 
 fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {

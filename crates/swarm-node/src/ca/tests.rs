@@ -55,7 +55,7 @@ fn handshake(client: Arc<ClientConfig>, server: &Credentials, name: &str) -> Res
 }
 
 #[test]
-fn a_certificate_says_who_what_and_of_which_swarm() {
+fn a_certificate_contains_node_role_and_cluster() {
     let root = Root::create(now()).unwrap();
     let facts = credentials(&root, 5, NodeRole::Worker, now()).facts;
     let peer = Peer { node: NodeId::from_bits(5), role: NodeRole::Worker, cluster: ClusterId::from_bits(1) };
@@ -65,7 +65,7 @@ fn a_certificate_says_who_what_and_of_which_swarm() {
 }
 
 #[test]
-fn nodes_of_one_swarm_know_each_other() {
+fn nodes_of_one_swarm_authenticate_each_other() {
     let root = Root::create(now()).unwrap();
     let manager = credentials(&root, 1, NodeRole::Manager, now());
     let worker = credentials(&root, 2, NodeRole::Worker, now());
@@ -76,10 +76,10 @@ fn nodes_of_one_swarm_know_each_other() {
 }
 
 #[test]
-fn while_the_root_is_replaced_all_nodes_know_each_other() {
+fn nodes_authenticate_each_other_during_a_rotation() {
     let old = Root::create(now()).unwrap();
     let new = Root::create(now()).unwrap();
-    let cross_signed = old.sign_anew(&new.certificate).unwrap();
+    let cross_signed = old.re_sign(&new.certificate).unwrap();
     let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
     // These are the stages that a node goes through during a rotation.
@@ -103,11 +103,11 @@ fn while_the_root_is_replaced_all_nodes_know_each_other() {
 }
 
 #[test]
-fn who_was_away_when_one_rotation_ended_is_known_during_the_next() {
+fn a_node_that_missed_the_end_of_a_rotation_is_accepted_during_the_next() {
     let roots: Vec<Root> = (0..3).map(|_| Root::create(now()).unwrap()).collect();
     let issued = |at: usize, node| {
         let (certificate, key) = certificate(&roots[at], node, NodeRole::Manager, now());
-        (certificate + &roots[at - 1].sign_anew(&roots[at].certificate).unwrap(), key)
+        (certificate + &roots[at - 1].re_sign(&roots[at].certificate).unwrap(), key)
     };
     let (chain, key) = issued(1, 1);
     let away = Credentials::new(&roots[0].certificate, &chain, &key).unwrap();
@@ -145,7 +145,7 @@ fn an_expired_certificate_is_refused() {
 }
 
 #[test]
-fn a_certificate_counts_also_by_a_clock_that_was_set_back_since() {
+fn a_certificate_that_is_not_yet_valid_is_accepted() {
     let hours = |hours: i64| now().moved(hours * 3_600_000_000_000);
     let root = Root::create(hours(5)).unwrap();
     let manager = credentials(&root, 1, NodeRole::Manager, hours(5));
@@ -154,7 +154,7 @@ fn a_certificate_counts_also_by_a_clock_that_was_set_back_since() {
 }
 
 #[test]
-fn a_key_that_does_not_fit_is_refused() {
+fn a_mismatched_key_is_refused() {
     let root = Root::create(now()).unwrap();
     let node = credentials(&root, 1, NodeRole::Manager, now());
     let other = NewKey::create().unwrap();

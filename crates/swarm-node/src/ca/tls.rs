@@ -13,7 +13,7 @@ use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use sha2::{Digest, Sha256};
 use swarm_types::{NodeTlsInfo, SecretString, Timestamp};
 
-use super::early::{self, Early};
+use super::early::{self, IgnoreNotBefore};
 use super::peer::subject_and_key;
 use super::{CaError, CertificateFacts};
 
@@ -67,7 +67,7 @@ impl Credentials {
         let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])
             .map_err(|error| failed(&error))?
-            .with_client_cert_verifier(Arc::new(Early(verifier)))
+            .with_client_cert_verifier(Arc::new(IgnoreNotBefore(verifier)))
             .with_single_cert(chain, private()?)
             .map_err(|error| failed(&error))?;
         // Disable session resumption, because a resumed session wouldn't notice that its certificate has been revoked.

@@ -11,13 +11,13 @@ use rustls::pki_types::{AlgorithmIdentifier, InvalidSignature, SignatureVerifica
 use sha2::{Digest, Sha256};
 
 /// The maximum number of cached signatures per algorithm. A full cache is cleared.
-const MOST: usize = 4096;
+const MAX_CACHED: usize = 4096;
 
 /// Returns ring's certificate signature algorithms, each wrapped in a cache.
 pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
-    static OWNED: LazyLock<Vec<Remembering>> = LazyLock::new(|| {
+    static OWNED: LazyLock<Vec<CachingVerifier>> = LazyLock::new(|| {
         let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
-        all.iter().map(|within| Remembering { within: *within, good: Mutex::default() }).collect()
+        all.iter().map(|inner| CachingVerifier { inner: *inner, good: Mutex::default() }).collect()
     });
     static ALL: LazyLock<Vec<&dyn SignatureVerificationAlgorithm>> =
         LazyLock::new(|| OWNED.iter().map(|one| one as _).collect());
@@ -25,12 +25,12 @@ pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgori
 }
 
 #[derive(Debug)]
-struct Remembering {
-    within: &'static dyn SignatureVerificationAlgorithm,
+struct CachingVerifier {
+    inner: &'static dyn SignatureVerificationAlgorithm,
     good: Mutex<BTreeSet<[u8; 32]>>,
 }
 
-impl SignatureVerificationAlgorithm for Remembering {
+impl SignatureVerificationAlgorithm for CachingVerifier {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
         // Prefix each part with its length, so that moving bytes between parts changes the digest.
         let add = |digest: Sha256, part: &[u8]| digest.chain_update(part.len().to_le_bytes()).chain_update(part);
@@ -39,9 +39,9 @@ impl SignatureVerificationAlgorithm for Remembering {
         if good().contains(&digest) {
             return Ok(());
         }
-        self.within.verify_signature(key, message, signature)?;
+        self.inner.verify_signature(key, message, signature)?;
         let mut good = good();
-        if good.len() >= MOST {
+        if good.len() >= MAX_CACHED {
             good.clear();
         }
         good.insert(digest);
@@ -49,11 +49,11 @@ impl SignatureVerificationAlgorithm for Remembering {
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.within.public_key_alg_id()
+        self.inner.public_key_alg_id()
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.within.signature_alg_id()
+        self.inner.signature_alg_id()
     }
 }
 
@@ -63,7 +63,7 @@ mod tests {
     use rcgen::{KeyPair, SigningKey};
 
     #[test]
-    fn a_signature_that_was_good_vouches_for_no_other_key_or_message() {
+    fn a_cached_signature_does_not_match_another_key_or_message() {
         let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
         let signature = key.sign(b"worker").unwrap();
         let good = |key: &KeyPair, message: &[u8], signature: &[u8]| {

@@ -15,9 +15,9 @@ use tracing::{error, info, warn};
 
 use super::handle::Reply;
 use super::identity::Identity;
-use super::managing::{Event, Managing};
+use super::managing::{Event, RunningManager};
 use super::renewal_schedule::Renewal;
-use super::{Context, Mail, NodeError, NodeErrorKind, messages, seed};
+use super::{Context, LoopEvent, NodeError, NodeErrorKind, messages, seed};
 use crate::agent_io::{Lanes, Link, LinkEvent, TaskFiles};
 use crate::ca::Credentials;
 use crate::networking::NetworkFacts;
@@ -25,10 +25,10 @@ use crate::storage::{RaftLog, StorageError, Written};
 use crate::transport::Listener;
 
 /// How long a leaving node waits for its tasks to stop before it leaves anyway.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(30);
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The agent's maximum backoff between session attempts, in Raft ticks (8 s with Docker's tick length).
-const LONGEST_WAIT: u32 = 8;
+const MAX_BACKOFF_TICKS: u32 = 8;
 
 /// The default data path port, as in Docker (RFC 7348, section 8.1).
 const VXLAN_PORT: u16 = 4789;
@@ -49,7 +49,7 @@ pub(super) struct ActiveNode {
     networks: Option<Vec<Arc<Network>>>,
     /// The listener on the swarm port. Only managers and nodes being promoted have one.
     pub listener: Option<Listener>,
-    pub managing: Option<Managing>,
+    pub managing: Option<RunningManager>,
     pub group_join: GroupJoin,
     pub renewal: Renewal,
     /// The error that keeps the node from working, if any.
@@ -109,10 +109,10 @@ impl ActiveNode {
         description.tls = credentials.tls_info.clone();
         let config = swarm_agent::Config { description, managers: identity.managers.clone(), seed: seed() };
         let mut agent = Agent::new(config);
-        agent.set_longest_wait(context.options.tick * LONGEST_WAIT);
+        agent.set_max_backoff(context.options.tick * MAX_BACKOFF_TICKS);
         agent.handle(context.now(), Input::Restored(tasks));
         let epoch = context.epoch;
-        let wrap = move |task, event| (epoch, Mail::Runtime(task, event));
+        let wrap = move |task, event| (epoch, LoopEvent::Runtime(task, event));
         let lanes = Lanes::new(context.options.runner.clone(), context.mailbox.clone(), wrap);
         let mut active = Self {
             credentials: watch::Sender::new(Arc::new(credentials)),
@@ -174,7 +174,7 @@ impl ActiveNode {
             return self.fail(messages::cannot_listen(self.identity.listen_addr, &error));
         }
         match self.identity.raft_id {
-            Some(raft_id) => match Managing::restore(
+            Some(raft_id) => match RunningManager::restore(
                 &self.context,
                 &self.identity,
                 raft_id,
@@ -198,7 +198,7 @@ impl ActiveNode {
     /// Binds a listener for the swarm port.
     pub fn listen_at(&self, addr: SocketAddr) -> std::io::Result<Listener> {
         let context = &self.context;
-        let incoming = context.wrap(|incoming| Mail::Incoming(Box::new(incoming)));
+        let incoming = context.wrap(|incoming| LoopEvent::Incoming(Box::new(incoming)));
         let listener = Listener::bind(addr, self.credentials.subscribe(), context.mailbox.clone(), incoming)?;
         info!("listening for swarm connections on {}", listener.addr);
         Ok(listener)
@@ -315,15 +315,15 @@ impl ActiveNode {
         if due(self.entering_until) {
             self.entering_until = None;
             if let Some(reply) = self.entering.take() {
-                let _ = reply.send(Err(messages::join_goes_on()));
+                let _ = reply.send(Err(messages::join_timed_out()));
             }
         }
     }
 
-    pub fn mail(&mut self, now: Timestamp, mail: Mail) {
-        match mail {
-            Mail::Incoming(incoming) => self.incoming(now, *incoming),
-            Mail::Raft { from, bytes } => {
+    pub fn handle_event(&mut self, now: Timestamp, loop_event: LoopEvent) {
+        match loop_event {
+            LoopEvent::Incoming(incoming) => self.incoming(now, *incoming),
+            LoopEvent::Raft { from, bytes } => {
                 let Some(managing) = &mut self.managing else { return };
                 if managing.is_member(from) {
                     match managing.manager.handle_raft(now, &bytes) {
@@ -334,37 +334,37 @@ impl ActiveNode {
                     }
                 }
             }
-            Mail::Agent { connection, node, message } => {
+            LoopEvent::Agent { connection, node, message } => {
                 if let Some(managing) = &mut self.managing
                     && let Err(error) = managing.agent_message(now, connection, node, message)
                 {
                     self.fail(error.to_string());
                 }
             }
-            Mail::AgentGone { connection, node } => {
+            LoopEvent::AgentGone { connection, node } => {
                 if let Some(managing) = &mut self.managing {
                     managing.agent_gone(connection, node);
                 }
             }
-            Mail::Link(number, event) if number == self.link_number => self.link_event(now, event),
-            Mail::Link(..) => {}
-            Mail::Runtime(task, event) => {
+            LoopEvent::Link(number, event) if number == self.link_number => self.link_event(now, event),
+            LoopEvent::Link(..) => {}
+            LoopEvent::Runtime(task, event) => {
                 if event == RuntimeEvent::Removed {
                     self.lanes.removed(task);
                 }
                 self.agent.handle(now, Input::Runtime { task, event });
             }
-            Mail::GroupJoined(result) => self.group_joined(now, result),
-            Mail::GroupChecked(checked) => self.group_checked(now, *checked),
-            Mail::Signed(signed) => self.signed(now, *signed),
-            Mail::Renewed(result) => self.renewed(now, *result),
-            Mail::LogExpired(stream) => {
+            LoopEvent::GroupJoined(result) => self.group_joined(now, result),
+            LoopEvent::GroupChecked(checked) => self.group_checked(now, *checked),
+            LoopEvent::Signed(signed) => self.signed(now, *signed),
+            LoopEvent::Renewed(result) => self.renewed(now, *result),
+            LoopEvent::LogExpired(stream) => {
                 if let Some(managing) = &mut self.managing {
                     managing.logs.expire(stream);
                 }
             }
-            Mail::Control(unheard) => self.ask_again(now, *unheard),
-            Mail::Entered(_) => {}
+            LoopEvent::Control(pending) => self.dispatch(now, *pending),
+            LoopEvent::Entered(_) => {}
         }
     }
 
@@ -412,15 +412,15 @@ impl ActiveNode {
             }
             while let Some(output) = self.agent.poll_output() {
                 quiet = false;
-                self.carry_out(now, output);
+                self.handle_agent_output(now, output);
             }
             if quiet {
                 break;
             }
         }
-        self.keep_settings();
+        self.persist_settings();
         if let Some(managing) = &self.managing {
-            managing.tell_leader();
+            managing.publish_leader();
         }
         if self.left {
             return Turn::Left(self.leaving.take().and_then(|(_, reply)| reply));
@@ -434,13 +434,13 @@ impl ActiveNode {
             }
             let _ = reply.send(Err(error));
         }
-        self.notice_entered();
+        self.reply_if_active();
         Turn::Quiet
     }
 
     /// Persists the settings that the next start needs before it can read the Raft log: the Raft configuration and the
     /// autolock key.
-    fn keep_settings(&mut self) {
+    fn persist_settings(&mut self) {
         let managing = self.managing.as_ref();
         let Some(cluster) = managing.and_then(|managing| managing.manager.store().cluster()) else { return };
         let unlock_key = cluster.unlock_key.as_ref().map(|lock| &lock.key);
@@ -469,7 +469,7 @@ impl ActiveNode {
         }
     }
 
-    fn carry_out(&mut self, now: Timestamp, output: Output) {
+    fn handle_agent_output(&mut self, now: Timestamp, output: Output) {
         match output {
             Output::Connect(manager) => self.connect(now, manager),
             Output::Disconnect => self.link = AgentLink::None,
@@ -504,7 +504,7 @@ impl ActiveNode {
             Output::Session(facts) => self.session_facts(now, facts),
             Output::Networks(networks) => {
                 self.networks = Some(networks);
-                self.tell_networks();
+                self.publish_networks();
             }
             Output::Left => {
                 if let AgentLink::Remote(link) = std::mem::replace(&mut self.link, AgentLink::None) {
@@ -541,7 +541,7 @@ impl ActiveNode {
             context.options.runner.clone(),
             self.identity.node,
             context.mailbox.clone(),
-            move |event| (epoch, Mail::Link(number, event)),
+            move |event| (epoch, LoopEvent::Link(number, event)),
         ));
     }
 
@@ -558,12 +558,12 @@ impl ActiveNode {
         }
         self.facts = Some(facts);
         self.check_membership(now);
-        self.tell_networks();
+        self.publish_networks();
     }
 
     /// Passes the node's network configuration to the runner, once both the session facts and the networks have
     /// arrived.
-    fn tell_networks(&self) {
+    fn publish_networks(&self) {
         let (Some(facts), Some(networks)) = (&self.facts, &self.networks) else { return };
         let address = self.identity.advertise_addr.ip();
         let manager = |peer: &ManagerPeer| Some(peer.addr.parse::<SocketAddr>().ok()?.ip());
@@ -581,7 +581,7 @@ impl ActiveNode {
     }
 
     /// Answers the pending init or join request if the node has become active.
-    fn notice_entered(&mut self) {
+    fn reply_if_active(&mut self) {
         if self.entering.is_none() {
             return;
         }
@@ -619,7 +619,7 @@ impl ActiveNode {
         if let Some(entering) = self.entering.take() {
             let _ = entering.send(Err(messages::left_while_joining()));
         }
-        self.leaving = Some((now.plus(LEAVE_PATIENCE), Some(reply)));
+        self.leaving = Some((now.plus(LEAVE_TIMEOUT), Some(reply)));
         self.agent.handle(now, Input::Leave);
     }
 }

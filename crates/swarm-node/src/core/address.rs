@@ -154,7 +154,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_read_with_and_without_ports() {
+    fn parses_addresses_with_and_without_ports() {
         assert_eq!(listen_addr("", None).unwrap().to_string(), "0.0.0.0:2377");
         assert_eq!(listen_addr("127.0.0.2:99", None).unwrap().to_string(), "127.0.0.2:99");
         assert_eq!(listen_addr("[::1]:99", None).unwrap().to_string(), "[::1]:99");
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn rejects_invalid_addresses() {
         assert!(advertise_addr("0.0.0.0", "0.0.0.0:1".parse().unwrap()).is_err());
         assert!(listen_addr("no-such-interface", None).is_err());
         assert!(listen_addr("1.2.3.4:99999", None).is_err());

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::active_node::ActiveNode;
 use super::handle::Reply;
-use super::managing::{Managing, Waiting};
-use super::{Mail, NodeError, NodeErrorKind, messages};
+use super::managing::{RunningManager, Waiting};
+use super::{LoopEvent, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{MAX_HOPS, Request};
 use crate::transport::{TransportError, dial};
 
@@ -21,10 +21,10 @@ use crate::transport::{TransportError, dial};
 const LEADER_RETRY: Duration = Duration::from_millis(300);
 
 /// How long a request is retried. This is Docker's timeout for requests to the managers.
-const LEADER_PATIENCE: Duration = Duration::from_secs(20);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A request that hasn't reached the leader yet.
-pub(crate) struct Unheard {
+pub(crate) struct PendingRequest {
     pub(super) request: Box<ControlRequest>,
     hops: u8,
     pub(super) reply: Reply<ControlResponse>,
@@ -52,16 +52,16 @@ impl ActiveNode {
 
     /// Handles a control API request.
     pub fn control(&mut self, now: Timestamp, request: Box<ControlRequest>, hops: u8, reply: Reply<ControlResponse>) {
-        let asked = Unheard { request, hops, reply, until: Instant::now() + LEADER_PATIENCE };
-        let Some(mut asked) = self.decide_root(now, asked) else { return };
-        match self.draw_secrets(&mut asked.request) {
-            Ok(()) => self.ask_again(now, asked),
-            Err(refusal) => drop(asked.reply.send(Err(refusal))),
+        let pending_request = PendingRequest { request, hops, reply, until: Instant::now() + LEADER_TIMEOUT };
+        let Some(mut pending_request) = self.decide_root(now, pending_request) else { return };
+        match self.generate_secrets(&mut pending_request.request) {
+            Ok(()) => self.dispatch(now, pending_request),
+            Err(refusal) => drop(pending_request.reply.send(Err(refusal))),
         }
     }
 
     /// Generates the secrets that the request needs for a rotation or for enabling autolock.
-    fn draw_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
+    fn generate_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
         if let ControlRequest::UpdateCluster { spec, rotate, fresh: fresh @ None, .. } = request
             && self.managing.is_some()
             && (*rotate != Rotate::default() || spec.auto_lock_managers)
@@ -72,14 +72,14 @@ impl ActiveNode {
     }
 
     /// Sends a request to the current leader, which may be this node.
-    pub fn ask_again(&mut self, now: Timestamp, asked: Unheard) {
-        let Unheard { request, hops, reply, until } = asked;
+    pub fn dispatch(&mut self, now: Timestamp, pending_request: PendingRequest) {
+        let PendingRequest { request, hops, reply, until } = pending_request;
         match self.route(hops) {
             Err(_) if self.managing.is_none() && request.own_node() == Some(self.identity.node) => {
                 self.ask_managers(*request, reply);
             }
             Err(refusal) => drop(reply.send(Err(refusal))),
-            Ok(Route::There(leader)) => self.ask_leader(leader, Unheard { request, hops, reply, until }),
+            Ok(Route::There(leader)) => self.ask_leader(leader, PendingRequest { request, hops, reply, until }),
             Ok(Route::Here) => self.at_leader(|managing| {
                 let pending = managing.manager.control(now, &request);
                 managing.wait(pending, Waiting::Control(reply))
@@ -92,13 +92,13 @@ impl ActiveNode {
     /// A request that never reached the leader had no effect, so it is retried, as Docker's managers do. Users see an
     /// election as a delay or as a "no leader" error. Connecting to a dead host takes long to time out, so the attempt
     /// is abandoned as soon as the leader changes.
-    fn ask_leader(&self, leader: ManagerPeer, asked: Unheard) {
+    fn ask_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
         let Some(managing) = &self.managing else { return };
         let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
         let config = self.credentials.borrow().client.clone();
         let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
         tokio::spawn(async move {
-            let Unheard { request, hops, reply, until } = asked;
+            let PendingRequest { request, hops, reply, until } = pending_request;
             let deposed = |now: &Option<NodeId>| *now != Some(leader.node_id);
             let is_read = request.is_read();
             if is_read {
@@ -127,7 +127,7 @@ impl ActiveNode {
                     if missed.is_some() {
                         tokio::time::sleep(LEADER_RETRY).await;
                     }
-                    let again = Mail::Control(Box::new(Unheard { request, hops, reply, until }));
+                    let again = LoopEvent::Control(Box::new(PendingRequest { request, hops, reply, until }));
                     return drop(mailbox.send((epoch, again)).await);
                 }
             };
@@ -145,14 +145,14 @@ impl ActiveNode {
         });
     }
 
-    pub(super) fn at_leader(&mut self, work: impl FnOnce(&mut Managing) -> Result<(), String>) {
+    pub(super) fn at_leader(&mut self, work: impl FnOnce(&mut RunningManager) -> Result<(), String>) {
         let Some(managing) = &mut self.managing else { return };
         if let Err(reason) = work(managing) {
             self.fail(reason);
         }
     }
 
-    pub(super) fn pass_on<T: DeserializeOwned + Send + 'static>(
+    pub(super) fn forward<T: DeserializeOwned + Send + 'static>(
         &self,
         leader: ManagerPeer,
         request: Request,

@@ -38,7 +38,7 @@ pub(crate) enum Command {
 }
 
 /// How long `swarm_unlock` waits for the unlocked manager to find a leader.
-const LEADER_PATIENCE: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, NodeError>>;
 
@@ -125,7 +125,7 @@ impl NodeHandle {
     /// Returns once the manager knows the leader, or after a few seconds, because other managers may still be locked.
     pub async fn swarm_unlock(&self, key: SecretString) -> Result<(), NodeError> {
         self.ask(|reply| Command::Unlock(key, reply)).await?;
-        self.led(LEADER_PATIENCE).await;
+        self.wait_for_leader(LEADER_TIMEOUT).await;
         Ok(())
     }
 
@@ -147,8 +147,8 @@ impl NodeHandle {
 
     /// Waits up to `timeout` for a restarted manager to find a leader, without which it can't serve swarm requests.
     /// Returns immediately on other nodes.
-    pub async fn led(&self, timeout: Duration) {
-        let led = async {
+    pub async fn wait_for_leader(&self, timeout: Duration) {
+        let elected = async {
             loop {
                 let info = self.swarm_info().await;
                 if !info.control_available || info.error.is_empty() {
@@ -157,7 +157,13 @@ impl NodeHandle {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        let _ = tokio::time::timeout(timeout, led).await;
+        let _ = tokio::time::timeout(timeout, elected).await;
+    }
+
+    /// The former name of [`Self::wait_for_leader`].
+    #[deprecated(since = "0.2.0", note = "renamed to `wait_for_leader`")]
+    pub async fn led(&self, timeout: Duration) {
+        self.wait_for_leader(timeout).await;
     }
 
     /// Subscribes to future changes of the swarm's objects. Only managers produce events.

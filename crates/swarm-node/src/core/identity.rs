@@ -13,7 +13,7 @@ use crate::storage::{CheckedFile, Repair, SealKey, StorageError};
 const FORMAT_VERSION: u32 = 1;
 
 /// The associated data for the encrypted keys, which prevents them from being decrypted in another context.
-const SEALED_FOR: &[u8] = b"identity";
+const ASSOCIATED_DATA: &[u8] = b"identity";
 
 /// A node's identity.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ impl Identity {
         (listen_addr, advertise_addr): (SocketAddr, SocketAddr),
         managers: Vec<ManagerPeer>,
     ) -> std::io::Result<Self> {
-        let raft_key = SealKey::draw()?;
+        let raft_key = SealKey::generate()?;
         let format_version = FORMAT_VERSION;
         Ok(Self {
             format_version,
@@ -120,7 +120,7 @@ impl Identity {
         let seal =
             SealKey::new(unlock_key).ok_or_else(|| std::io::Error::other("the unlock key must be 32 bytes long"))?;
         let mut sealed = Vec::new();
-        seal.seal(SEALED_FOR, &serde_json::to_vec(&(&self.key, &self.raft_key))?, &mut sealed)?;
+        seal.seal(ASSOCIATED_DATA, &serde_json::to_vec(&(&self.key, &self.raft_key))?, &mut sealed)?;
         let (key, raft_key) = Default::default();
         Ok(Self { key, raft_key, sealed: Some(SecretBytes(sealed)), ..self.clone() })
     }
@@ -132,7 +132,7 @@ impl Identity {
 
     /// Returns the identity with its keys decrypted, or `None` if `unlock_key` is wrong.
     pub fn unlocked(&self, unlock_key: SecretBytes) -> Option<Self> {
-        let content = SealKey::new(&unlock_key)?.open(SEALED_FOR, &self.sealed.as_ref()?.0)?;
+        let content = SealKey::new(&unlock_key)?.open(ASSOCIATED_DATA, &self.sealed.as_ref()?.0)?;
         let (key, raft_key) = serde_json::from_slice(&content).ok()?;
         Some(Self { key, raft_key, sealed: None, unlock_key: Some(unlock_key), ..self.clone() })
     }

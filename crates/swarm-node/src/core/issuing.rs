@@ -15,8 +15,8 @@ use tracing::{info, warn};
 use super::active_node::ActiveNode;
 use super::forwarding::Route;
 use super::handle::Reply;
-use super::managing::{Managing, Waiting, role_text};
-use super::{Mail, NodeError, NodeErrorKind, messages, random_id};
+use super::managing::{RunningManager, Waiting, role_text};
+use super::{LoopEvent, NodeError, NodeErrorKind, messages, random_id};
 use crate::ca::{Peer, Root, check_issued, external, issue_node_certificate, read_request, root_digest};
 use crate::transport::wire::{IssueRequest, Issued, Request};
 
@@ -34,7 +34,7 @@ struct Signer {
     root: Root,
     /// During a rotation, the new root cross-signed by the old one. It is appended to each certificate for nodes that
     /// only trust the old root.
-    beside: String,
+    cross_signed: String,
     /// The root certificates that nodes currently trust.
     trusted: String,
 }
@@ -63,9 +63,9 @@ impl Signer {
         match &ca.rotation {
             Some(new) => {
                 let root = Root { certificate: new.certificate.clone(), key: new.key.clone() };
-                Self { root, beside: new.cross_signed.clone(), trusted }
+                Self { root, cross_signed: new.cross_signed.clone(), trusted }
             }
-            None => Self { root: present_root(ca), beside: String::new(), trusted },
+            None => Self { root: current_root(ca), cross_signed: String::new(), trusted },
         }
     }
 }
@@ -85,7 +85,7 @@ impl ActiveNode {
             (Err(refusal), _) => refusal,
             (Ok(Route::There(leader)), _) => {
                 request.node = on_behalf;
-                return self.pass_on(leader, Request::Issue(Box::new(request)), hops, reply);
+                return self.forward(leader, Request::Issue(Box::new(request)), hops, reply);
             }
             (Ok(Route::Here), None) => messages::not_a_manager(),
             (Ok(Route::Here), Some(managing)) => match grant(managing, &request, on_behalf) {
@@ -113,7 +113,7 @@ impl ActiveNode {
                 Ok(tls) => external::sign(&authorities, &tls, &external::node_request(&csr, granted.peer)).await,
                 Err(error) => Err(error.to_string()),
             };
-            Mail::Signed(Box::new(Signed { granted, certificate, reply }))
+            LoopEvent::Signed(Box::new(Signed { granted, certificate, reply }))
         });
     }
 
@@ -146,15 +146,15 @@ impl ActiveNode {
     }
 }
 
-pub(super) fn present_root(ca: &RootCa) -> Root {
+pub(super) fn current_root(ca: &RootCa) -> Root {
     Root { certificate: ca.certificate.clone(), key: ca.key.clone() }
 }
 
 /// Returns the URLs of the external CAs that sign for `root`. A CA that doesn't name a root signs for the current one.
-pub(super) fn authorities(external: &[ExternalCa], root: &str, present: &str) -> Vec<String> {
+pub(super) fn authorities(external: &[ExternalCa], root: &str, current: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
     let signs = |authority: &&ExternalCa| {
-        let own = if authority.certificate.trim().is_empty() { present } else { &authority.certificate };
+        let own = if authority.certificate.trim().is_empty() { current } else { &authority.certificate };
         root_digest(own).is_ok_and(|digest| digest == wanted)
     };
     external.iter().filter(signs).map(|authority| authority.url.clone()).collect()
@@ -162,7 +162,7 @@ pub(super) fn authorities(external: &[ExternalCa], root: &str, present: &str) ->
 
 /// Authorizes a certificate request and chooses its signer.
 fn grant(
-    managing: &Managing,
+    managing: &RunningManager,
     request: &IssueRequest,
     on_behalf: Option<NodeId>,
 ) -> Result<(Granted, CertificateSigningRequestParams, Authorities), NodeError> {
@@ -197,7 +197,7 @@ fn grant(
 /// Verifies that the certificate matches the request and that nodes will accept it. Returns the chain and its expiry
 /// time.
 fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(String, Timestamp), String> {
-    let certificate = format!("{}\n{}", certificate.trim_end(), granted.signer.beside);
+    let certificate = format!("{}\n{}", certificate.trim_end(), granted.signer.cross_signed);
     let facts = check_issued(&certificate, &granted.signer.trusted, now).map_err(|error| error.to_string())?;
     if facts.peer != granted.peer {
         return Err("the certificate was issued for a different node, role or swarm".into());
@@ -210,7 +210,7 @@ fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(Stri
 
 /// Builds the response and the store update that must be committed before it is sent.
 fn record(
-    managing: &Managing,
+    managing: &RunningManager,
     granted: &Granted,
     certificate: String,
     not_after: Timestamp,

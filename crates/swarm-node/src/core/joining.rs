@@ -19,11 +19,12 @@ use super::first_certificate::certificate_by_token;
 use super::handle::Reply;
 use super::identity::Identity;
 use super::issuing::new_node;
-use super::managing::{Managing, role_text};
+use super::managing::{RunningManager, role_text};
 use super::messages::internal;
-use super::secrets::{draw, fresh_secrets, no_random};
+use super::secrets::{fresh_secrets, no_random, random_bytes};
 use super::{
-    Context, Core, InitOptions, JOIN_PATIENCE, JoinOptions, Mail, NodeError, NodeErrorKind, messages, random_id, seed,
+    Context, Core, InitOptions, JOIN_TIMEOUT, JoinOptions, LoopEvent, NodeError, NodeErrorKind, messages, random_id,
+    seed,
 };
 use crate::ca::{NewKey, Root, issue_node_certificate, read_request, root_digest};
 use crate::storage::create_private_dir;
@@ -60,11 +61,11 @@ impl Joining {
         if now >= self.until
             && let Some(reply) = self.reply.take()
         {
-            let _ = reply.send(Err(messages::join_goes_on()));
+            let _ = reply.send(Err(messages::join_timed_out()));
         }
     }
 
-    pub fn give_up(self) {
+    pub fn cancel(self) {
         self.work.abort();
         if let Some(reply) = self.reply {
             let _ = reply.send(Err(messages::left_while_joining()));
@@ -76,18 +77,18 @@ impl Core {
     /// Handles `docker swarm init`.
     pub(super) fn init(&mut self, options: InitOptions, reply: Reply<NodeId>) {
         if options.force_new_cluster && self.active.is_some() {
-            return self.go_on_alone(options, reply);
+            return self.force_new_cluster(options, reply);
         }
-        match self.make_swarm(options) {
+        match self.create_swarm(options) {
             Ok(mut active) => {
-                active.set_entering(reply, self.context.now().plus(JOIN_PATIENCE));
+                active.set_entering(reply, self.context.now().plus(JOIN_TIMEOUT));
                 self.active = Some(Box::new(active));
             }
             Err(error) => drop(reply.send(Err(error))),
         }
     }
 
-    fn make_swarm(&mut self, options: InitOptions) -> Result<ActiveNode, NodeError> {
+    fn create_swarm(&mut self, options: InitOptions) -> Result<ActiveNode, NodeError> {
         if self.is_taken() {
             return Err(if options.force_new_cluster {
                 messages::not_a_manager()
@@ -159,17 +160,17 @@ impl Core {
             for asked in remotes {
                 match enter(&options, &digest, asked, addresses).await {
                     Ok(entered) => {
-                        let _ = context.mailbox.send((context.epoch, Mail::Entered(Box::new(Ok(entered))))).await;
+                        let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(Ok(entered))))).await;
                         return;
                     }
                     Err(error) => last = Some(error),
                 }
             }
             if let Some(error) = last {
-                let _ = context.mailbox.send((context.epoch, Mail::Entered(Box::new(Err(error))))).await;
+                let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(Err(error))))).await;
             }
         });
-        let until = self.context.now().plus(JOIN_PATIENCE);
+        let until = self.context.now().plus(JOIN_TIMEOUT);
         self.joining = Some(Joining { reply: Some(reply), until, work: work.abort_handle() });
     }
 
@@ -267,7 +268,7 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
     let config = ManagerConfig { raft_id, node_id: node, raft: options.spec.raft.clone(), seed: seed() };
     let state =
         Manager::bootstrap_state(now, &config, advertise.to_string(), cluster, node_object).map_err(internal)?;
-    Managing::write_first_state(context, &identity, &state).map_err(internal)?;
+    RunningManager::write_first_state(context, &identity, &state).map_err(internal)?;
     Ok(identity)
 }
 
@@ -324,7 +325,7 @@ fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Clus
             join_tokens,
             rotation: None,
         },
-        network_keys: first_network_keys(draw).ok_or_else(no_random)?,
+        network_keys: first_network_keys(random_bytes).ok_or_else(no_random)?,
         unlock_key: options.spec.auto_lock_managers.then_some(lock),
         default_address_pool,
         subnet_size: if options.subnet_size == 0 { 24 } else { options.subnet_size },

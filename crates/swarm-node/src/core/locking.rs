@@ -33,7 +33,7 @@ impl Core {
     }
 
     /// Leaves a swarm whose state is locked or unreadable. As with a normal leave, the task containers are removed.
-    pub(super) fn leave_unread(&mut self, force: bool, reply: Reply<()>) {
+    pub(super) fn leave_unreadable(&mut self, force: bool, reply: Reply<()>) {
         if !force && self.locked.is_some() {
             return drop(reply.send(Err(messages::leaving_locked())));
         }

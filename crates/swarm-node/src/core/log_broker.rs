@@ -15,7 +15,7 @@ use crate::transport::Connection;
 use crate::transport::wire::ManagerFrame;
 
 /// How long a node has to connect after it was asked for a log.
-pub(super) const CONNECT_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of lines buffered for a slow reader before the senders block.
 pub(super) const QUEUE: usize = 256;
@@ -95,7 +95,7 @@ impl LogBroker {
     /// Accepts the connection on which a node sends a requested log.
     pub fn connected(&mut self, node: NodeId, stream: u64, connection: Connection) {
         match self.expected.remove(&stream) {
-            Some((expected, lines)) if expected == node => drop(tokio::spawn(pass_on(connection, lines))),
+            Some((expected, lines)) if expected == node => drop(tokio::spawn(relay_lines(connection, lines))),
             Some(entry) => drop(self.expected.insert(stream, entry)),
             None => {}
         }
@@ -113,7 +113,7 @@ fn has_output(task: &Task) -> bool {
 }
 
 /// Copies log lines from `connection` to `lines` until either is closed.
-pub(super) async fn pass_on(mut connection: Connection, lines: mpsc::Sender<LogMessage>) {
+pub(super) async fn relay_lines(mut connection: Connection, lines: mpsc::Sender<LogMessage>) {
     loop {
         match until_closed(&lines, connection.receive::<Vec<LogMessage>>()).await {
             Some(Ok(messages)) => {

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use super::active_node::ActiveNode;
 use super::forwarding::{Route, unreachable};
 use super::handle::Reply;
-use super::log_broker::{QUEUE, pass_on};
+use super::log_broker::{QUEUE, relay_lines};
 use super::{LogRequest, messages};
 use crate::runner::LogMessage;
 use crate::transport::wire::{Answer, Request};
@@ -40,7 +40,7 @@ impl ActiveNode {
                         Ok((connection, Ok(()))) => {
                             let (lines, receiver) = mpsc::channel(QUEUE);
                             if reply.send(Ok(receiver)).is_ok() {
-                                pass_on(connection, lines).await;
+                                relay_lines(connection, lines).await;
                             }
                         }
                         Ok((_, Err(refusal))) => drop(reply.send(Err(refusal))),

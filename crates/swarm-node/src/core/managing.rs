@@ -16,8 +16,8 @@ use tracing::{debug, info, warn};
 
 use super::handle::Reply;
 use super::identity::Identity;
-use super::log_broker::{CONNECT_PATIENCE, LogBroker};
-use super::{Context, Mail, NodeErrorKind, SwarmEvent, messages, seed};
+use super::log_broker::{CONNECT_TIMEOUT, LogBroker};
+use super::{Context, LoopEvent, NodeErrorKind, SwarmEvent, messages, seed};
 use crate::ca::{Credentials, Peer};
 use crate::storage::{RaftLog, RaftWriter, SealKey};
 use crate::transport::wire::{Answer as WireAnswer, Issued, Joined, ManagerFrame};
@@ -28,7 +28,7 @@ use crate::transport::{Connection, RaftLink, Receiving, Sending, Spare};
 const SESSION_QUEUE: usize = 64;
 
 /// A running manager and its I/O.
-pub(super) struct Managing {
+pub(super) struct RunningManager {
     pub manager: Manager,
     /// Distinguishes this writer's results from those of an earlier writer.
     pub generation: u64,
@@ -36,7 +36,7 @@ pub(super) struct Managing {
     credentials: watch::Receiver<Arc<Credentials>>,
     links: BTreeMap<u64, RaftLink>,
     /// The members that the leader listed when this manager joined, for use until its own log has them.
-    book: BTreeMap<u64, ManagerPeer>,
+    known_members: BTreeMap<u64, ManagerPeer>,
     sessions: BTreeMap<NodeId, Session>,
     next_connection: u64,
     waiting: BTreeMap<RequestId, Waiting>,
@@ -79,13 +79,13 @@ pub(super) enum Event {
     Removed,
 }
 
-impl Managing {
+impl RunningManager {
     /// Starts a manager from its Raft log. `book` lists members that the log may not contain yet.
     pub fn restore(
         context: &Context,
         identity: &Identity,
         raft_id: u64,
-        book: BTreeMap<u64, ManagerPeer>,
+        known_members: BTreeMap<u64, ManagerPeer>,
         credentials: watch::Receiver<Arc<Credentials>>,
     ) -> Result<Self, String> {
         let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
@@ -108,7 +108,7 @@ impl Managing {
             writer,
             credentials,
             links: BTreeMap::new(),
-            book,
+            known_members,
             sessions: BTreeMap::new(),
             next_connection: 0,
             waiting: BTreeMap::new(),
@@ -120,9 +120,9 @@ impl Managing {
     }
 
     /// Publishes the current leader, so that forwarded requests stop waiting for a former one.
-    pub fn tell_leader(&self) {
+    pub fn publish_leader(&self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
-        self.leader.send_if_modified(|told| std::mem::replace(told, leader) != leader);
+        self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
     }
 
     /// Writes the initial state of a new swarm.
@@ -160,7 +160,7 @@ impl Managing {
     /// with a manager certificate.
     pub fn is_member(&self, node: NodeId) -> bool {
         let members = self.manager.members();
-        members.is_empty() || members.values().chain(self.book.values()).any(|member| member.node_id == node)
+        members.is_empty() || members.values().chain(self.known_members.values()).any(|member| member.node_id == node)
     }
 
     /// Returns whether the certificate's node is still part of the swarm.
@@ -233,7 +233,7 @@ impl Managing {
             Output::Removed => return Some(Event::Removed),
             Output::RotateNetworkKeys => {
                 info!("rotating the swarm's network keys");
-                if let Err(error) = self.manager.rotate_network_keys(context.now(), super::secrets::draw) {
+                if let Err(error) = self.manager.rotate_network_keys(context.now(), super::secrets::random_bytes) {
                     warn!("failed to rotate the network keys: {error}");
                 }
             }
@@ -242,7 +242,7 @@ impl Managing {
     }
 
     fn send_raft(&mut self, context: &Context, to: u64, member: Option<ManagerPeer>, bytes: Vec<u8>) {
-        let Some(member) = member.or_else(|| self.book.get(&to).cloned()) else {
+        let Some(member) = member.or_else(|| self.known_members.get(&to).cloned()) else {
             debug!("dropped a Raft message for unknown member {to}");
             return;
         };
@@ -325,8 +325,8 @@ impl Managing {
         if self.has_session(node) {
             self.send_agent(node, frame);
             context.spawn(async move {
-                tokio::time::sleep(CONNECT_PATIENCE).await;
-                Mail::LogExpired(stream)
+                tokio::time::sleep(CONNECT_TIMEOUT).await;
+                LoopEvent::LogExpired(stream)
             });
         } else {
             self.logs.expire(stream);
@@ -334,7 +334,7 @@ impl Managing {
     }
 }
 
-impl Drop for Managing {
+impl Drop for RunningManager {
     fn drop(&mut self) {
         for waiting in std::mem::take(&mut self.waiting).into_values() {
             waiting.fail(super::messages::not_a_manager());
@@ -366,11 +366,11 @@ impl Waiting {
 }
 
 async fn read_session(mut receiving: Receiving, node: NodeId, connection: u64, context: Context) {
-    let post = |mail| context.mailbox.send((context.epoch, mail));
+    let post = |loop_event| context.mailbox.send((context.epoch, loop_event));
     let reason = loop {
         match receiving.receive().await {
             Ok(message) => {
-                if post(Mail::Agent { connection, node, message }).await.is_err() {
+                if post(LoopEvent::Agent { connection, node, message }).await.is_err() {
                     return;
                 }
             }
@@ -378,7 +378,7 @@ async fn read_session(mut receiving: Receiving, node: NodeId, connection: u64, c
         }
     };
     debug!("session of node {node} ended: {reason}");
-    let _ = post(Mail::AgentGone { connection, node }).await;
+    let _ = post(LoopEvent::AgentGone { connection, node }).await;
 }
 
 async fn write_session(mut sending: Sending, mut frames: mpsc::Receiver<ManagerFrame>) {

@@ -76,12 +76,18 @@ pub fn lock_later() -> NodeError {
 }
 
 /// A join timed out and continues in the background.
-pub fn join_goes_on() -> NodeError {
+pub fn join_timed_out() -> NodeError {
     NodeError::new(
         NodeErrorKind::Unavailable,
         "Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use \
          the \"docker info\" command to see the current swarm status of your node.",
     )
+}
+
+/// The former name of [`join_timed_out`].
+#[deprecated(since = "0.2.0", note = "renamed to `join_timed_out`")]
+pub fn join_goes_on() -> NodeError {
+    join_timed_out()
 }
 
 /// The node was asked to leave before its join finished.

@@ -2,7 +2,7 @@
 //!
 //! One task on a single-threaded runtime owns all of the node's swarm state (`Core`): the agent and, on managers, the
 //! [`swarm_manager::manager::Manager`]. The loop never blocks. Slow work (network, disk, containers) runs elsewhere and
-//! reports back as a `Mail`. Each iteration handles one input, then processes the outputs of the manager and the agent
+//! reports back as a `LoopEvent`. Each iteration handles one input, then processes the outputs of the manager and the agent
 //! until none are left.
 //!
 //! The main modules are:
@@ -19,8 +19,8 @@
 
 mod active_node;
 mod address;
-mod alone;
 mod first_certificate;
+mod force_new_cluster;
 mod forwarding;
 mod handle;
 mod identity;
@@ -67,7 +67,7 @@ use crate::runner::{RunnerEvent, TaskRunner};
 use crate::storage::{DirLock, RaftLog, StorageError, Written, create_private_dir};
 use crate::transport::{Incoming, Loss, SWARM_PORT};
 use active_node::{ActiveNode, Turn};
-use forwarding::Unheard;
+use forwarding::PendingRequest;
 use handle::{Command, Reply};
 use identity::Identity;
 use joining::{Entered, Joining};
@@ -116,7 +116,7 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
     create_private_dir(&options.state_dir)?;
     let lock = DirLock::take(&options.state_dir)?;
     let (handle, commands) = NodeHandle::new();
-    let (mailbox, mail) = mpsc::channel(MAILBOX);
+    let (mailbox, loop_events) = mpsc::channel(MAILBOX);
     let (written, writes) = mpsc::unbounded_channel();
     let (lost, losses) = mpsc::channel(64);
     let runner_events = options.runner.events();
@@ -127,7 +127,7 @@ pub fn start(options: NodeOptions) -> Result<(NodeHandle, JoinHandle<()>), Stora
         error!("failed to restore this node's swarm state: {error}");
         core.broken = Some(error.to_string());
     }
-    let inputs = Inputs { commands, mail, writes, losses, runner_events };
+    let inputs = Inputs { commands, loop_events, writes, losses, runner_events };
     let running = tokio::spawn(core.run(inputs));
     Ok((handle, running))
 }
@@ -138,7 +138,7 @@ pub(crate) struct Context {
     options: Arc<NodeOptions>,
     /// The directory that holds the swarm state.
     dir: PathBuf,
-    mailbox: mpsc::Sender<(u64, Mail)>,
+    mailbox: mpsc::Sender<(u64, LoopEvent)>,
     written: mpsc::UnboundedSender<(u64, Written)>,
     lost: mpsc::Sender<Loss>,
     events: broadcast::Sender<SwarmEvent>,
@@ -148,11 +148,11 @@ pub(crate) struct Context {
 
 impl Context {
     /// Runs `work` in the background and delivers its result to the event loop.
-    fn spawn(&self, work: impl Future<Output = Mail> + Send + 'static) {
+    fn spawn(&self, work: impl Future<Output = LoopEvent> + Send + 'static) {
         let (mailbox, epoch) = (self.mailbox.clone(), self.epoch);
         tokio::spawn(async move {
-            let mail = work.await;
-            let _ = mailbox.send((epoch, mail)).await;
+            let loop_event = work.await;
+            let _ = mailbox.send((epoch, loop_event)).await;
         });
     }
 
@@ -161,7 +161,7 @@ impl Context {
         self.options.clock.now()
     }
 
-    fn wrap<T>(&self, make: fn(T) -> Mail) -> impl Fn(T) -> (u64, Mail) + Clone + Send + Sync + 'static
+    fn wrap<T>(&self, make: fn(T) -> LoopEvent) -> impl Fn(T) -> (u64, LoopEvent) + Clone + Send + Sync + 'static
     where
         T: 'static,
     {
@@ -171,7 +171,7 @@ impl Context {
 }
 
 /// An event that a background task delivers to the event loop.
-pub(crate) enum Mail {
+pub(crate) enum LoopEvent {
     /// A new connection to the swarm port.
     Incoming(Box<Incoming>),
     /// A Raft message from another manager.
@@ -197,12 +197,12 @@ pub(crate) enum Mail {
     /// A node didn't connect in time to send a requested log stream.
     LogExpired(u64),
     /// A request that hasn't reached the leader and must be routed again.
-    Control(Box<Unheard>),
+    Control(Box<PendingRequest>),
 }
 
 struct Inputs {
     commands: mpsc::Receiver<Command>,
-    mail: mpsc::Receiver<(u64, Mail)>,
+    loop_events: mpsc::Receiver<(u64, LoopEvent)>,
     writes: mpsc::UnboundedReceiver<(u64, Written)>,
     losses: mpsc::Receiver<Loss>,
     runner_events: mpsc::UnboundedReceiver<(TaskId, RunnerEvent)>,
@@ -259,9 +259,9 @@ impl Core {
             self.follow_clock();
             let deadline = self.deadline().map(|at| self.context.options.clock.instant(at));
             tokio::select! {
-                Some((epoch, mail)) = inputs.mail.recv() => {
+                Some((epoch, loop_event)) = inputs.loop_events.recv() => {
                     if epoch == self.context.epoch {
-                        self.mail(mail);
+                        self.handle_event(loop_event);
                     }
                 }
                 Some((generation, written)) = inputs.writes.recv() => {
@@ -347,12 +347,12 @@ impl Core {
         }
     }
 
-    fn mail(&mut self, mail: Mail) {
-        match mail {
-            Mail::Entered(result) => self.entered(*result),
-            mail => {
+    fn handle_event(&mut self, loop_event: LoopEvent) {
+        match loop_event {
+            LoopEvent::Entered(result) => self.entered(*result),
+            loop_event => {
                 if let Some(active) = &mut self.active {
-                    active.mail(self.context.now(), mail);
+                    active.handle_event(self.context.now(), loop_event);
                 }
             }
         }
@@ -390,10 +390,10 @@ impl Core {
     /// Handles `docker swarm leave`.
     fn leave(&mut self, force: bool, reply: Reply<()>) {
         if self.locked.is_some() || self.broken.is_some() {
-            return self.leave_unread(force, reply);
+            return self.leave_unreadable(force, reply);
         }
         if let Some(joining) = self.joining.take() {
-            joining.give_up();
+            joining.cancel();
             self.context.epoch += 1;
             let _ = reply.send(Ok(()));
             return;
@@ -442,4 +442,4 @@ fn random_id<K>() -> swarm_types::Id<K> {
 }
 
 /// How long the caller waits for a join before it continues in the background, as in Docker.
-const JOIN_PATIENCE: Duration = Duration::from_secs(20);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(20);

@@ -8,16 +8,16 @@ use swarm_types::{ExternalCa, GivenRoot, RootCa, RootRotation, Timestamp};
 use tracing::warn;
 
 use super::active_node::ActiveNode;
-use super::forwarding::Unheard;
-use super::issuing::{authorities, present_root};
+use super::forwarding::PendingRequest;
+use super::issuing::{authorities, current_root};
 use super::messages::internal;
 use super::secrets::fresh_secrets;
-use super::{Mail, NodeError, NodeErrorKind};
+use super::{LoopEvent, NodeError, NodeErrorKind};
 use crate::ca::{Credentials, Root, external, read_root, root_digest};
 
 /// A requested change of root CA, with the settings that it depends on.
-struct Question {
-    present: RootCa,
+struct RootChange {
+    current: RootCa,
     external: Vec<ExternalCa>,
     given: Option<GivenRoot>,
     /// Whether to rotate even if no new root was given.
@@ -30,36 +30,36 @@ impl ActiveNode {
     /// root.
     ///
     /// Resolving may involve external CAs, so it runs in the background and resubmits the request when it is done.
-    pub(super) fn decide_root(&self, now: Timestamp, mut asked: Unheard) -> Option<Unheard> {
-        let question = self.question(&mut asked.request);
-        let Some(question) = question else { return Some(asked) };
+    pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
+        let root_change = self.root_change(&mut pending.request);
+        let Some(root_change) = root_change else { return Some(pending) };
         let (mailbox, epoch) = (self.context.mailbox.clone(), self.context.epoch);
         tokio::spawn(async move {
-            let decided = question.decide(now).await.and_then(|root| Ok(FreshSecrets { root, ..fresh_secrets()? }));
+            let decided = root_change.decide(now).await.and_then(|root| Ok(FreshSecrets { root, ..fresh_secrets()? }));
             match decided {
-                Err(refusal) => drop(asked.reply.send(Err(refusal))),
+                Err(refusal) => drop(pending.reply.send(Err(refusal))),
                 Ok(secrets) => {
-                    if let ControlRequest::UpdateCluster { fresh, .. } = asked.request.as_mut() {
+                    if let ControlRequest::UpdateCluster { fresh, .. } = pending.request.as_mut() {
                         *fresh = Some(secrets);
                     }
-                    let _ = mailbox.send((epoch, Mail::Control(Box::new(asked)))).await;
+                    let _ = mailbox.send((epoch, LoopEvent::Control(Box::new(pending)))).await;
                 }
             }
         });
         None
     }
 
-    fn question(&self, request: &mut ControlRequest) -> Option<Question> {
+    fn root_change(&self, request: &mut ControlRequest) -> Option<RootChange> {
         let cluster = self.managing.as_ref()?.manager.store().cluster()?;
         let ControlRequest::UpdateCluster { spec, rotate, fresh: None, .. } = request else { return None };
-        let present = &cluster.root_ca;
+        let current = &cluster.root_ca;
         let force = spec.ca_force_rotate != cluster.spec.ca_force_rotate;
-        let keyless = present.key.0.is_empty() || present.rotation.as_ref().is_some_and(|new| new.key.0.is_empty());
+        let keyless = current.key.0.is_empty() || current.rotation.as_ref().is_some_and(|new| new.key.0.is_empty());
         if !force && !keyless && rotate.root.is_none() {
             return None;
         }
-        Some(Question {
-            present: present.clone(),
+        Some(RootChange {
+            current: current.clone(),
             external: spec.external_cas.clone(),
             given: rotate.root.take(),
             force,
@@ -73,51 +73,51 @@ fn invalid(message: impl std::fmt::Display) -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, message)
 }
 
-impl Question {
+impl RootChange {
     /// Returns the rotation to start, or `None` if the root stays the same.
     async fn decide(self, now: Timestamp) -> Result<Option<RootRotation>, NodeError> {
         let given = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
         if given.is_none() && self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty()) {
             return Err(invalid("if a signing CA key is provided, the signing CA cert must also be provided"));
         }
-        let present = &self.present;
+        let current = &self.current;
         let same = |a: &str, b: &str| root_digest(a).is_ok_and(|a| root_digest(b).is_ok_and(|b| a == b));
-        let is_present = given.is_some_and(|given| same(&given.certificate, &present.certificate));
+        let is_current = given.is_some_and(|given| same(&given.certificate, &current.certificate));
         let has_key = given.is_some_and(|given| !given.key.0.trim().is_empty());
-        let mut present_authorities = Vec::new();
-        if present.key.0.is_empty() && !(is_present && has_key) {
-            present_authorities = self.reached(&present.certificate, "current").await?;
+        let mut current_authorities = Vec::new();
+        if current.key.0.is_empty() && !(is_current && has_key) {
+            current_authorities = self.reachable_authorities(&current.certificate, "current").await?;
         }
         let new = match given {
             Some(given) => {
                 let root = read_root(given, now).map_err(invalid)?;
                 if !has_key {
-                    self.reached(&given.certificate, "desired").await?;
+                    self.reachable_authorities(&given.certificate, "desired").await?;
                 }
                 root
             }
             None if self.force => Root::create(now).map_err(internal)?,
             None => {
-                if let Some(next) = present.rotation.as_ref().filter(|next| next.key.0.is_empty()) {
-                    self.reached(&next.certificate, "next").await?;
+                if let Some(next) = current.rotation.as_ref().filter(|next| next.key.0.is_empty()) {
+                    self.reachable_authorities(&next.certificate, "next").await?;
                 }
                 return Ok(None);
             }
         };
-        if is_present {
-            return new.replacing(present.digest.clone(), String::new()).map(Some).map_err(internal);
+        if is_current {
+            return new.replacing(current.digest.clone(), String::new()).map(Some).map_err(internal);
         }
-        if present_root(present).public_key().map_err(internal)? == new.public_key().map_err(internal)? {
+        if current_root(current).public_key().map_err(internal)? == new.public_key().map_err(internal)? {
             return Err(invalid("Cannot update to a cert with an identical key"));
         }
-        let cross_signed = match (present.key.0.is_empty(), new.key.0.is_empty()) {
-            (false, _) => present_root(present).sign_anew(&new.certificate).map_err(|error| error.to_string()),
+        let cross_signed = match (current.key.0.is_empty(), new.key.0.is_empty()) {
+            (false, _) => current_root(current).re_sign(&new.certificate).map_err(|error| error.to_string()),
             (true, true) => {
                 return Err(invalid("rotating from one external CA to a different external CA is not supported"));
             }
-            (true, false) => self.cross_signed_outside(&new, &present_authorities).await,
+            (true, false) => self.cross_signed_outside(&new, &current_authorities).await,
         };
-        let checked = cross_signed.and_then(|found| match new.is_signed_as(&found, &present.certificate, now) {
+        let checked = cross_signed.and_then(|found| match new.is_signed_as(&found, &current.certificate, now) {
             Ok(()) => Ok(found),
             Err(error) => Err(error.to_string()),
         });
@@ -127,18 +127,18 @@ impl Question {
                 "rpc error: code = Internal desc = unable to generate a cross-signed certificate for root rotation",
             )
         })?;
-        new.replacing(present.digest.clone(), cross_signed).map(Some).map_err(internal)
+        new.replacing(current.digest.clone(), cross_signed).map(Some).map_err(internal)
     }
 
     async fn cross_signed_outside(&self, root: &Root, authorities: &[String]) -> Result<String, String> {
         let failed = |error: crate::ca::CaError| error.to_string();
-        let tls = self.own.for_authority(&[&self.present.certificate]).map_err(failed)?;
+        let tls = self.own.for_authority(&[&self.current.certificate]).map_err(failed)?;
         external::sign(authorities, &tls, &external::cross_request(root).map_err(failed)?).await
     }
 
     /// Returns the URLs of the external CAs for `root`, or an error if none of them is reachable.
-    async fn reached(&self, root: &str, which: &str) -> Result<Vec<String>, NodeError> {
-        let urls = authorities(&self.external, root, &self.present.certificate);
+    async fn reachable_authorities(&self, root: &str, which: &str) -> Result<Vec<String>, NodeError> {
+        let urls = authorities(&self.external, root, &self.current.certificate);
         let tls = self.own.for_authority(&[root]).map_err(invalid)?;
         for url in &urls {
             match external::reach(url, &tls).await {

@@ -9,8 +9,8 @@ use tracing::{info, warn};
 use super::active_node::{ActiveNode, fresh_raft_dir};
 use super::forwarding::{Route, ask_any};
 use super::handle::Reply;
-use super::managing::{Managing, Waiting};
-use super::{Mail, NodeError, NodeErrorKind, messages};
+use super::managing::{RunningManager, Waiting};
+use super::{LoopEvent, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{Joined, Request};
 use crate::transport::{TransportError, dial};
 
@@ -39,7 +39,7 @@ impl ActiveNode {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
             Ok(Route::There(leader)) => {
-                self.pass_on(leader, Request::JoinGroup { addr, node: Some(node) }, hops, reply);
+                self.forward(leader, Request::JoinGroup { addr, node: Some(node) }, hops, reply);
             }
             Ok(Route::Here) => {
                 let Some(managing) = &self.managing else { return };
@@ -55,7 +55,7 @@ impl ActiveNode {
                 let config = self.credentials.borrow().client.clone();
                 self.context.spawn(async move {
                     let result = dial(&addr, config).await.map(drop);
-                    Mail::GroupChecked(Box::new(GroupChecked { node, addr, result, reply }))
+                    LoopEvent::GroupChecked(Box::new(GroupChecked { node, addr, result, reply }))
                 });
             }
         }
@@ -81,7 +81,7 @@ impl ActiveNode {
     }
 
     /// Returns whether this node should be a manager, according to its certificate and its latest session.
-    fn is_to_manage(&self) -> bool {
+    fn should_manage(&self) -> bool {
         let roles = self.facts.as_ref().map(|facts| [facts.node.role, facts.node.spec.desired_role]);
         self.role() == NodeRole::Manager && roles == Some([NodeRole::Manager; 2])
     }
@@ -91,7 +91,7 @@ impl ActiveNode {
     fn has_other_raft_id(&self) -> bool {
         let (Some(facts), Some(own)) = (&self.facts, self.identity.raft_id) else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);
-        self.managing.is_some() && !self.leads() && self.is_to_manage() && raft_id != Some(own)
+        self.managing.is_some() && !self.leads() && self.should_manage() && raft_id != Some(own)
     }
 
     /// Schedules a join request if this node should be a Raft member but isn't.
@@ -102,7 +102,7 @@ impl ActiveNode {
         if self.group_join.asking || self.group_join.at.is_some() {
             return;
         }
-        let no_member = self.managing.is_none() && self.identity.raft_id.is_none() && self.is_to_manage();
+        let no_member = self.managing.is_none() && self.identity.raft_id.is_none() && self.should_manage();
         if no_member {
             self.manage();
         }
@@ -130,7 +130,7 @@ impl ActiveNode {
         let addr = self.identity.advertise_addr.to_string();
         self.context.spawn(async move {
             let request = || Request::JoinGroup { addr: addr.clone(), node: None };
-            Mail::GroupJoined(ask_any(&managers, &config, request).await.map(GroupJoined))
+            LoopEvent::GroupJoined(ask_any(&managers, &config, request).await.map(GroupJoined))
         });
     }
 
@@ -167,7 +167,7 @@ impl ActiveNode {
         }
         self.store_identity();
         let credentials = self.credentials.subscribe();
-        match Managing::restore(&self.context, &self.identity, joined.raft_id, joined.members, credentials) {
+        match RunningManager::restore(&self.context, &self.identity, joined.raft_id, joined.members, credentials) {
             Ok(managing) => self.managing = Some(managing),
             Err(error) => self.fail(error),
         }

@@ -9,8 +9,8 @@ use tracing::{info, warn};
 use super::active_node::ActiveNode;
 use super::forwarding::{Route, ask_any};
 use super::identity::Identity;
-use super::renewal_schedule::{LONGEST_RETRY, Renewal};
-use super::{Mail, NodeError, NodeErrorKind, messages};
+use super::renewal_schedule::{MAX_RETRY, Renewal};
+use super::{LoopEvent, NodeError, NodeErrorKind, messages};
 use crate::ca::NewKey;
 use crate::transport::wire::{IssueRequest, Issued, Request};
 use swarm_agent::Input;
@@ -31,7 +31,7 @@ impl ActiveNode {
             Ok(new) => new,
             Err(error) => {
                 warn!("{error}");
-                self.renewal.at = now.plus(LONGEST_RETRY);
+                self.renewal.at = now.plus(MAX_RETRY);
                 return;
             }
         };
@@ -47,7 +47,7 @@ impl ActiveNode {
             self.issue(now, request, Some(own), 0, reply);
             self.context.spawn(async move {
                 let issued = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
-                Mail::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
+                LoopEvent::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
             });
             return;
         }
@@ -61,7 +61,7 @@ impl ActiveNode {
         let managers: Vec<_> = leader.into_iter().chain(others).collect();
         self.context.spawn(async move {
             let asked = ask_any(&managers, &config, || Request::Issue(Box::new(request.clone()))).await;
-            Mail::Renewed(Box::new(asked.map(|issued| Renewed { issued, key })))
+            LoopEvent::Renewed(Box::new(asked.map(|issued| Renewed { issued, key })))
         });
     }
 
@@ -71,7 +71,7 @@ impl ActiveNode {
         if let Err(error) = result.and_then(|renewed| self.take_certificate(renewed)) {
             warn!("the node's certificate could not be renewed: {error}");
             self.renewal.at = now.plus(self.renewal.retry);
-            self.renewal.retry = (self.renewal.retry * 2).min(LONGEST_RETRY);
+            self.renewal.retry = (self.renewal.retry * 2).min(MAX_RETRY);
             return;
         }
         let role = self.role();
@@ -88,8 +88,9 @@ impl ActiveNode {
         identity.certificate = issued.certificate;
         identity.key = key;
         // Prefer the root from the session, which may have announced a new one while this request was in flight.
-        let told = self.facts.as_ref().filter(|_| self.agent.in_session()).map(|facts| facts.trust_root.clone());
-        identity.root = told.filter(|root| !root.is_empty()).unwrap_or(issued.root);
+        let session_root =
+            self.facts.as_ref().filter(|_| self.agent.in_session()).map(|facts| facts.trust_root.clone());
+        identity.root = session_root.filter(|root| !root.is_empty()).unwrap_or(issued.root);
         self.take_identity(identity)?;
         info!("installed a new {} certificate", super::managing::role_text(self.role()));
         Ok(())

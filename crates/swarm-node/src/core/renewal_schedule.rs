@@ -7,9 +7,9 @@ use swarm_types::{IdSource, Timestamp};
 use super::seed;
 use crate::ca::CertificateFacts;
 
-/// The initial retry delay. It doubles after each failure, up to `LONGEST_RETRY`.
+/// The initial retry delay. It doubles after each failure, up to `MAX_RETRY`.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
-pub(super) const LONGEST_RETRY: Duration = Duration::from_secs(60);
+pub(super) const MAX_RETRY: Duration = Duration::from_secs(60);
 
 /// The schedule for renewing the certificate.
 #[derive(Debug)]

@@ -8,17 +8,17 @@ use swarm_types::SecretBytes;
 use super::{NodeError, NodeErrorKind};
 
 /// Returns cryptographically secure random bytes, or `None` if the system's generator fails.
-pub(super) fn draw<const N: usize>() -> Option<[u8; N]> {
+pub(super) fn random_bytes<const N: usize>() -> Option<[u8; N]> {
     let mut bytes = [0; N];
     SystemRandom::new().fill(&mut bytes).is_ok().then_some(bytes)
 }
 
 /// Generates new join token secrets and a new unlock key.
 pub(super) fn fresh_secrets() -> Result<FreshSecrets, NodeError> {
-    let unlock: [u8; 32] = draw().ok_or_else(no_random)?;
+    let unlock: [u8; 32] = random_bytes().ok_or_else(no_random)?;
     Ok(FreshSecrets {
-        worker_token: token_secret(draw().ok_or_else(no_random)?),
-        manager_token: token_secret(draw().ok_or_else(no_random)?),
+        worker_token: token_secret(random_bytes().ok_or_else(no_random)?),
+        manager_token: token_secret(random_bytes().ok_or_else(no_random)?),
         unlock_key: SecretBytes(unlock.to_vec()),
         root: None,
     })

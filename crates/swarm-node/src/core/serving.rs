@@ -6,7 +6,7 @@ use tracing::info;
 
 use super::active_node::ActiveNode;
 use super::handle::Reply;
-use super::{Mail, NodeError, messages};
+use super::{LoopEvent, NodeError, messages};
 use crate::ca::Peer;
 use crate::transport::wire::{Answer, Request};
 use crate::transport::{Connection, Incoming};
@@ -58,7 +58,7 @@ impl ActiveNode {
                 self.raft_readers.spawn(async move {
                     let (_sending, mut receiving) = connection.split();
                     while let Ok(Some(bytes)) = receiving.receive_bytes().await {
-                        if mailbox.send((epoch, Mail::Raft { from: peer.node, bytes })).await.is_err() {
+                        if mailbox.send((epoch, LoopEvent::Raft { from: peer.node, bytes })).await.is_err() {
                             return;
                         }
                     }

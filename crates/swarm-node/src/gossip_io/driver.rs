@@ -12,18 +12,18 @@ use tokio::net::UdpSocket;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
-use super::sealing::{Keyring, OVERHEAD, Way};
+use super::sealing::{Keyring, OVERHEAD, Transport};
 use super::streams::Streams;
 use crate::clock::Clock;
 
 /// The maximum number of commands or packets handled before the resulting output is sent.
 const BATCH: usize = 256;
 /// The maximum number of batches handled while a timer is overdue.
-const PATIENCE: u32 = 8;
+const MAX_OVERDUE_BATCHES: u32 = 8;
 /// How long a send waits for the socket.
-const SEND: Duration = Duration::from_millis(100);
+const SEND_TIMEOUT: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings of the same kind.
-const COMPLAIN: Duration = Duration::from_secs(60);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A request from a handle to the task.
 #[derive(Debug)]
@@ -34,15 +34,15 @@ pub(super) enum Command {
     Leave(oneshot::Sender<()>),
 }
 
-/// Limits a warning to once per [`COMPLAIN`].
+/// Limits a warning to once per [`WARNING_INTERVAL`].
 #[derive(Debug, Default)]
-struct Complaint {
+struct WarningLimiter {
     last: Option<Instant>,
 }
 
-impl Complaint {
+impl WarningLimiter {
     fn is_due(&mut self) -> bool {
-        let due = self.last.is_none_or(|at| at.elapsed() >= COMPLAIN);
+        let due = self.last.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL);
         if due {
             self.last = Some(Instant::now());
         }
@@ -67,12 +67,12 @@ pub(super) struct Driver {
 
 /// State that is local to the task's loop.
 #[derive(Default)]
-struct Notes {
+struct LoopState {
     seeds: Vec<SocketAddr>,
     waiting: Vec<(NetworkId, String, oneshot::Sender<()>)>,
-    unopened: Complaint,
-    refused: Complaint,
-    malformed: Complaint,
+    unopened: WarningLimiter,
+    refused: WarningLimiter,
+    malformed: WarningLimiter,
     stats: Stats,
 }
 
@@ -80,17 +80,17 @@ impl Driver {
     /// Runs until the node leaves or all handles are dropped.
     pub(super) async fn run(mut self) {
         let random = SystemRandom::new();
-        let mut notes = Notes::default();
+        let mut state = LoopState::default();
         let mut packet = vec![0; 64 << 10];
         let mut overdue = 0;
         loop {
-            self.carry_out(&random).await;
-            self.look_around(&mut notes);
+            self.process_outputs(&random).await;
+            self.reply_and_warn(&mut state);
             let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
             // Read pending packets before declaring any node dead, but only up to a limit, so that a flood can't starve
             // the timers.
             overdue = if wake.is_some_and(|at| at <= Instant::now()) { overdue + 1 } else { 0 };
-            if overdue > PATIENCE {
+            if overdue > MAX_OVERDUE_BATCHES {
                 self.gossip.tick(self.clock.now());
                 continue;
             }
@@ -98,12 +98,12 @@ impl Driver {
                 biased;
                 command = self.commands.recv() => {
                     let Some(command) = command else { return };
-                    if self.command(command, &mut notes, &random).await {
+                    if self.command(command, &mut state, &random).await {
                         return;
                     }
                     for _ in 1..BATCH {
                         let Ok(command) = self.commands.try_recv() else { break };
-                        if self.command(command, &mut notes, &random).await {
+                        if self.command(command, &mut state, &random).await {
                             return;
                         }
                     }
@@ -112,7 +112,7 @@ impl Driver {
                     let mut received = received;
                     for _ in 0..BATCH {
                         match received {
-                            Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), &mut notes),
+                            Ok((length, from)) => self.datagram(from, packet.get(..length).unwrap_or_default(), &mut state),
                             Err(ref error) if error.kind() == std::io::ErrorKind::WouldBlock => break,
                             Err(error) => {
                                 tracing::debug!(%error, "cannot receive gossip");
@@ -123,7 +123,7 @@ impl Driver {
                     }
                 }
                 Some((from, sealed)) = self.arrived.recv() => {
-                    if let Some(bytes) = self.open(Way::Stream, from, sealed, &mut notes) {
+                    if let Some(bytes) = self.open(Transport::Stream, from, sealed, &mut state) {
                         self.gossip.handle(self.clock.now(), Input::Stream { from, bytes });
                     }
                 }
@@ -133,11 +133,11 @@ impl Driver {
     }
 
     /// Handles a command. Returns `true` if the task should exit.
-    async fn command(&mut self, command: Command, notes: &mut Notes, random: &SystemRandom) -> bool {
+    async fn command(&mut self, command: Command, state: &mut LoopState, random: &SystemRandom) -> bool {
         match command {
             Command::Input(input) => {
                 if let Input::Seeds(seeds) = &input {
-                    notes.seeds.clone_from(seeds);
+                    state.seeds.clone_from(seeds);
                 }
                 self.gossip.handle(self.clock.now(), input);
             }
@@ -146,13 +146,13 @@ impl Driver {
                 self.keys = Keyring::new(&keys);
                 if !could && self.keys.can_seal() {
                     // Retry the seeds, because nothing could be sent to them without a key.
-                    self.gossip.handle(self.clock.now(), Input::Seeds(notes.seeds.clone()));
+                    self.gossip.handle(self.clock.now(), Input::Seeds(state.seeds.clone()));
                 }
             }
-            Command::Settled(network, id, reply) => notes.waiting.push((network, id, reply)),
+            Command::Settled(network, id, reply) => state.waiting.push((network, id, reply)),
             Command::Leave(reply) => {
                 self.gossip.handle(self.clock.now(), Input::Leave);
-                self.carry_out(random).await;
+                self.process_outputs(random).await;
                 let _ = reply.send(());
                 return true;
             }
@@ -160,45 +160,51 @@ impl Driver {
         false
     }
 
-    fn datagram(&mut self, from: SocketAddr, sealed: &[u8], notes: &mut Notes) {
+    fn datagram(&mut self, from: SocketAddr, sealed: &[u8], state: &mut LoopState) {
         if sealed.len() > MAX_DATAGRAM + OVERHEAD {
-            self.unopened(from, notes);
-        } else if let Some(bytes) = self.open(Way::Datagram, from, sealed.to_vec(), notes) {
+            self.unopened(from, state);
+        } else if let Some(bytes) = self.open(Transport::Datagram, from, sealed.to_vec(), state) {
             self.gossip.handle(self.clock.now(), Input::Datagram { from, bytes });
         }
     }
 
-    fn open(&mut self, way: Way, from: SocketAddr, sealed: Vec<u8>, notes: &mut Notes) -> Option<Vec<u8>> {
-        let opened = self.keys.open(way, sealed);
+    fn open(
+        &mut self,
+        transport: Transport,
+        from: SocketAddr,
+        sealed: Vec<u8>,
+        state: &mut LoopState,
+    ) -> Option<Vec<u8>> {
+        let opened = self.keys.open(transport, sealed);
         if opened.is_none() {
-            self.unopened(from, notes);
+            self.unopened(from, state);
         }
         opened
     }
 
-    fn unopened(&self, from: SocketAddr, notes: &mut Notes) {
+    fn unopened(&self, from: SocketAddr, state: &mut LoopState) {
         let count = self.unopened.fetch_add(1, Ordering::Relaxed) + 1;
         // Failures are expected until the keys have arrived.
-        if self.keys.can_seal() && notes.unopened.is_due() {
+        if self.keys.can_seal() && state.unopened.is_due() {
             tracing::warn!(%from, count, "dropped gossip that none of this swarm's keys can decrypt");
         }
     }
 
     /// Processes the state machine's outputs.
-    async fn carry_out(&mut self, random: &SystemRandom) {
+    async fn process_outputs(&mut self, random: &SystemRandom) {
         while let Some(output) = self.gossip.poll_output() {
             match output {
                 // If the receiver is gone, the events aren't needed.
                 Output::Event(event) => drop(self.events.send(event)),
                 Output::Datagram { to, bytes } => {
-                    let Some(sealed) = self.keys.seal(random, Way::Datagram, &bytes) else { continue };
+                    let Some(sealed) = self.keys.seal(random, Transport::Datagram, &bytes) else { continue };
                     // A full buffer or a missing route counts as packet loss, which gossip tolerates.
-                    if let Ok(Err(error)) = tokio::time::timeout(SEND, self.udp.send_to(&sealed, to)).await {
+                    if let Ok(Err(error)) = tokio::time::timeout(SEND_TIMEOUT, self.udp.send_to(&sealed, to)).await {
                         tracing::debug!(%to, %error, "cannot send gossip");
                     }
                 }
                 Output::Stream { to, bytes } => {
-                    let Some(sealed) = self.keys.seal(random, Way::Stream, &bytes) else { continue };
+                    let Some(sealed) = self.keys.seal(random, Transport::Stream, &bytes) else { continue };
                     self.streams.send(to, sealed);
                 }
             }
@@ -206,31 +212,31 @@ impl Driver {
     }
 
     /// Answers callers whose records have been acknowledged, and logs new errors.
-    fn look_around(&self, notes: &mut Notes) {
+    fn reply_and_warn(&self, state: &mut LoopState) {
         let settled = |network: &NetworkId, id: &String| self.gossip.acknowledged(*network, id);
-        let waiting = std::mem::take(&mut notes.waiting);
+        let waiting = std::mem::take(&mut state.waiting);
         for (network, id, reply) in waiting {
             if settled(&network, &id) {
                 let _ = reply.send(());
             } else if !reply.is_closed() {
-                notes.waiting.push((network, id, reply));
+                state.waiting.push((network, id, reply));
             }
         }
         let stats = self.gossip.stats();
-        if stats.refused > notes.stats.refused && notes.refused.is_due() {
+        if stats.refused > state.stats.refused && state.refused.is_due() {
             let count = stats.refused;
             tracing::error!(
                 count,
                 "cannot announce some of this node's endpoints: there are too many, or they are too large"
             );
         }
-        if stats.malformed > notes.stats.malformed && notes.malformed.is_due() {
+        if stats.malformed > state.stats.malformed && state.malformed.is_due() {
             tracing::warn!(
                 count = stats.malformed,
                 "dropped malformed gossip; check that all nodes run the same release"
             );
         }
-        notes.stats = stats;
+        state.stats = stats;
     }
 }
 

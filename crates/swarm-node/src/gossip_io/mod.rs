@@ -34,7 +34,7 @@ use streams::Streams;
 /// The size of the UDP receive buffer. It holds a burst of a thousand records while the daemon is busy.
 const BUFFER: usize = 4 << 20;
 /// The maximum number of received TCP payloads waiting to be handled.
-const ARRIVED: usize = 4;
+const STREAM_QUEUE: usize = 4;
 /// The number of attempts to find an ephemeral port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
 
@@ -81,7 +81,7 @@ impl GossipHandle {
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
         let (commands, commanded) = mpsc::unbounded_channel();
         let (events, happened) = mpsc::unbounded_channel();
-        let (arrivals, arrived) = mpsc::channel(ARRIVED);
+        let (arrivals, arrived) = mpsc::channel(STREAM_QUEUE);
         let unopened = Arc::new(AtomicU64::new(0));
         tokio::spawn(streams::listen(tcp, arrivals));
         let driver = Driver {

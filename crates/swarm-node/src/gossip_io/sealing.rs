@@ -26,7 +26,7 @@ const MAX_KEYS: usize = 8;
 /// The transport of a payload. A payload sealed for one transport can't be opened on the other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum Way {
+pub(super) enum Transport {
     Datagram = 0,
     Stream = 1,
 }
@@ -88,7 +88,7 @@ impl Keyring {
     }
 
     /// Encrypts a payload. Returns `None` if there is no key.
-    pub(super) fn seal(&self, random: &SystemRandom, way: Way, payload: &[u8]) -> Option<Vec<u8>> {
+    pub(super) fn seal(&self, random: &SystemRandom, transport: Transport, payload: &[u8]) -> Option<Vec<u8>> {
         let id = self.seals?;
         let key = self.keys.get(&id)?;
         let mut nonce = [0; NONCE_LEN];
@@ -97,7 +97,7 @@ impl Keyring {
         sealed.push(VERSION);
         sealed.extend_from_slice(&id);
         sealed.extend_from_slice(&nonce);
-        let aad = aad(way, &sealed);
+        let aad = aad(transport, &sealed);
         sealed.extend_from_slice(payload);
         let tag = key
             .seal_in_place_separate_tag(Nonce::assume_unique_for_key(nonce), Aad::from(aad), sealed.get_mut(HEAD..)?)
@@ -107,13 +107,13 @@ impl Keyring {
     }
 
     /// Decrypts a payload. Returns `None` if it is corrupt or its key isn't in this keyring.
-    pub(super) fn open(&self, way: Way, mut sealed: Vec<u8>) -> Option<Vec<u8>> {
+    pub(super) fn open(&self, transport: Transport, mut sealed: Vec<u8>) -> Option<Vec<u8>> {
         let (head, _) = sealed.split_at_checked(HEAD)?;
         let (&VERSION, rest) = head.split_first()? else { return None };
         let (id, nonce) = rest.split_at_checked(KEY_ID)?;
         let key = self.keys.get(id)?;
         let nonce = Nonce::try_assume_unique_for_key(nonce).ok()?;
-        let aad = aad(way, head);
+        let aad = aad(transport, head);
         let length = key.open_within(nonce, Aad::from(aad), &mut sealed, HEAD..).ok()?.len();
         sealed.truncate(length);
         Some(sealed)
@@ -121,8 +121,8 @@ impl Keyring {
 }
 
 /// Returns the associated data that is authenticated with the payload.
-fn aad(way: Way, head: &[u8]) -> Vec<u8> {
-    [&[way as u8], head].concat()
+fn aad(transport: Transport, head: &[u8]) -> Vec<u8> {
+    [&[transport as u8], head].concat()
 }
 
 #[cfg(test)]
@@ -143,11 +143,11 @@ mod tests {
         let after = Keyring::new(&[key(4, 7), key(2, 3), key(3, 5)]);
         let only = |byte| Keyring::new(&[key(byte, 9)]);
         for (ring, byte) in [(&before, 2), (&after, 3)] {
-            let sealed = ring.seal(&random, Way::Datagram, b"hello").unwrap();
+            let sealed = ring.seal(&random, Transport::Datagram, b"hello").unwrap();
             assert_eq!(sealed.len(), 5 + OVERHEAD);
-            assert_eq!(only(byte).open(Way::Datagram, sealed.clone()).unwrap(), b"hello");
-            assert_eq!(before.open(Way::Datagram, sealed.clone()).unwrap(), b"hello");
-            assert_eq!(after.open(Way::Datagram, sealed).unwrap(), b"hello");
+            assert_eq!(only(byte).open(Transport::Datagram, sealed.clone()).unwrap(), b"hello");
+            assert_eq!(before.open(Transport::Datagram, sealed.clone()).unwrap(), b"hello");
+            assert_eq!(after.open(Transport::Datagram, sealed).unwrap(), b"hello");
         }
     }
 
@@ -155,19 +155,19 @@ mod tests {
     fn without_a_key_of_gossip_nothing_is_sealed() {
         let other = EncryptionKey { subsystem: "networking:ipsec".into(), ..key(1, 1) };
         for keys in [vec![], vec![other]] {
-            assert!(Keyring::new(&keys).seal(&SystemRandom::new(), Way::Datagram, b"hello").is_none());
+            assert!(Keyring::new(&keys).seal(&SystemRandom::new(), Transport::Datagram, b"hello").is_none());
         }
     }
 
     #[test]
-    fn what_travels_one_way_does_not_open_on_another() {
+    fn a_payload_does_not_open_on_the_other_transport() {
         let ring = Keyring::new(&[key(1, 1)]);
-        let sealed = ring.seal(&SystemRandom::new(), Way::Stream, b"hello").unwrap();
-        assert!(ring.open(Way::Datagram, sealed).is_none());
+        let sealed = ring.seal(&SystemRandom::new(), Transport::Stream, b"hello").unwrap();
+        assert!(ring.open(Transport::Datagram, sealed).is_none());
     }
 
     #[test]
-    fn keys_do_not_show() {
+    fn debug_output_hides_keys() {
         assert!(!format!("{:?}", Keyring::new(&[key(171, 1)])).contains("171"));
     }
 
@@ -179,19 +179,19 @@ mod tests {
             by in 1..=255u8,
         ) {
             let ring = Keyring::new(&[key(1, 1)]);
-            let mut sealed = ring.seal(&SystemRandom::new(), Way::Stream, &payload).unwrap();
-            prop_assert_eq!(ring.open(Way::Stream, sealed.clone()).unwrap(), payload);
+            let mut sealed = ring.seal(&SystemRandom::new(), Transport::Stream, &payload).unwrap();
+            prop_assert_eq!(ring.open(Transport::Stream, sealed.clone()).unwrap(), payload);
             let at = at.index(sealed.len());
             sealed[at] ^= by;
-            prop_assert!(ring.open(Way::Stream, sealed.clone()).is_none());
+            prop_assert!(ring.open(Transport::Stream, sealed.clone()).is_none());
             sealed.truncate(at);
-            prop_assert!(ring.open(Way::Stream, sealed).is_none());
+            prop_assert!(ring.open(Transport::Stream, sealed).is_none());
         }
 
         #[test]
-        fn no_bytes_make_opening_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn opening_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let ring = Keyring::new(&[key(1, 1)]);
-            prop_assert!(ring.open(Way::Datagram, bytes).is_none());
+            prop_assert!(ring.open(Transport::Datagram, bytes).is_none());
         }
     }
 }

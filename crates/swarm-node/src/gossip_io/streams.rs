@@ -16,13 +16,13 @@ use tokio::time::timeout;
 use super::sealing::OVERHEAD;
 
 /// The maximum number of concurrent connections in each direction.
-const CONNECTIONS: usize = 32;
+const MAX_CONNECTIONS: usize = 32;
 /// The maximum number of concurrent connections to one node. Gossip retransmits payloads dropped at this limit.
-const CONNECTIONS_TO_ONE: usize = 2;
+const MAX_CONNECTIONS_PER_PEER: usize = 2;
 /// The timeout for connecting.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for transferring a whole payload.
-const TRANSFER: Duration = Duration::from_secs(20);
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
 /// Payloads are read in chunks of this size, so that a declared length uses no memory until the bytes arrive.
 const CHUNK: u64 = 64 << 10;
 /// The delay after a failed `accept`, for example when file descriptors run out.
@@ -30,7 +30,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Accepts connections and sends their payloads, still encrypted, to `arrived` until it is closed.
 pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketAddr, Vec<u8>)>) {
-    let room = Arc::new(Semaphore::new(CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
@@ -45,11 +45,11 @@ pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketA
             }
         };
         // Close connections over the limit immediately. The sender retries later.
-        let Ok(permit) = Arc::clone(&room).try_acquire_owned() else { continue };
+        let Ok(permit) = Arc::clone(&permits).try_acquire_owned() else { continue };
         let arrived = arrived.clone();
         tokio::spawn(async move {
             let received = tokio::select! {
-                received = timeout(TRANSFER, receive(stream)) => received,
+                received = timeout(TRANSFER_TIMEOUT, receive(stream)) => received,
                 () = arrived.closed() => return,
             };
             match received {
@@ -96,7 +96,9 @@ impl Streams {
     pub(super) fn send(&self, to: SocketAddr, sealed: Vec<u8>) {
         {
             let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);
-            if busy.values().sum::<usize>() >= CONNECTIONS || busy.get(&to).is_some_and(|n| *n >= CONNECTIONS_TO_ONE) {
+            if busy.values().sum::<usize>() >= MAX_CONNECTIONS
+                || busy.get(&to).is_some_and(|n| *n >= MAX_CONNECTIONS_PER_PEER)
+            {
                 return;
             }
             *busy.entry(to).or_default() += 1;
@@ -104,8 +106,8 @@ impl Streams {
         let this = self.clone();
         tokio::spawn(async move {
             let sent = async {
-                let mut stream = timeout(CONNECT, this.connect(to)).await??;
-                timeout(TRANSFER, transfer(&mut stream, &sealed)).await?
+                let mut stream = timeout(CONNECT_TIMEOUT, this.connect(to)).await??;
+                timeout(TRANSFER_TIMEOUT, transfer(&mut stream, &sealed)).await?
             };
             if let Err::<(), io::Error>(error) = sent.await {
                 tracing::debug!(%to, %error, "failed to send a gossip stream");

@@ -117,7 +117,7 @@ async fn a_thousand_records_of_five_nodes_converge() {
 }
 
 #[tokio::test]
-async fn what_has_settled_is_known_everywhere() {
+async fn a_settled_record_has_reached_all_nodes() {
     let mut nodes = cluster(3, &[key(1, 1)]).await;
     nodes[0].handle.publish(record("a"));
     nodes[0].handle.settled(NETWORK, "a".into(), LIMIT).await;
@@ -137,7 +137,7 @@ async fn what_has_settled_is_known_everywhere() {
 }
 
 #[tokio::test]
-async fn a_node_with_a_wrong_key_is_not_heard() {
+async fn a_node_with_the_wrong_key_is_ignored() {
     let mut nodes = cluster(2, &[key(1, 1)]).await;
     let mut stranger = Node::start(9, &[key(2, 1)]).await;
     stranger.handle.seeds(nodes.iter().map(|node| node.handle.addr()).collect());
@@ -161,7 +161,7 @@ async fn a_node_with_a_wrong_key_is_not_heard() {
 }
 
 #[tokio::test]
-async fn without_keys_nothing_is_sent_and_with_keys_it_begins() {
+async fn nothing_is_sent_until_keys_arrive() {
     let mut nodes = cluster(2, &[key(1, 1)]).await;
     let mut late = Node::start(5, &[]).await;
     late.handle.seeds(vec![nodes[0].handle.addr()]);
@@ -199,7 +199,7 @@ async fn keys_rotate_without_interruption() {
 }
 
 #[tokio::test]
-async fn a_node_that_leaves_is_gone_at_once_and_its_port_is_free() {
+async fn leaving_notifies_peers_and_frees_the_port() {
     let mut nodes = cluster(3, &[key(1, 1)]).await;
     let leaver = nodes.remove(2);
     leaver.handle.publish(record("a"));
@@ -231,7 +231,7 @@ async fn a_port_that_is_taken_is_an_error() {
 }
 
 #[tokio::test]
-async fn noise_on_the_ports_disturbs_nobody() {
+async fn garbage_on_the_ports_is_ignored() {
     let mut nodes = cluster(2, &[key(1, 1)]).await;
     let addr = nodes[0].handle.addr();
     let noise = UdpSocket::bind((LOCALHOST, 0)).await.unwrap();

@@ -35,7 +35,7 @@ pub struct NetworkFacts {
 
 impl NetworkFacts {
     /// Returns whether the node's ID, addresses or data path port differ, which invalidates all existing network state.
-    pub(super) fn is_another_life(&self, other: &Self) -> bool {
+    pub(super) fn has_different_identity(&self, other: &Self) -> bool {
         let identity = |facts: &Self| (facts.node, facts.address, facts.data_path, facts.data_path_port);
         identity(self) != identity(other)
     }

@@ -8,8 +8,8 @@
 
 mod attachments;
 mod facts;
-mod keeper;
 mod plan;
+mod reconciler;
 #[cfg(test)]
 mod tests;
 
@@ -27,7 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use attachments::{TaskNetworks, task_networks};
 pub use facts::NetworkFacts;
-use keeper::{Command, Keeper};
+use reconciler::{Command, NetworkReconciler};
 
 /// The operations that swarm networks need from the node's local networks.
 pub trait Gateway: Send + Sync + 'static {
@@ -68,7 +68,7 @@ impl Networking {
     /// called within a Tokio runtime.
     pub fn start(folders: Folders, gateway: Arc<dyn Gateway>, dns: DnsServers) -> Self {
         let (commands, inbox) = mpsc::unbounded_channel();
-        tokio::spawn(Keeper::new(folders, gateway, dns).run(inbox));
+        tokio::spawn(NetworkReconciler::new(folders, gateway, dns).run(inbox));
         Self { commands }
     }
 

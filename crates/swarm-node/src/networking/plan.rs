@@ -4,7 +4,7 @@
 use overlay_network::dns::NameEntry;
 use swarm_gossip::view::NetworkView;
 
-pub(crate) use network_plan::wishes::*;
+pub(crate) use network_plan::desired::*;
 
 /// Returns a network's DNS entries. Reverse names are qualified with the network's name.
 pub(super) fn names(view: &NetworkView, network: &str) -> Vec<NameEntry> {

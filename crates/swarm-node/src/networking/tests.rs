@@ -47,7 +47,7 @@ fn a_network_becomes_an_overlay_with_the_nodes_own_address() {
 }
 
 #[test]
-fn the_largest_packet_leaves_room_for_what_is_put_around_it() {
+fn the_mtu_leaves_room_for_encapsulation() {
     let sizes = |options: &[(&str, &str)]| {
         let mut network = network(7, "shop", "overlay");
         let all = &mut network.driver_state.as_mut().unwrap().options;
@@ -105,7 +105,7 @@ fn task(networks: Vec<NetworkAttachment>, mode: EndpointMode) -> Task {
 }
 
 #[test]
-fn a_task_is_known_on_each_network_by_the_virtual_address_of_that_network() {
+fn a_task_is_bound_to_the_vip_of_each_network() {
     let mut ingress = network(8, "ingress", "overlay");
     ingress.spec.ingress = true;
     let networks = [Arc::new(network(7, "shop", "overlay")), Arc::new(ingress)];
@@ -121,14 +121,14 @@ fn a_task_is_known_on_each_network_by_the_virtual_address_of_that_network() {
 }
 
 #[test]
-fn without_virtual_addresses_a_service_is_known_by_its_tasks() {
+fn a_dnsrr_service_has_no_vips() {
     let task = task(vec![attachment(7, "10.0.1.3/24")], EndpointMode::DnsRoundRobin);
     let found = task_networks(&task, &[Arc::new(network(7, "shop", "overlay"))]).unwrap();
     assert!(found.swarm[0].service.as_ref().unwrap().virtual_ips.is_empty());
 }
 
 #[test]
-fn the_nodes_own_networks_are_no_overlays_and_unknown_ones_are_refused() {
+fn local_networks_are_not_overlays_and_unknown_networks_are_refused() {
     let task = task(vec![attachment(9, "10.0.1.3/24")], EndpointMode::Vip);
     let found = task_networks(&task, &[Arc::new(network(9, "host", "host"))]).unwrap();
     assert_eq!((found.swarm.len(), found.local.as_deref()), (0, Some("host")));

@@ -36,7 +36,7 @@ fn child_writes_until_killed() {
 }
 
 #[test]
-fn whatever_was_acknowledged_survives_kill_9() {
+fn acknowledged_writes_survive_kill_9() {
     let dir = tempfile::tempdir().unwrap();
     let mut random = IdSource::from_seed(42);
     let mut acknowledged = 0;

@@ -105,8 +105,8 @@ impl CheckedFile {
 pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<File, StorageError> {
     let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     let mut file = open.map_err(StorageError::io("create", path))?;
-    let head = format!("{MAGIC}{FORMAT} {:08x} {}\n", crc32fast::hash(content), content.len());
-    let written = file.write_all(head.as_bytes()).and_then(|()| file.write_all(content));
+    let header = format!("{MAGIC}{FORMAT} {:08x} {}\n", crc32fast::hash(content), content.len());
+    let written = file.write_all(header.as_bytes()).and_then(|()| file.write_all(content));
     written.map_err(StorageError::io("write", path))?;
     Ok(file)
 }
@@ -124,8 +124,8 @@ pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError
 /// Verifies the header and returns the content, or a description of the corruption.
 pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], &'static str> {
     let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no header line")?;
-    let (head, content) = (&bytes[..end], &bytes[end + 1..]);
-    let mut words = std::str::from_utf8(head).map_err(|_| "has an unreadable header line")?.split(' ');
+    let (header, content) = (&bytes[..end], &bytes[end + 1..]);
+    let mut words = std::str::from_utf8(header).map_err(|_| "has an unreadable header line")?.split(' ');
     if words.next().and_then(format_of) != Some(FORMAT) {
         return Err("was not written by this program");
     }

@@ -19,7 +19,7 @@ use super::{Repair, SealKey, StorageError, create_private_dir, set_aside, snapsh
 const SEGMENT_BYTES: u64 = 1024 * 1024;
 
 /// The minimum number of snapshots kept in addition to the newest, regardless of the configuration.
-const OLD_SNAPSHOTS: u64 = 1;
+const MIN_OLD_SNAPSHOTS: u64 = 1;
 
 /// The Raft state on disk, open for writing.
 #[derive(Debug)]
@@ -171,7 +171,7 @@ impl RaftLog {
         }
         self.snapshots.retain(|index| *index != made.index);
         self.snapshots.push_back(made.index);
-        let old = usize::try_from(old.max(OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
+        let old = usize::try_from(old.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
         while self.snapshots.len().saturating_sub(1) > old {
             if let Some(old) = self.snapshots.pop_front() {
                 let path = snapshot::path_of(&self.dir, old);

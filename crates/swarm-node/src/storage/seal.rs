@@ -28,11 +28,17 @@ impl SealKey {
     }
 
     /// Generates 32 random bytes for a new key.
-    pub fn draw() -> std::io::Result<SecretBytes> {
+    pub fn generate() -> std::io::Result<SecretBytes> {
         let mut bytes = vec![0; 32];
         let failed = |_| std::io::Error::other("the system's random number generator failed");
         SystemRandom::new().fill(&mut bytes).map_err(failed)?;
         Ok(SecretBytes(bytes))
+    }
+
+    /// The former name of [`Self::generate`].
+    #[deprecated(since = "0.2.0", note = "renamed to `generate`")]
+    pub fn draw() -> std::io::Result<SecretBytes> {
+        Self::generate()
     }
 
     /// Encrypts `content` with `label` as associated data, and appends the result to `out`.

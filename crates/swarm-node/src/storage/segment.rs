@@ -17,8 +17,8 @@ use super::{SealKey, StorageError};
 
 const MAGIC: &[u8; 8] = b"SWLABLOG";
 const FORMAT: u32 = 1;
-const HEAD: usize = 24;
-const RECORD_HEAD: usize = 8;
+const HEADER_LEN: usize = 24;
+const RECORD_HEADER_LEN: usize = 8;
 
 /// The maximum size of a record. An entry holds at most one proposal, which the transport limits to a few megabytes.
 const MAX_RECORD: usize = 64 * 1024 * 1024;
@@ -56,10 +56,10 @@ impl Segment {
             .mode(0o600)
             .open(&path)
             .map_err(io("create"))?;
-        file.write_all(&head(number)).map_err(io("write"))?;
+        file.write_all(&header(number)).map_err(io("write"))?;
         file.sync_all().map_err(io("sync"))?;
         sync_dir_of(&path)?;
-        Ok(Self { number, path, file, length: HEAD as u64 })
+        Ok(Self { number, path, file, length: HEADER_LEN as u64 })
     }
 
     /// Reopens a segment for appending, truncating it to its first `good` bytes.
@@ -93,10 +93,10 @@ impl Segment {
             if content.len() > MAX_RECORD {
                 return Err(io("write")(std::io::Error::other("a Raft entry is larger than 64 MiB")));
             }
-            bytes.extend_from_slice(&[0; RECORD_HEAD]);
+            bytes.extend_from_slice(&[0; RECORD_HEADER_LEN]);
             key.seal(&label, &content, &mut bytes).map_err(io("encrypt a record for"))?;
-            let length = u32::try_from(bytes.len() - start - RECORD_HEAD).unwrap_or(u32::MAX).to_le_bytes();
-            let crc = checksum(length, &bytes[start + RECORD_HEAD..]).to_le_bytes();
+            let length = u32::try_from(bytes.len() - start - RECORD_HEADER_LEN).unwrap_or(u32::MAX).to_le_bytes();
+            let crc = checksum(length, &bytes[start + RECORD_HEADER_LEN..]).to_le_bytes();
             bytes[start..start + 4].copy_from_slice(&length);
             bytes[start + 4..start + 8].copy_from_slice(&crc);
         }
@@ -137,15 +137,15 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
     let path = path_of(dir, number);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
     let mut content = Content { records: Vec::new(), good: 0, damage: None };
-    if bytes.get(..HEAD) != Some(&head(number)) {
-        let newer = bytes.len() >= HEAD && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
-        if newer && checksum_of_head(&bytes[..HEAD]) {
+    if bytes.get(..HEADER_LEN) != Some(&header(number)) {
+        let newer = bytes.len() >= HEADER_LEN && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
+        if newer && has_valid_checksum(&bytes[..HEADER_LEN]) {
             return Err(StorageError::newer(&path));
         }
-        content.damage = Some(if bytes.len() < HEAD { Damage::TornTail } else { Damage::Corrupt });
+        content.damage = Some(if bytes.len() < HEADER_LEN { Damage::TornTail } else { Damage::Corrupt });
         return Ok(content);
     }
-    let mut at = HEAD;
+    let mut at = HEADER_LEN;
     while at < bytes.len() {
         let Some(sealed) = record_at(&bytes, at) else {
             content.damage = Some(if reaches_end(&bytes, at) { Damage::TornTail } else { Damage::Corrupt });
@@ -163,7 +163,7 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
             StorageError::Unusable { path: path.clone(), reason }
         })?;
         content.records.push(record);
-        at += RECORD_HEAD + sealed.len();
+        at += RECORD_HEADER_LEN + sealed.len();
     }
     content.good = at as u64;
     Ok(content)
@@ -187,10 +187,10 @@ pub(super) fn path_of(dir: &Path, number: u64) -> PathBuf {
 }
 
 fn record_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
-    let head = bytes.get(at..at + RECORD_HEAD)?;
-    let length: [u8; 4] = head[..4].try_into().ok()?;
-    let crc = u32::from_le_bytes(head[4..].try_into().ok()?);
-    let start = at + RECORD_HEAD;
+    let header = bytes.get(at..at + RECORD_HEADER_LEN)?;
+    let length: [u8; 4] = header[..4].try_into().ok()?;
+    let crc = u32::from_le_bytes(header[4..].try_into().ok()?);
+    let start = at + RECORD_HEADER_LEN;
     let sealed = bytes.get(start..start.checked_add(u32::from_le_bytes(length) as usize)?)?;
     (sealed.len() >= OVERHEAD && checksum(length, sealed) == crc).then_some(sealed)
 }
@@ -199,7 +199,7 @@ fn record_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
 fn reaches_end(bytes: &[u8], at: usize) -> bool {
     let Some(length) = bytes.get(at..at + 4).and_then(|length| length.try_into().ok()) else { return true };
     let length = u32::from_le_bytes(length) as usize;
-    (length <= MAX_RECORD + OVERHEAD && at + RECORD_HEAD + length >= bytes.len())
+    (length <= MAX_RECORD + OVERHEAD && at + RECORD_HEADER_LEN + length >= bytes.len())
         || bytes[at..].iter().all(|byte| *byte == 0)
 }
 
@@ -217,16 +217,16 @@ fn label(number: u64, offset: u64) -> [u8; 16] {
     label
 }
 
-fn head(number: u64) -> [u8; HEAD] {
-    let mut head = [0; HEAD];
-    head[..8].copy_from_slice(MAGIC);
-    head[8..12].copy_from_slice(&FORMAT.to_le_bytes());
-    head[12..20].copy_from_slice(&number.to_le_bytes());
-    let crc = crc32fast::hash(&head[..20]);
-    head[20..].copy_from_slice(&crc.to_le_bytes());
-    head
+fn header(number: u64) -> [u8; HEADER_LEN] {
+    let mut header = [0; HEADER_LEN];
+    header[..8].copy_from_slice(MAGIC);
+    header[8..12].copy_from_slice(&FORMAT.to_le_bytes());
+    header[12..20].copy_from_slice(&number.to_le_bytes());
+    let crc = crc32fast::hash(&header[..20]);
+    header[20..].copy_from_slice(&crc.to_le_bytes());
+    header
 }
 
-fn checksum_of_head(head: &[u8]) -> bool {
-    crc32fast::hash(&head[..20]).to_le_bytes() == head[20..24]
+fn has_valid_checksum(header: &[u8]) -> bool {
+    crc32fast::hash(&header[..20]).to_le_bytes() == header[20..24]
 }

@@ -10,7 +10,7 @@ use super::file::{check, refuse_newer, sync_dir_of, write_new};
 use super::{SealKey, StorageError};
 
 /// The magic bytes that older releases wrote instead of the header line. A CRC-32 of the rest follows them.
-const EARLIER: &[u8; 8] = b"SWLABSN1";
+const LEGACY_MAGIC: &[u8; 8] = b"SWLABSN1";
 
 /// Writes a snapshot and syncs it to disk.
 pub(super) fn write(dir: &Path, key: &SealKey, snapshot: &PersistedSnapshot) -> Result<(), StorageError> {
@@ -30,7 +30,7 @@ pub(super) fn read(dir: &Path, key: &SealKey, index: u64) -> Result<Option<Persi
     let path = path_of(dir, index);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
     refuse_newer(&path, &bytes)?;
-    let sealed = match bytes.strip_prefix(EARLIER).and_then(|rest| rest.split_first_chunk()) {
+    let sealed = match bytes.strip_prefix(LEGACY_MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, sealed)) => (crc32fast::hash(sealed).to_le_bytes() == *sum).then_some(sealed),
         None => check(&bytes).ok(),
     };

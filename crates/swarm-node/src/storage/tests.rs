@@ -54,7 +54,7 @@ fn written(dir: &Path) {
 }
 
 #[test]
-fn what_was_written_is_read_again() {
+fn entries_survive_reopening() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path());
     let (_, state, repairs) = open(dir.path());
@@ -77,7 +77,7 @@ fn an_entry_replaces_those_at_its_index_and_later() {
 }
 
 #[test]
-fn as_many_old_snapshots_stay_as_the_operator_wants_and_never_less_than_one() {
+fn the_configured_number_of_old_snapshots_is_kept_but_at_least_one() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, ..) = open(dir.path());
     let mut kept = |wanted: u64, index: u64| {
@@ -101,7 +101,7 @@ fn secrets_are_not_readable_on_disk() {
 }
 
 #[test]
-fn a_wrong_key_is_named_and_destroys_nothing() {
+fn a_wrong_key_is_reported_and_destroys_nothing() {
     let dir = tempfile::tempdir().unwrap();
     written(dir.path());
     let other = SealKey::new(&SecretBytes(vec![8; 32])).unwrap();
@@ -175,7 +175,7 @@ proptest! {
 }
 
 #[test]
-fn a_damaged_snapshot_costs_nothing_as_the_one_before_and_its_entries_are_kept() {
+fn a_corrupt_snapshot_falls_back_to_the_previous_one_without_loss() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, ..) = open(dir.path());
     log.write(&[entries(1, 10), with_snapshot(10, false), entries(11, 20), with_snapshot(20, false), entries(21, 22)])
@@ -267,7 +267,7 @@ fn damage_before_the_snapshot_loses_nothing() {
 }
 
 #[test]
-fn a_checked_file_goes_back_to_the_content_before_when_damaged() {
+fn a_corrupt_checked_file_falls_back_to_its_previous_content() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("identity");
     let file = CheckedFile::new(&path);
@@ -298,7 +298,7 @@ fn a_file_of_a_newer_format_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn a_second_daemon_is_refused_the_folder() {
+fn a_second_daemon_cannot_lock_the_directory() {
     let dir = tempfile::tempdir().unwrap();
     let _held = DirLock::take(dir.path()).unwrap();
     assert!(DirLock::take(dir.path()).unwrap_err().to_string().contains("another daemon"));

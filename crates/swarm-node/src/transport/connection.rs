@@ -29,13 +29,13 @@ const CHUNK: usize = 64 * 1024;
 const DEAD_AFTER: Duration = Duration::from_secs(10);
 
 /// The timeout for connecting and completing the TLS handshake.
-pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for a manager's response. A write waits for a quorum, and at worst for an election.
-const ANSWER: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The maximum frame size between authenticated nodes, which fits the Raft snapshot of a large swarm.
-pub(super) const LARGE: usize = 256 * 1024 * 1024;
+pub(super) const MAX_FRAME: usize = 256 * 1024 * 1024;
 
 /// A connection that carries requests and responses.
 #[derive(Debug)]
@@ -91,7 +91,7 @@ impl Connection {
             self.hello(request, hops).await?;
             self.receive().await
         };
-        match timeout(ANSWER, asked).await {
+        match timeout(RESPONSE_TIMEOUT, asked).await {
             Ok(answer) => answer,
             Err(_) => Err(TransportError::Timeout(self.name.clone())),
         }
@@ -168,9 +168,9 @@ pub async fn dial(addr: &str, config: Arc<ClientConfig>) -> Result<Connection, T
             .connect(name, stream)
             .await
             .map_err(|source| TransportError::Tls { addr: addr.to_owned(), source })?;
-        Ok(Connection::new(TlsStream::Client(stream), addr.to_owned(), LARGE))
+        Ok(Connection::new(TlsStream::Client(stream), addr.to_owned(), MAX_FRAME))
     };
-    match timeout(HANDSHAKE, connecting).await {
+    match timeout(HANDSHAKE_TIMEOUT, connecting).await {
         Ok(result) => result,
         Err(_) => Err(TransportError::Timeout(addr.to_owned())),
     }
@@ -179,7 +179,7 @@ pub async fn dial(addr: &str, config: Arc<ClientConfig>) -> Result<Connection, T
 /// Connects to `addr` and returns the local address of that connection.
 pub async fn dial_local_addr(addr: &str) -> Result<SocketAddr, TransportError> {
     let refused = |source| TransportError::Connect { addr: addr.to_owned(), source };
-    match timeout(HANDSHAKE, TcpStream::connect(addr)).await {
+    match timeout(HANDSHAKE_TIMEOUT, TcpStream::connect(addr)).await {
         Ok(stream) => stream.and_then(|stream| stream.local_addr()).map_err(refused),
         Err(_) => Err(TransportError::Timeout(addr.to_owned())),
     }
@@ -209,8 +209,8 @@ fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TransportError> {
 }
 
 fn prefix(length: usize) -> Result<[u8; PREFIX], TransportError> {
-    if length > LARGE {
-        return Err(TransportError::TooLarge { length, limit: LARGE });
+    if length > MAX_FRAME {
+        return Err(TransportError::TooLarge { length, limit: MAX_FRAME });
     }
     Ok(u32::try_from(length).unwrap_or(u32::MAX).to_be_bytes())
 }

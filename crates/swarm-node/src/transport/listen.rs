@@ -14,24 +14,24 @@ use tokio_rustls::{TlsAcceptor, TlsStream};
 use tracing::{debug, warn};
 
 use super::TransportError;
-use super::connection::{Connection, HANDSHAKE, LARGE, tune};
+use super::connection::{Connection, HANDSHAKE_TIMEOUT, MAX_FRAME, tune};
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
 use crate::ca::{CertificateFacts, Credentials, Peer};
 
 /// The maximum number of connections that haven't sent their first request yet. A client that opens more can only delay
 /// others until its handshakes time out.
-const GREETING: usize = 128;
+const MAX_HANDSHAKES: usize = 128;
 
 /// The maximum request size from an unauthenticated client. A token and a CSR take about one kilobyte.
-const SMALL: usize = 16 * 1024;
+const MAX_ANONYMOUS_REQUEST: usize = 16 * 1024;
 
 /// The maximum request size from a node. It fits a forwarded 1000 KiB config, whose encoding takes up to two bytes per
 /// byte.
-const MEDIUM: usize = 8 * 1024 * 1024;
+const MAX_NODE_REQUEST: usize = 8 * 1024 * 1024;
 
 /// How long a connection can be reused after its handshake. The peer must then reconnect, which verifies its
 /// certificate again.
-const ASKS_AGAIN: Duration = Duration::from_secs(60);
+const MAX_REUSE: Duration = Duration::from_secs(60);
 
 /// An authorized request and its connection.
 #[derive(Debug)]
@@ -93,9 +93,9 @@ async fn accept<M: Send + 'static>(
     mailbox: mpsc::Sender<M>,
     convert: impl Fn(Incoming) -> M + Clone + Send + Sync + 'static,
 ) {
-    let greeting = Arc::new(Semaphore::new(GREETING));
+    let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
     loop {
-        let Ok(permit) = greeting.clone().acquire_owned().await else { return };
+        let Ok(permit) = handshakes.clone().acquire_owned().await else { return };
         let (stream, addr) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -108,11 +108,11 @@ async fn accept<M: Send + 'static>(
         let (credentials, mailbox, convert) = (credentials.clone(), mailbox.clone(), convert.clone());
         tokio::spawn(async move {
             let own = credentials.borrow().clone();
-            let mut heard = timeout(HANDSHAKE, greet(stream, addr, &own)).await;
+            let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &own)).await;
             drop(permit);
-            let end = Instant::now() + ASKS_AGAIN;
+            let end = Instant::now() + MAX_REUSE;
             loop {
-                let (peer, Hello { hops, request, .. }, connection) = match heard {
+                let (peer, Hello { hops, request, .. }, connection) = match received {
                     Ok(Ok(Some(allowed))) => allowed,
                     Ok(Ok(None)) => return,
                     Ok(Err(error)) => return debug!("connection from {addr}: {error}"),
@@ -121,7 +121,7 @@ async fn accept<M: Send + 'static>(
                 let (again, answered) = oneshot::channel();
                 let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
                 let Ok(connection) = answered.await else { return };
-                heard = timeout_at(end, hear(connection, peer, addr, &own)).await;
+                received = timeout_at(end, receive_request(connection, peer, addr, &own)).await;
                 // After a credentials change, the root that signed the peer's certificate may no longer be trusted.
                 if Instant::now() >= end || !Arc::ptr_eq(&own, &credentials.borrow()) {
                     return;
@@ -132,10 +132,10 @@ async fn accept<M: Send + 'static>(
 }
 
 /// A peer, its request and its connection. `None` means that the request was refused and the peer has been told.
-type Heard = Result<Option<(Option<Peer>, Hello, Connection)>, TransportError>;
+type ReceivedRequest = Result<Option<(Option<Peer>, Hello, Connection)>, TransportError>;
 
 /// Performs the TLS handshake and reads the first request.
-async fn greet(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -> Heard {
+async fn handshake(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -> ReceivedRequest {
     tune(&stream);
     let tls = |source| TransportError::Tls { addr: addr.to_string(), source };
     let stream = TlsAcceptor::from(credentials.server.clone()).accept(stream).await.map_err(tls)?;
@@ -145,12 +145,23 @@ async fn greet(stream: TcpStream, addr: SocketAddr, credentials: &Credentials) -
         Some(Err(error)) => return Err(TransportError::Malformed(error.to_string())),
         None => None,
     };
-    hear(Connection::new(TlsStream::Server(stream), addr.to_string(), SMALL), peer, addr, credentials).await
+    receive_request(
+        Connection::new(TlsStream::Server(stream), addr.to_string(), MAX_ANONYMOUS_REQUEST),
+        peer,
+        addr,
+        credentials,
+    )
+    .await
 }
 
 /// Reads a request and refuses it if the peer isn't authorized.
-async fn hear(mut connection: Connection, peer: Option<Peer>, addr: SocketAddr, credentials: &Credentials) -> Heard {
-    connection.set_limit(if peer.is_some() { MEDIUM } else { SMALL });
+async fn receive_request(
+    mut connection: Connection,
+    peer: Option<Peer>,
+    addr: SocketAddr,
+    credentials: &Credentials,
+) -> ReceivedRequest {
+    connection.set_limit(if peer.is_some() { MAX_NODE_REQUEST } else { MAX_ANONYMOUS_REQUEST });
     let hello: Hello = connection.receive().await?;
     let refusal = if hello.version != VERSION {
         Some(format!("this manager uses version {VERSION} of the node protocol, not {}", hello.version))
@@ -172,7 +183,7 @@ async fn hear(mut connection: Connection, peer: Option<Peer>, addr: SocketAddr, 
         return Ok(None);
     }
     if peer.is_some() {
-        connection.set_limit(LARGE);
+        connection.set_limit(MAX_FRAME);
     }
     Ok(Some((peer, hello, connection)))
 }

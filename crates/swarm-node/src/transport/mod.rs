@@ -26,7 +26,7 @@ pub const SWARM_PORT: u16 = 2377;
 #[derive(Debug, thiserror::Error)]
 pub enum TransportError {
     /// The TCP connection couldn't be established.
-    #[error("Error while dialing: dial tcp {addr}: connect: {}", as_go_says(source))]
+    #[error("Error while dialing: dial tcp {addr}: connect: {}", go_style_error(source))]
     Connect {
         /// The peer's address.
         addr: String,
@@ -64,7 +64,7 @@ pub enum TransportError {
 }
 
 /// Formats an OS error as Go does: in lowercase and without the error number.
-fn as_go_says(error: &std::io::Error) -> String {
+fn go_style_error(error: &std::io::Error) -> String {
     let text = error.to_string().to_lowercase();
     text.split(" (os error").next().unwrap_or_default().to_owned()
 }

@@ -23,7 +23,7 @@ const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The timeout for sending one message, which may be a snapshot.
-const SEND: Duration = Duration::from_secs(60);
+const SEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A report that a Raft message wasn't delivered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -97,7 +97,7 @@ async fn send(
             }
         }
         let sent = match &mut link {
-            Some(sending) => matches!(timeout(SEND, sending.send_bytes(&message)).await, Ok(Ok(()))),
+            Some(sending) => matches!(timeout(SEND_TIMEOUT, sending.send_bytes(&message)).await, Ok(Ok(()))),
             None => false,
         };
         if !sent {

@@ -14,14 +14,14 @@ use super::Connection;
 use super::wire::{Answer, Request};
 
 /// How long to wait for a response before falling back to a new connection.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A pool of at most one idle connection, shared by all clones.
 #[derive(Debug, Clone, Default)]
-pub struct Spare(Arc<Mutex<Option<Kept>>>);
+pub struct Spare(Arc<Mutex<Option<IdleConnection>>>);
 
 #[derive(Debug)]
-struct Kept {
+struct IdleConnection {
     addr: String,
     /// The TLS configuration that the connection was opened with, including the client certificate.
     config: Arc<ClientConfig>,
@@ -31,8 +31,8 @@ struct Kept {
 impl Spare {
     /// Stores an idle connection that was opened to `addr` with `config`.
     pub fn keep(&self, addr: &str, config: &Arc<ClientConfig>, connection: Connection) {
-        let kept = Kept { addr: addr.to_owned(), config: config.clone(), connection };
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(kept);
+        let idle = IdleConnection { addr: addr.to_owned(), config: config.clone(), connection };
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(idle);
     }
 
     /// Sends a read over the idle connection, if there is one for `addr` and `config`.
@@ -46,9 +46,9 @@ impl Spare {
         read: Request,
         hops: u8,
     ) -> Option<Answer<T>> {
-        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let mut connection = kept.filter(|kept| kept.addr == addr && Arc::ptr_eq(&kept.config, config))?.connection;
-        let Ok(Ok(answer)) = timeout(PATIENCE, connection.ask(read, hops)).await else { return None };
+        let idle = self.0.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let mut connection = idle.filter(|idle| idle.addr == addr && Arc::ptr_eq(&idle.config, config))?.connection;
+        let Ok(Ok(answer)) = timeout(TIMEOUT, connection.ask(read, hops)).await else { return None };
         self.keep(addr, config, connection);
         Some(answer)
     }

@@ -60,7 +60,7 @@ async fn a_managers_request_arrives_with_its_identity() {
 }
 
 #[tokio::test]
-async fn a_kept_connection_is_heard_again_by_the_same_rules_until_the_credentials_change() {
+async fn a_reused_connection_is_authorized_per_request_until_the_credentials_change() {
     let Server { root, own, listener, mut incoming } = server().await;
     let addr = listener.addr.to_string();
     tokio::spawn(async move {
@@ -98,7 +98,7 @@ async fn roles_are_enforced() {
 }
 
 #[tokio::test]
-async fn a_stranger_may_ask_for_a_certificate_with_a_token_only() {
+async fn an_anonymous_certificate_request_needs_a_token() {
     let mut server = server().await;
     let addr = server.listener.addr.to_string();
     let issue = |token: Option<&str>| {
@@ -118,7 +118,7 @@ async fn a_stranger_may_ask_for_a_certificate_with_a_token_only() {
 }
 
 #[tokio::test]
-async fn a_stranger_cannot_make_the_manager_read_much() {
+async fn a_large_anonymous_request_is_rejected() {
     let server = server().await;
     let stranger = joiner_config(None).unwrap();
     let mut connection = dial(&server.listener.addr.to_string(), stranger).await.unwrap();
@@ -165,12 +165,12 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
 }
 
 #[tokio::test]
-async fn a_port_where_nobody_listens_is_told_in_dockers_words() {
+async fn a_refused_connection_has_dockers_message() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
     let nobody = closed.local_addr().unwrap().to_string();
     let root = server().await.root;
     let client = credentials(&root, 2, NodeRole::Worker).client.clone();
-    let told = dial(&nobody, client).await.err().unwrap().to_string();
-    assert_eq!(told, format!("Error while dialing: dial tcp {nobody}: connect: connection refused"));
+    let message = dial(&nobody, client).await.err().unwrap().to_string();
+    assert_eq!(message, format!("Error while dialing: dial tcp {nobody}: connect: connection refused"));
 }

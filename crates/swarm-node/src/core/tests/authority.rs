@@ -20,10 +20,10 @@ use crate::ca::Root;
 
 /// How the CA responds to a request.
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(super) enum Manner {
+pub(super) enum Behavior {
     Honest,
     /// Signs a certificate with the wrong role.
-    Mistaken,
+    WrongRole,
     /// Rejects the request.
     Refusing,
     /// Never responds.
@@ -32,7 +32,7 @@ pub(super) enum Manner {
 
 pub(super) struct Authority {
     pub url: String,
-    manner: Arc<Mutex<Manner>>,
+    behavior: Arc<Mutex<Behavior>>,
     /// The common names of the certificates signed so far.
     signed: Arc<Mutex<Vec<String>>>,
     work: JoinHandle<()>,
@@ -64,23 +64,23 @@ impl Authority {
             .with_single_cert(vec![own.der().clone()], PrivateKeyDer::try_from(key.serialize_der()).unwrap())
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
-        let (manner, signed) = (Arc::new(Mutex::new(Manner::Honest)), Arc::<Mutex<Vec<String>>>::default());
-        let (root, manners, record) = (root.clone(), manner.clone(), signed.clone());
+        let (behavior, signed) = (Arc::new(Mutex::new(Behavior::Honest)), Arc::<Mutex<Vec<String>>>::default());
+        let (root, shared_behavior, record) = (root.clone(), behavior.clone(), signed.clone());
         let work = tokio::spawn(async move {
             while let Ok((socket, _)) = listener.accept().await {
-                let (acceptor, root, manner, record) =
-                    (acceptor.clone(), root.clone(), manners.clone(), record.clone());
+                let (acceptor, root, behavior, record) =
+                    (acceptor.clone(), root.clone(), shared_behavior.clone(), record.clone());
                 tokio::spawn(async move {
                     // A reachability probe sends no request.
                     let Some((request, mut stream)) = receive(acceptor, socket).await else { return };
-                    let manner = *manner.lock().unwrap();
-                    let answer = match manner {
-                        Manner::Silent => std::future::pending().await,
-                        Manner::Refusing => {
+                    let behavior = *behavior.lock().unwrap();
+                    let answer = match behavior {
+                        Behavior::Silent => std::future::pending().await,
+                        Behavior::Refusing => {
                             json!({"success": false, "result": null, "errors": [{"code": 1, "message": "not today"}]})
                         }
                         _ => {
-                            let certificate = sign(&root, &request, manner == Manner::Mistaken);
+                            let certificate = sign(&root, &request, behavior == Behavior::WrongRole);
                             record.lock().unwrap().push(request["subject"]["CN"].as_str().unwrap().to_owned());
                             json!({"success": true, "result": {"certificate": certificate}, "errors": [], "messages": []})
                         }
@@ -92,11 +92,11 @@ impl Authority {
                 });
             }
         });
-        Self { url, manner, signed, work }
+        Self { url, behavior, signed, work }
     }
 
-    pub fn set(&self, manner: Manner) {
-        *self.manner.lock().unwrap() = manner;
+    pub fn set(&self, behavior: Behavior) {
+        *self.behavior.lock().unwrap() = behavior;
     }
 
     pub fn has_signed_for(&self, name: &str) -> bool {

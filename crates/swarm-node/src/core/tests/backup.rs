@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use swarm_types::NodeRole;
 
-use super::alone::{create_secret, forced, go_on_alone, secret_exists};
+use super::force_new_cluster::{create_secret, force_new_cluster, forced, secret_exists};
 use super::managers::{change_role, reachable, three_managers};
 use super::*;
 
@@ -59,7 +59,7 @@ fn only(backup: &Backup, wanted: impl Fn(&str) -> bool) -> Backup {
 async fn refusal(backup: &Backup) -> String {
     let node = restored(backup);
     let forcing = node.handle.swarm_init(forced(&init_options().spec));
-    let error = timeout(PATIENCE, forcing).await.unwrap().unwrap_err();
+    let error = timeout(TIMEOUT, forcing).await.unwrap().unwrap_err();
     let left = read(node.stop().await.dir.path());
     for (path, content) in only(backup, |path| path.starts_with("raft")) {
         assert!(left.values().any(|kept| *kept == content), "{path:?} is lost after: {error}");
@@ -68,7 +68,7 @@ async fn refusal(backup: &Backup) -> String {
 }
 
 #[tokio::test]
-async fn a_follower_s_backup_brings_the_swarm_back_on_a_machine_with_another_address() {
+async fn a_followers_backup_restores_the_swarm_at_a_new_address() {
     let mut managers = three_managers().await;
     create_secret(&managers[0], &managers[1]).await;
     let before = managers[0].cluster().await;
@@ -78,26 +78,26 @@ async fn a_follower_s_backup_brings_the_swarm_back_on_a_machine_with_another_add
     }
 
     let spare = restored(&backup);
-    go_on_alone(&spare).await;
+    force_new_cluster(&spare).await;
     assert!(secret_exists(&spare).await);
     assert_eq!(spare.cluster().await.id, before.id);
     let worker = TestNode::start("worker1");
     let id = worker.join(&spare, &before.root_ca.join_tokens.worker).await.unwrap();
     let is_ready = |node: &Node| node.id == id && node.status.state == NodeState::Ready;
-    spare.nodes_become("a worker that joined with the old token", |nodes| nodes.iter().any(is_ready)).await;
+    spare.wait_for_nodes("a worker that joined with the old token", |nodes| nodes.iter().any(is_ready)).await;
 }
 
 #[tokio::test]
 async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
     let backup = only(&backup_of_a_new_swarm().await, |path| !path.starts_with("identity"));
-    let said = refusal(&backup).await;
-    assert!(said.contains("swarm/identity is missing"), "{said}");
+    let message = refusal(&backup).await;
+    assert!(message.contains("swarm/identity is missing"), "{message}");
     // A crash during `swarm init` leaves the same files, and they must not block the next init.
     restored(&backup).init().await;
 }
 
 #[tokio::test]
-async fn a_backup_without_its_log_or_with_half_of_it_is_refused() {
+async fn a_backup_with_a_missing_or_truncated_log_is_refused() {
     let whole = backup_of_a_new_swarm().await;
     let mut halves = whole.clone();
     for (_, content) in halves.iter_mut().filter(|(path, _)| path.to_str().unwrap().contains("snapshot")) {
@@ -105,8 +105,8 @@ async fn a_backup_without_its_log_or_with_half_of_it_is_refused() {
     }
     assert_ne!(halves, whole, "{:?}", whole.keys());
     for backup in [only(&whole, |path| !path.starts_with("raft")), halves] {
-        let said = refusal(&backup).await;
-        assert!(said.contains("backup"), "{said}");
+        let message = refusal(&backup).await;
+        assert!(message.contains("backup"), "{message}");
     }
 }
 
@@ -114,12 +114,12 @@ async fn a_backup_without_its_log_or_with_half_of_it_is_refused() {
 async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
     let mut mixed = only(&backup_of_a_new_swarm().await, |path| path.starts_with("raft"));
     mixed.extend(only(&backup_of_a_new_swarm().await, |path| !path.starts_with("raft")));
-    let said = refusal(&mixed).await;
-    assert!(said.contains("key"), "{said}");
+    let message = refusal(&mixed).await;
+    assert!(message.contains("key"), "{message}");
 }
 
 #[tokio::test]
-async fn a_manager_with_an_old_copy_among_living_ones_says_so_and_gets_a_new_log() {
+async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demotion() {
     let mut managers = three_managers().await;
     let stopped = managers.remove(2).stop().await;
     let backup = read(stopped.dir.path());
@@ -137,11 +137,11 @@ async fn a_manager_with_an_old_copy_among_living_ones_says_so_and_gets_a_new_log
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
-    let info = timeout(PATIENCE, becomes(LocalNodeState::Error)).await.unwrap();
+    let info = timeout(TIMEOUT, becomes(LocalNodeState::Error)).await.unwrap();
     assert!(info.error.contains("an older copy") && info.error.contains("docker node demote"), "{}", info.error);
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
-    timeout(PATIENCE, becomes(LocalNodeState::Active)).await.unwrap();
+    timeout(TIMEOUT, becomes(LocalNodeState::Active)).await.unwrap();
     change_role(&managers[0], id, NodeRole::Manager).await.unwrap();
-    third.nodes_become("three managers again", |nodes| reachable(nodes) == 3).await;
+    third.wait_for_nodes("three managers again", |nodes| reachable(nodes) == 3).await;
     assert!(secret_exists(&third).await);
 }

@@ -14,15 +14,15 @@ async fn swarm_of_two() -> [TestNode; 2] {
     let manager = TestNode::start("manager1");
     let mut options = init_options();
     options.spec.heartbeat_period = Duration::from_millis(500);
-    timeout(PATIENCE, manager.handle.swarm_init(options)).await.unwrap().unwrap();
+    timeout(TIMEOUT, manager.handle.swarm_init(options)).await.unwrap().unwrap();
     let worker = TestNode::start("worker1");
     worker.join(&manager, &manager.cluster().await.root_ca.join_tokens.worker).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     [manager, worker]
 }
 
 #[tokio::test]
-async fn a_clock_that_is_set_costs_no_node_its_place_and_a_dead_one_is_missed_all_the_same() {
+async fn clock_jumps_keep_live_nodes_ready_and_dead_nodes_are_still_detected() {
     let [manager, worker] = swarm_of_two().await;
     let mut events = manager.handle.subscribe();
     let mut replicas = 0;
@@ -43,22 +43,22 @@ async fn a_clock_that_is_set_costs_no_node_its_place_and_a_dead_one_is_missed_al
     }
     worker.stop().await;
     let lost = |nodes: &[Node]| nodes.iter().any(|node| node.status.state == NodeState::Down);
-    manager.nodes_become("the dead worker is down", lost).await;
+    manager.wait_for_nodes("the dead worker is down", lost).await;
     running(&manager, replicas as usize + 4).await;
 }
 
 #[tokio::test]
-async fn a_certificate_that_is_near_its_end_after_a_jump_is_renewed_and_serves_when_the_clock_jumps_back() {
+async fn a_certificate_renewed_after_a_clock_jump_still_works_after_jumping_back() {
     let [manager, worker] = swarm_of_two().await;
     let ends = |nodes: &[Node]| nodes.iter().map(|node| node.certificate.not_after).min().unwrap();
     let first = ends(&manager.nodes().await.unwrap());
     let set = |by| [&manager, &worker].map(|node| node.clock.set(by));
     set(80 * DAY);
     let renewed = |nodes: &[Node]| ends(nodes) >= first.moved(79 * DAY);
-    manager.nodes_become("both have new certificates", renewed).await;
+    manager.wait_for_nodes("both have new certificates", renewed).await;
     set(-80 * DAY);
     let [manager, worker] = [manager.restart().await, worker.restart().await];
-    manager.nodes_become("both are back", all_ready(2)).await;
+    manager.wait_for_nodes("both are back", all_ready(2)).await;
     assert!(manager.handle.control(ControlRequest::GetCluster).await.is_ok());
     worker.stop().await;
 }

@@ -2,8 +2,8 @@
 
 use swarm_types::ExternalCa;
 
-use super::authority::{Authority, Manner};
-use super::own_root::give;
+use super::authority::{Authority, Behavior};
+use super::own_root::update_root;
 use super::root_rotation::{new_root, trust};
 use super::*;
 use crate::ca::Root;
@@ -13,64 +13,67 @@ fn signs(authority: &Authority, root: &Root) -> Vec<ExternalCa> {
 }
 
 #[tokio::test]
-async fn an_authority_outside_signs_for_a_root_whose_key_the_swarm_never_has() {
+async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let first = manager.cluster().await.root_ca;
     let root = Root::create(now()).unwrap();
     let authority = Authority::start(&root, &[&first.certificate, &root.certificate]).await;
     let external = signs(&authority, &root);
-    give(&manager, Some((&root.certificate, "")), |spec| spec.external_cas.clone_from(&external)).await.unwrap();
+    update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas.clone_from(&external)).await.unwrap();
     assert_eq!(new_root(&manager, &first.certificate).await, root.certificate);
     let trusting = trust(&root.certificate);
-    let nodes = manager.nodes_become("the manager with the root", |nodes| all_ready(1)(nodes) && trusting(nodes)).await;
+    let nodes =
+        manager.wait_for_nodes("the manager with the root", |nodes| all_ready(1)(nodes) && trusting(nodes)).await;
     assert!(authority.has_signed_for(&nodes[0].id.to_string()));
 
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
     assert!(authority.has_signed_for(&id.to_string()));
-    manager.nodes_become("both nodes", all_ready(2)).await;
+    manager.wait_for_nodes("both nodes", all_ready(2)).await;
 
     // The manager verifies what the CA signs, and doesn't sign on its own if the CA refuses.
-    for (manner, words) in [(Manner::Mistaken, "for a different node, role or swarm"), (Manner::Refusing, "not today")]
+    for (behavior, fragment) in
+        [(Behavior::WrongRole, "for a different node, role or swarm"), (Behavior::Refusing, "not today")]
     {
-        authority.set(manner);
+        authority.set(behavior);
         let refused = TestNode::start("worker2").join(&manager, &token).await.unwrap_err();
-        assert!(refused.message.contains("failed to sign CSR") && refused.message.contains(words), "{refused}");
+        assert!(refused.message.contains("failed to sign CSR") && refused.message.contains(fragment), "{refused}");
     }
-    authority.set(Manner::Honest);
-    let needed = give(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
+    authority.set(Behavior::Honest);
+    let needed = update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
     assert!(needed.message.ends_with("external CA corresponding to the current CA certificate"), "{needed}");
 
     // To rotate away from this root, its external CA must cross-sign the new root.
-    give(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
+    update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
     let next = new_root(&manager, &root.certificate).await;
     assert!(authority.has_signed_for("swarm-ca"));
-    manager.nodes_become("a root with a key again", |nodes| all_ready(2)(nodes) && trust(&next)(nodes)).await;
-    give(&manager, None, |spec| spec.external_cas.clear()).await.unwrap();
+    manager.wait_for_nodes("a root with a key again", |nodes| all_ready(2)(nodes) && trust(&next)(nodes)).await;
+    update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap();
     drop(authority);
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     TestNode::start("worker3").join(&manager, &token).await.unwrap();
 }
 
 #[tokio::test]
-async fn an_authority_that_is_silent_or_unknown_is_no_authority() {
+async fn an_untrusted_or_unresponsive_external_ca_causes_errors() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
     let (root, stranger) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
     let authority = Authority::start(&stranger, &[&before.root_ca.certificate]).await;
     let external = signs(&authority, &root);
-    let refused = give(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap_err();
+    let refused =
+        update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap_err();
     assert!(refused.message.ends_with("external CA corresponding to the desired CA certificate"), "{refused}");
     assert_eq!(manager.cluster().await, before);
 
     // The manager keeps serving requests while it waits for a CA that never responds.
     let authority = Authority::start(&root, &[&before.root_ca.certificate]).await;
-    authority.set(Manner::Silent);
+    authority.set(Behavior::Silent);
     let external = signs(&authority, &root);
-    give(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap();
+    update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap();
     let token = before.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let joining = worker.join(&manager, &token);

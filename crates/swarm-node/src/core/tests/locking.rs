@@ -10,7 +10,7 @@ use super::managers::{change_role, three_managers};
 use super::*;
 
 /// Text that only appears in the identity file if the key is unencrypted.
-const OPEN: &str = "PRIVATE KEY";
+const PLAINTEXT_KEY: &str = "PRIVATE KEY";
 
 async fn unlock_key(manager: &TestNode) -> SecretString {
     match manager.handle.control(ControlRequest::GetUnlockKey).await.unwrap() {
@@ -32,38 +32,38 @@ fn on_disk(dir: &Path) -> [String; 2] {
         .map(|name| std::fs::read_to_string(dir.join("swarm").join(name)).unwrap_or_default())
 }
 
-async fn disk_becomes(node: &TestNode, what: &str, wanted: impl Fn(&[String; 2]) -> bool) {
+async fn wait_for_identity(node: &TestNode, what: &str, wanted: impl Fn(&[String; 2]) -> bool) {
     let waiting = async {
         while !wanted(&on_disk(node.dir.path())) {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, waiting)
+    timeout(TIMEOUT, waiting)
         .await
         .unwrap_or_else(|_| panic!("the identity of {} never became {what}", node.runner.name));
 }
 
 fn is_locked(files: &[String; 2]) -> bool {
-    files.iter().all(|file| file.contains("sealed") && !file.contains(OPEN))
+    files.iter().all(|file| file.contains("sealed") && !file.contains(PLAINTEXT_KEY))
 }
 
-fn is_open(files: &[String; 2]) -> bool {
-    files.iter().all(|file| file.contains(OPEN))
+fn is_plaintext(files: &[String; 2]) -> bool {
+    files.iter().all(|file| file.contains(PLAINTEXT_KEY))
 }
 
 async fn unlock(node: &TestNode, key: &SecretString) -> Result<(), NodeError> {
-    timeout(PATIENCE, node.handle.swarm_unlock(key.clone())).await.unwrap()
+    timeout(TIMEOUT, node.handle.swarm_unlock(key.clone())).await.unwrap()
 }
 
 #[tokio::test]
-async fn a_locked_manager_waits_for_its_key_and_then_has_everything_again() {
+async fn a_locked_manager_waits_for_its_key_and_then_restores_its_state() {
     let manager = TestNode::start("manager1");
     let mut options = init_options();
     options.spec.auto_lock_managers = true;
-    let id = timeout(PATIENCE, manager.handle.swarm_init(options)).await.unwrap().unwrap();
+    let id = timeout(TIMEOUT, manager.handle.swarm_init(options)).await.unwrap().unwrap();
     let (cluster, key) = (manager.cluster().await, unlock_key(&manager).await);
     assert!(key.0.starts_with("SWMKEY-1-"));
-    assert!(!on_disk(manager.dir.path())[0].contains(OPEN));
+    assert!(!on_disk(manager.dir.path())[0].contains(PLAINTEXT_KEY));
     assert!(unlock(&manager, &key).await.unwrap_err().message.contains("swarm is not locked"));
 
     let manager = manager.restart().await;
@@ -77,31 +77,31 @@ async fn a_locked_manager_waits_for_its_key_and_then_has_everything_again() {
     let refused = manager.handle.swarm_leave(false).await.unwrap_err();
     assert!(refused.message.starts_with("Swarm is encrypted and locked."), "{refused}");
     let other = SecretString(format_unlock_key(&[7; 32]));
-    for (wrong, words) in
+    for (wrong, fragment) in
         [("", "invalid key string"), ("SWMKEY-1-AAAA", "invalid key provided"), (&other.0, "provided")]
     {
         let refused = unlock(&manager, &SecretString(wrong.to_owned())).await.unwrap_err();
-        assert!(refused.message.contains(words), "{refused}");
+        assert!(refused.message.contains(fragment), "{refused}");
     }
 
     unlock(&manager, &key).await.unwrap();
-    let nodes = manager.nodes_become("the same node, ready again", all_ready(1)).await;
+    let nodes = manager.wait_for_nodes("the same node, ready again", all_ready(1)).await;
     assert_eq!(nodes[0].id, id);
     assert_eq!(manager.cluster().await.root_ca, cluster.root_ca);
-    assert!(!on_disk(manager.dir.path()).concat().contains(OPEN), "the next start needs the key again");
+    assert!(!on_disk(manager.dir.path()).concat().contains(PLAINTEXT_KEY), "the next start needs the key again");
 }
 
 #[tokio::test]
-async fn every_manager_follows_the_lock_its_rotation_and_its_end() {
+async fn all_managers_apply_enabling_rotating_and_disabling_autolock() {
     let mut managers = three_managers().await;
     update(&managers[0], true, Rotate::default()).await;
     for manager in &managers {
-        disk_becomes(manager, "locked", is_locked).await;
+        wait_for_identity(manager, "locked", is_locked).await;
     }
     let first = unlock_key(&managers[0]).await;
     let before = on_disk(managers[2].dir.path());
     update(&managers[0], true, Rotate { unlock_key: true, ..Rotate::default() }).await;
-    disk_becomes(&managers[2], "locked with the new key", |files| files.iter().all(|file| !before.contains(file)))
+    wait_for_identity(&managers[2], "locked with the new key", |files| files.iter().all(|file| !before.contains(file)))
         .await;
     let second = unlock_key(&managers[0]).await;
     assert_ne!(first, second);
@@ -109,12 +109,12 @@ async fn every_manager_follows_the_lock_its_rotation_and_its_end() {
     let third = managers.pop().unwrap().restart().await;
     assert!(unlock(&third, &first).await.unwrap_err().message.contains("invalid key provided"));
     unlock(&third, &second).await.unwrap();
-    third.nodes_become("three ready managers", all_ready(3)).await;
+    third.wait_for_nodes("three ready managers", all_ready(3)).await;
 
     update(&managers[0], false, Rotate::default()).await;
-    disk_becomes(&third, "unencrypted", is_open).await;
+    wait_for_identity(&third, "unencrypted", is_plaintext).await;
     let third = third.restart().await;
-    third.nodes_become("three ready managers, without a key", all_ready(3)).await;
+    third.wait_for_nodes("three ready managers, without a key", all_ready(3)).await;
 }
 
 #[tokio::test]
@@ -122,13 +122,13 @@ async fn a_demoted_manager_needs_no_key() {
     let mut managers = three_managers().await;
     update(&managers[0], true, Rotate::default()).await;
     let third = managers.pop().unwrap();
-    disk_becomes(&third, "locked", is_locked).await;
+    wait_for_identity(&third, "locked", is_locked).await;
     let id = third.handle.swarm_info().await.node_id.unwrap();
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
-    disk_becomes(&third, "unencrypted", is_open).await;
+    wait_for_identity(&third, "unencrypted", is_plaintext).await;
     let third = third.restart().await;
     assert_ne!(third.handle.swarm_info().await.state, LocalNodeState::Locked);
-    managers[0].nodes_become("three ready nodes", all_ready(3)).await;
+    managers[0].wait_for_nodes("three ready nodes", all_ready(3)).await;
 }
 
 #[tokio::test]
@@ -136,7 +136,7 @@ async fn a_node_without_its_key_can_still_leave_by_force() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     update(&manager, true, Rotate::default()).await;
-    disk_becomes(&manager, "locked", is_locked).await;
+    wait_for_identity(&manager, "locked", is_locked).await;
     let manager = manager.restart().await;
     assert_eq!(manager.handle.swarm_info().await.state, LocalNodeState::Locked);
     manager.handle.swarm_leave(true).await.unwrap();

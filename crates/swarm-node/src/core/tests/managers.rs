@@ -18,7 +18,7 @@ pub(super) async fn three_managers() -> Vec<TestNode> {
         manager.join(&managers[0], &token).await.unwrap();
         managers.push(manager);
     }
-    managers[0].nodes_become("three ready managers", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
+    managers[0].wait_for_nodes("three ready managers", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     managers
 }
 
@@ -44,7 +44,7 @@ pub(super) async fn change_role(manager: &TestNode, id: NodeId, role: NodeRole) 
 }
 
 #[tokio::test]
-async fn followers_pass_requests_on_and_another_leads_when_the_leader_dies() {
+async fn followers_forward_requests_and_elect_a_new_leader() {
     let mut managers = three_managers().await;
     // A follower forwards the request to the leader.
     let nodes = managers[2].nodes().await.unwrap();
@@ -65,11 +65,11 @@ async fn followers_pass_requests_on_and_another_leads_when_the_leader_dies() {
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    managers[1].nodes_become("the other manager sees the new leader", led).await;
+    managers[1].wait_for_nodes("the other manager sees the new leader", led).await;
 }
 
 #[tokio::test]
-async fn who_asked_a_leader_without_power_is_answered_by_the_next() {
+async fn a_request_to_an_unresponsive_leader_is_answered_by_its_successor() {
     let mut managers = three_managers().await;
     let dead = managers.remove(0).stop().await;
     // Simulate a powered-off host with a listener that accepts connections and never responds.
@@ -91,10 +91,10 @@ async fn a_worker_is_promoted_and_demoted() {
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     change_role(&manager, id, NodeRole::Manager).await.unwrap();
-    manager.nodes_become("two managers", |nodes| reachable(nodes) == 2).await;
-    worker.nodes_become("the new manager answering", |nodes| nodes.len() == 2).await;
+    manager.wait_for_nodes("two managers", |nodes| reachable(nodes) == 2).await;
+    worker.wait_for_nodes("the new manager answering", |nodes| nodes.len() == 2).await;
     let (stolen, _) = Identity::load(&worker.dir.path().join("swarm")).unwrap();
     let stolen = stolen.unwrap().credentials().unwrap();
     let asks = async || {
@@ -104,13 +104,13 @@ async fn a_worker_is_promoted_and_demoted() {
     assert!(asks().await.is_ok(), "the certificate works while the node is a manager");
 
     change_role(&manager, id, NodeRole::Worker).await.unwrap();
-    manager.nodes_become("one manager", |nodes| reachable(nodes) == 1 && all_ready(2)(nodes)).await;
+    manager.wait_for_nodes("one manager", |nodes| reachable(nodes) == 1 && all_ready(2)(nodes)).await;
     let refused = async {
         while worker.nodes().await.is_ok() || worker.handle.swarm_info().await.cluster.is_some() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, refused).await.unwrap();
+    timeout(TIMEOUT, refused).await.unwrap();
     assert!(worker.nodes().await.unwrap_err().message.contains("Worker nodes can't be used"));
     assert!(!worker.dir.path().join("swarm/raft").exists());
     let refused = asks().await.unwrap_err();
@@ -118,7 +118,7 @@ async fn a_worker_is_promoted_and_demoted() {
 }
 
 #[tokio::test]
-async fn a_demoted_manager_of_three_is_a_worker_at_once() {
+async fn a_demoted_manager_becomes_a_worker_immediately() {
     let managers = three_managers().await;
     let id = managers[2].handle.swarm_info().await.node_id.unwrap();
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
@@ -135,7 +135,7 @@ async fn a_demoted_manager_of_three_is_a_worker_at_once() {
 async fn the_last_manager_is_not_demoted() {
     let manager = TestNode::start("manager1");
     manager.init().await;
-    let nodes = manager.nodes_become("one ready node", all_ready(1)).await;
+    let nodes = manager.wait_for_nodes("one ready node", all_ready(1)).await;
     assert!(change_role(&manager, nodes[0].id, NodeRole::Worker).await.is_err());
 }
 
@@ -143,6 +143,6 @@ async fn the_last_manager_is_not_demoted() {
 async fn a_manager_that_restarts_comes_back_into_the_group() {
     let mut managers = three_managers().await;
     let last = managers.pop().unwrap().restart().await;
-    managers[0].nodes_become("three again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
-    last.nodes_become("the restarted manager sees three nodes", |nodes| nodes.len() == 3).await;
+    managers[0].wait_for_nodes("three again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
+    last.wait_for_nodes("the restarted manager sees three nodes", |nodes| nodes.len() == 3).await;
 }

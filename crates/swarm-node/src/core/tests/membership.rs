@@ -6,7 +6,7 @@ use swarm_types::{NodeRole, NodeState};
 use super::*;
 
 #[tokio::test]
-async fn outside_a_swarm_requests_are_refused_in_dockers_words() {
+async fn requests_outside_a_swarm_fail_with_dockers_messages() {
     let node = TestNode::start("alone");
     let refused = node.nodes().await.unwrap_err();
     assert!(refused.message.starts_with("This node is not a swarm manager. Use \"docker swarm init\""), "{refused}");
@@ -19,7 +19,7 @@ async fn outside_a_swarm_requests_are_refused_in_dockers_words() {
 async fn the_first_manager_leads_and_is_ready() {
     let node = TestNode::start("manager1");
     let id = node.init().await;
-    let nodes = node.nodes_become("one ready node", all_ready(1)).await;
+    let nodes = node.wait_for_nodes("one ready node", all_ready(1)).await;
     assert_eq!(nodes[0].id, id);
     assert_eq!(nodes[0].description.as_ref().unwrap().hostname, "manager1");
     assert!(nodes[0].manager_status.as_ref().unwrap().leader);
@@ -40,7 +40,7 @@ async fn five_nodes_form_a_swarm() {
     for worker in &workers {
         worker.join(&manager, &token).await.unwrap();
     }
-    let nodes = manager.nodes_become("five ready nodes", all_ready(5)).await;
+    let nodes = manager.wait_for_nodes("five ready nodes", all_ready(5)).await;
     assert_eq!(nodes.iter().filter(|node| node.role == NodeRole::Worker).count(), 4);
     let refused = workers[0].nodes().await.unwrap_err();
     assert!(refused.message.contains("Worker nodes can't be used to view or modify cluster state."), "{refused}");
@@ -85,16 +85,16 @@ async fn everything_survives_a_restart_of_all_nodes() {
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let worker_id = worker.join(&manager, &token).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     let (manager, worker) = (manager.restart().await, worker.restart().await);
-    let nodes = manager.nodes_become("two ready nodes again", all_ready(2)).await;
+    let nodes = manager.wait_for_nodes("two ready nodes again", all_ready(2)).await;
     assert!(nodes.iter().any(|node| node.id == id) && nodes.iter().any(|node| node.id == worker_id));
     assert_eq!(manager.cluster().await.root_ca.join_tokens.worker, token);
     assert_eq!(worker.handle.swarm_info().await.node_id, Some(worker_id));
 }
 
 #[tokio::test]
-async fn a_half_written_state_keeps_a_node_out_of_its_swarm_until_it_leaves_or_gets_the_rest() {
+async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restored() {
     let manager = TestNode::start("manager1");
     let id = manager.init().await;
     let stopped = manager.stop().await;
@@ -113,7 +113,7 @@ async fn a_half_written_state_keeps_a_node_out_of_its_swarm_until_it_leaves_or_g
     let stopped = broken.stop().await;
     files.iter().zip(&whole).for_each(|(file, whole)| std::fs::write(file, whole).unwrap());
     let back = stopped.start();
-    assert_eq!(back.nodes_become("the same node", all_ready(1)).await[0].id, id);
+    assert_eq!(back.wait_for_nodes("the same node", all_ready(1)).await[0].id, id);
 
     let stopped = back.stop().await;
     files.iter().for_each(|file| std::fs::write(file, "{").unwrap());
@@ -124,21 +124,21 @@ async fn a_half_written_state_keeps_a_node_out_of_its_swarm_until_it_leaves_or_g
 }
 
 #[tokio::test]
-async fn a_worker_leaves_and_is_down_then_joins_anew() {
+async fn a_worker_that_leaves_is_down_and_can_rejoin() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let first = worker.join(&manager, &token).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     worker.handle.swarm_leave(false).await.unwrap();
     assert_eq!(worker.handle.swarm_info().await.state, LocalNodeState::Inactive);
     let is_down = |nodes: &[Node]| nodes.iter().any(|node| node.id == first && node.status.state == NodeState::Down);
-    manager.nodes_become("the worker down", is_down).await;
+    manager.wait_for_nodes("the worker down", is_down).await;
     manager.handle.control(ControlRequest::RemoveNode { node: first.to_string(), force: false }).await.unwrap();
     let second = worker.join(&manager, &token).await.unwrap();
     assert_ne!(first, second);
-    manager.nodes_become("two ready nodes again", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes again", all_ready(2)).await;
 }
 
 #[tokio::test]
@@ -160,15 +160,15 @@ async fn a_removed_node_is_refused() {
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     manager.handle.control(ControlRequest::RemoveNode { node: id.to_string(), force: true }).await.unwrap();
     let worker = worker.restart().await;
-    manager.nodes_become("one node", |nodes| nodes.len() == 1).await;
+    manager.wait_for_nodes("one node", |nodes| nodes.len() == 1).await;
     assert_ne!(worker.handle.swarm_info().await.state, LocalNodeState::Active);
 }
 
 #[tokio::test]
-async fn a_taken_port_is_named_and_nothing_is_left() {
+async fn init_on_a_port_in_use_reports_the_address_and_stays_inactive() {
     let node = TestNode::start("manager1");
     let _taken = std::net::TcpListener::bind(node.addr()).unwrap();
     let error = node.handle.swarm_init(init_options()).await.unwrap_err();

@@ -1,12 +1,12 @@
 //! Multi-node tests. The nodes run in one process, communicate over loopback addresses and use a fake task runner.
 #![allow(clippy::unwrap_used)]
 
-mod alone;
 mod authority;
 mod backup;
 mod clock;
 mod external_ca;
 mod fake_runner;
+mod force_new_cluster;
 mod locking;
 mod managers;
 mod membership;
@@ -31,7 +31,7 @@ use crate::clock::now;
 use fake_runner::FakeRunner;
 
 /// An upper bound on any step of these tests, even on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A short Raft tick, to keep elections fast.
 const TICK: Duration = Duration::from_millis(200);
@@ -117,11 +117,11 @@ impl TestNode {
     }
 
     async fn init(&self) -> NodeId {
-        timeout(PATIENCE, self.handle.swarm_init(init_options())).await.unwrap().unwrap()
+        timeout(TIMEOUT, self.handle.swarm_init(init_options())).await.unwrap().unwrap()
     }
 
     async fn join(&self, manager: &TestNode, token: &SecretString) -> Result<NodeId, NodeError> {
-        timeout(PATIENCE, self.handle.swarm_join(join_options(manager, token))).await.unwrap()
+        timeout(TIMEOUT, self.handle.swarm_join(join_options(manager, token))).await.unwrap()
     }
 
     async fn cluster(&self) -> Cluster {
@@ -145,7 +145,7 @@ impl TestNode {
     }
 
     /// Waits until the node list satisfies `wanted`.
-    async fn nodes_become(&self, what: &str, wanted: impl Fn(&[Node]) -> bool) -> Vec<Node> {
+    async fn wait_for_nodes(&self, what: &str, wanted: impl Fn(&[Node]) -> bool) -> Vec<Node> {
         let mut last = Ok(Vec::new());
         let waiting = async {
             loop {
@@ -156,7 +156,7 @@ impl TestNode {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        if timeout(PATIENCE, waiting).await.is_err() {
+        if timeout(TIMEOUT, waiting).await.is_err() {
             panic!("timed out waiting for {what:?}: {last:?}");
         }
         last.unwrap()

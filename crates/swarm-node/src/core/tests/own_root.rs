@@ -8,7 +8,7 @@ use super::*;
 use crate::ca::Root;
 
 /// Updates the cluster with an optional root certificate and key, applying `change` to the spec.
-pub(super) async fn give(
+pub(super) async fn update_root(
     manager: &TestNode,
     root: Option<(&str, &str)>,
     change: impl FnOnce(&mut ClusterSpec),
@@ -26,7 +26,7 @@ pub(super) async fn give(
 }
 
 #[tokio::test]
-async fn a_root_of_ones_own_takes_over_and_its_key_is_not_shown() {
+async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await.root_ca;
@@ -35,42 +35,44 @@ async fn a_root_of_ones_own_takes_over_and_its_key_is_not_shown() {
 
     // This root has an RSA key in PKCS #1 format, and a subject with two organizational units.
     let own = include_str!("../../ca/testdata/rsa-root.pem");
-    give(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
+    update_root(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
     let root = new_root(&manager, &before.certificate).await;
     assert_eq!(root, own);
-    manager.nodes_become("both nodes trust the supplied root", |nodes| all_ready(2)(nodes) && trust(own)(nodes)).await;
+    manager
+        .wait_for_nodes("both nodes trust the supplied root", |nodes| all_ready(2)(nodes) && trust(own)(nodes))
+        .await;
     let shown = manager.cluster().await;
     assert_eq!((shown.root_ca.key, shown.root_ca.rotation), (SecretString::default(), None));
     let late = TestNode::start("worker2");
     late.join(&manager, &shown.root_ca.join_tokens.worker).await.unwrap();
     let manager = manager.restart().await;
-    manager.nodes_become("all three nodes", all_ready(3)).await;
+    manager.wait_for_nodes("all three nodes", all_ready(3)).await;
 
     // Supplying the same root again doesn't start a rotation, but going back to a generated root does.
-    give(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
+    update_root(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
     assert_eq!(manager.cluster().await.root_ca.rotation, None);
-    give(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
+    update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
     let root = new_root(&manager, own).await;
-    manager.nodes_become("the next root everywhere", |nodes| all_ready(3)(nodes) && trust(&root)(nodes)).await;
+    manager.wait_for_nodes("the next root everywhere", |nodes| all_ready(3)(nodes) && trust(&root)(nodes)).await;
 }
 
 #[tokio::test]
-async fn a_root_that_will_not_do_is_refused_and_changes_nothing() {
+async fn an_invalid_root_is_refused_and_changes_nothing() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
     let (own, other) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
     let both = own.certificate.clone() + &other.certificate;
-    for (certificate, key, words) in [
+    for (certificate, key, fragment) in [
         ("", own.key.0.as_str(), "if a signing CA key is provided, the signing CA cert must also be provided"),
         (&own.certificate, &other.key.0, "certificate key mismatch"),
         (&own.certificate, "", "reachable external CA corresponding to the desired CA certificate"),
         (&both, &own.key.0, "the desired CA certificate cannot contain multiple certificates"),
     ] {
-        let refused = give(&manager, Some((certificate, key)), |_| {}).await.unwrap_err();
+        let refused = update_root(&manager, Some((certificate, key)), |_| {}).await.unwrap_err();
         assert_eq!(refused.kind, NodeErrorKind::InvalidArgument);
         assert!(refused.message.starts_with("rpc error: code = InvalidArgument desc = "), "{refused}");
-        assert!(refused.message.ends_with(words), "{refused} instead of {words}");
+        assert!(refused.message.ends_with(fragment), "{refused} instead of {fragment}");
     }
     assert_eq!(manager.cluster().await, before);
 }

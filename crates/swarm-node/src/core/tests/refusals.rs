@@ -84,7 +84,7 @@ fn refused_inits(ip: IpAddr) -> Vec<(InitOptions, String)> {
         (with(&|o| o.spec.raft.election_tick = 1), "invalid raft settings"),
         (with(&|o| o.spec.annotations.name = "mine".into()), "modification of cluster name is not allowed"),
     ];
-    cases.map(|(options, words)| (options, words.to_owned())).into()
+    cases.map(|(options, fragment)| (options, fragment.to_owned())).into()
 }
 
 /// Returns join options that fail locally or on the manager, each with a fragment of its expected error.
@@ -117,19 +117,19 @@ async fn outside_a_swarm_a_refused_init_or_join_leaves_no_trace() {
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let node = TestNode::start("node1");
     let before = content(node.dir.path());
-    for (options, words) in refused_inits(node.ip) {
+    for (options, fragment) in refused_inits(node.ip) {
         for force_new_cluster in [false, true] {
             let options = InitOptions { force_new_cluster, ..options.clone() };
-            let refused = timeout(PATIENCE, node.handle.swarm_init(options)).await.unwrap().unwrap_err();
-            assert!(refused.message.contains(&words), "{refused} instead of {words}");
-            assert_eq!(content(node.dir.path()), before, "{words}");
+            let refused = timeout(TIMEOUT, node.handle.swarm_init(options)).await.unwrap().unwrap_err();
+            assert!(refused.message.contains(&fragment), "{refused} instead of {fragment}");
+            assert_eq!(content(node.dir.path()), before, "{fragment}");
         }
     }
     let closed = ClosedPort::at(manager.ip);
-    for (options, words) in refused_joins(&manager, &token, closed.addr) {
-        let refused = timeout(PATIENCE, node.handle.swarm_join(options)).await.unwrap().unwrap_err();
-        assert!(refused.message.contains(words), "{refused} instead of {words}");
-        assert_eq!(content(node.dir.path()), before, "{words}");
+    for (options, fragment) in refused_joins(&manager, &token, closed.addr) {
+        let refused = timeout(TIMEOUT, node.handle.swarm_join(options)).await.unwrap().unwrap_err();
+        assert!(refused.message.contains(fragment), "{refused} instead of {fragment}");
+        assert_eq!(content(node.dir.path()), before, "{fragment}");
     }
     assert!(node.handle.swarm_leave(true).await.is_err());
     assert!(node.handle.swarm_unlock(SecretString::default()).await.is_err());
@@ -140,22 +140,22 @@ async fn outside_a_swarm_a_refused_init_or_join_leaves_no_trace() {
 }
 
 #[tokio::test]
-async fn a_living_manager_loses_nothing_by_what_it_refuses() {
+async fn refused_requests_leave_a_manager_unchanged() {
     let manager = TestNode::start("manager1");
     let id = manager.init().await;
     let other = TestNode::start("manager2");
     other.init().await;
     let other_token = other.cluster().await.root_ca.join_tokens.worker;
-    manager.nodes_become("one ready node", all_ready(1)).await;
+    manager.wait_for_nodes("one ready node", all_ready(1)).await;
     let cluster = manager.cluster().await;
     let before = content(manager.dir.path());
     let untouched = |what: &str| assert_untouched(&before, &content(manager.dir.path()), what);
 
-    for (options, words) in refused_inits(manager.ip) {
+    for (options, fragment) in refused_inits(manager.ip) {
         let forced = InitOptions { force_new_cluster: true, ..options.clone() };
         let refused = manager.handle.swarm_init(forced).await.unwrap_err();
-        assert!(refused.message.contains(&words), "{refused} instead of {words}");
-        untouched(&words);
+        assert!(refused.message.contains(&fragment), "{refused} instead of {fragment}");
+        untouched(&fragment);
         let refused = manager.handle.swarm_init(options).await.unwrap_err();
         assert!(refused.message.starts_with("This node is already part of a swarm."), "{refused}");
         untouched("init on a manager");
@@ -174,31 +174,31 @@ async fn a_living_manager_loses_nothing_by_what_it_refuses() {
         ControlRequest::UpdateCluster { version, spec, rotate: Rotate::default(), fresh: None }
     };
     let version = cluster.meta.version;
-    for (request, words) in [
+    for (request, fragment) in [
         (update(version, &|spec| spec.heartbeat_period = Duration::ZERO), "heartbeat time period"),
         (update(version, &|spec| spec.raft.election_tick = 1), "invalid raft settings"),
         (update(Version::default(), &|spec| spec.task_history_retention_limit = 1), "out of sequence"),
     ] {
         let refused = manager.handle.control(request).await.unwrap_err();
-        assert!(refused.message.contains(words), "{refused} instead of {words}");
-        untouched(words);
+        assert!(refused.message.contains(fragment), "{refused} instead of {fragment}");
+        untouched(fragment);
     }
     assert_eq!(manager.cluster().await, cluster);
 
     let manager = manager.restart().await;
-    let nodes = manager.nodes_become("the same node, ready again", all_ready(1)).await;
+    let nodes = manager.wait_for_nodes("the same node, ready again", all_ready(1)).await;
     assert_eq!(nodes[0].id, id);
     assert_eq!(manager.cluster().await.root_ca, cluster.root_ca);
 }
 
 #[tokio::test]
-async fn a_worker_stays_one_whatever_it_refuses() {
+async fn refused_requests_leave_a_worker_unchanged() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let token = manager.cluster().await.root_ca.join_tokens.worker;
     let worker = TestNode::start("worker1");
     let id = worker.join(&manager, &token).await.unwrap();
-    manager.nodes_become("two ready nodes", all_ready(2)).await;
+    manager.wait_for_nodes("two ready nodes", all_ready(2)).await;
     let before = content(worker.dir.path());
     let forced = InitOptions { force_new_cluster: true, ..init_options() };
     let refused = worker.handle.swarm_init(forced).await.unwrap_err();
@@ -210,7 +210,7 @@ async fn a_worker_stays_one_whatever_it_refuses() {
 }
 
 #[tokio::test]
-async fn while_one_join_is_under_way_others_are_refused_and_leaving_ends_it_without_a_trace() {
+async fn a_pending_join_blocks_other_joins_and_is_cancelled_by_leaving() {
     let node = TestNode::start("node1");
     let before = content(node.dir.path());
     // This listener accepts connections and never responds.
@@ -225,13 +225,13 @@ async fn while_one_join_is_under_way_others_are_refused_and_leaving_ends_it_with
 
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Pending);
     let forced = InitOptions { force_new_cluster: true, ..init_options() };
-    for (refused, words) in [
+    for (refused, fragment) in [
         (node.handle.swarm_join(options).await, "This node is already part of a swarm."),
         (node.handle.swarm_init(init_options()).await, "This node is already part of a swarm."),
         (node.handle.swarm_init(forced).await, "This node is not a swarm manager."),
     ] {
         let refused = refused.unwrap_err();
-        assert!(refused.message.starts_with(words), "{refused}");
+        assert!(refused.message.starts_with(fragment), "{refused}");
     }
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Pending);
     node.handle.swarm_leave(false).await.unwrap();
@@ -257,7 +257,7 @@ async fn a_manager_whose_port_is_taken_does_not_join() {
 }
 
 #[tokio::test]
-async fn a_manager_that_the_others_do_not_reach_does_not_join() {
+async fn an_unreachable_manager_does_not_join() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let token = manager.cluster().await.root_ca.join_tokens.manager;
@@ -266,7 +266,7 @@ async fn a_manager_that_the_others_do_not_reach_does_not_join() {
     let mut options = join_options(&manager, &token);
     let closed = ClosedPort::at(node.ip);
     options.advertise_addr = closed.addr.to_string();
-    let refused = timeout(PATIENCE, node.handle.swarm_join(options)).await.unwrap().unwrap_err();
+    let refused = timeout(TIMEOUT, node.handle.swarm_join(options)).await.unwrap().unwrap_err();
     assert!(refused.message.contains("could not connect to prospective new cluster member"), "{refused}");
     assert_eq!(node.handle.swarm_info().await.state, LocalNodeState::Inactive);
     assert_eq!(content(node.dir.path()), before);

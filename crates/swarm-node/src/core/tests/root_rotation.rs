@@ -29,11 +29,11 @@ pub(super) async fn new_root(manager: &TestNode, old: &str) -> String {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.expect("the rotation finishes")
+    timeout(TIMEOUT, waiting).await.expect("the rotation finishes")
 }
 
 #[tokio::test]
-async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
+async fn rotation_gives_all_nodes_certificates_from_the_new_root() {
     let mut managers = three_managers().await;
     let before = managers[0].cluster().await.root_ca;
     let worker = TestNode::start("worker1");
@@ -42,7 +42,7 @@ async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
     rotate(&managers[2]).await;
     let root = new_root(&managers[0], &before.certificate).await;
     managers[0]
-        .nodes_become("four nodes that trust the new root", |nodes| all_ready(4)(nodes) && trust(&root)(nodes))
+        .wait_for_nodes("four nodes that trust the new root", |nodes| all_ready(4)(nodes) && trust(&root)(nodes))
         .await;
 
     let tokens = managers[0].cluster().await.root_ca.join_tokens;
@@ -59,16 +59,16 @@ async fn all_nodes_get_certificates_of_a_new_root_and_go_on() {
     late.join(&managers[0], &tokens.worker).await.unwrap();
     let third = managers.pop().unwrap().restart().await;
     let worker = worker.restart().await;
-    third.nodes_become("all five nodes, ready again", all_ready(5)).await;
+    third.wait_for_nodes("all five nodes, ready again", all_ready(5)).await;
 
     rotate(&managers[0]).await;
     let next = new_root(&managers[0], &root).await;
-    managers[0].nodes_become("a second new root", |nodes| all_ready(5)(nodes) && trust(&next)(nodes)).await;
+    managers[0].wait_for_nodes("a second new root", |nodes| all_ready(5)(nodes) && trust(&next)(nodes)).await;
     drop(worker);
 }
 
 #[tokio::test]
-async fn a_node_that_is_away_is_not_locked_out() {
+async fn rotation_waits_for_an_offline_node() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await.root_ca;
@@ -77,7 +77,7 @@ async fn a_node_that_is_away_is_not_locked_out() {
     let worker = worker.stop().await;
     rotate(&manager).await;
     manager
-        .nodes_become("a manager with a new certificate", |nodes| {
+        .wait_for_nodes("a manager with a new certificate", |nodes| {
             let issuer = |node: &Node| node.description.as_ref().unwrap().tls.cert_issuer_public_key.clone();
             let name = |node: &Node| node.description.as_ref().unwrap().hostname.clone();
             let of = |wanted: &str| nodes.iter().find(|node| name(node) == wanted).map(issuer);
@@ -91,5 +91,5 @@ async fn a_node_that_is_away_is_not_locked_out() {
     );
     let _worker = worker.start();
     let root = new_root(&manager, &before.certificate).await;
-    manager.nodes_become("both nodes with the new root", |nodes| all_ready(2)(nodes) && trust(&root)(nodes)).await;
+    manager.wait_for_nodes("both nodes with the new root", |nodes| all_ready(2)(nodes) && trust(&root)(nodes)).await;
 }

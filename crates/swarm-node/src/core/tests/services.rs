@@ -20,7 +20,7 @@ async fn swarm_of_three() -> Vec<TestNode> {
         worker.join(&nodes[0], &token).await.unwrap();
         nodes.push(worker);
     }
-    nodes[0].nodes_become("three ready nodes", all_ready(3)).await;
+    nodes[0].wait_for_nodes("three ready nodes", all_ready(3)).await;
     nodes
 }
 
@@ -64,7 +64,7 @@ pub(super) async fn running(manager: &TestNode, count: usize) -> Vec<Task> {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    if timeout(PATIENCE, waiting).await.is_err() {
+    if timeout(TIMEOUT, waiting).await.is_err() {
         let states: Vec<_> = last.iter().map(|task| (task.status.state, task.status.err.clone())).collect();
         panic!("{count} tasks should run: {states:?}");
     }
@@ -82,7 +82,7 @@ async fn replicas_are_spread_over_the_nodes_and_run() {
 }
 
 #[tokio::test]
-async fn output_comes_from_all_nodes_and_ends() {
+async fn logs_are_collected_from_all_nodes() {
     let nodes = swarm_of_three().await;
     let service = create_service(&nodes[0], 3).await;
     running(&nodes[0], 3).await;
@@ -90,7 +90,7 @@ async fn output_comes_from_all_nodes_and_ends() {
     let request = LogRequest { tasks: Vec::new(), services: vec![service], options };
     let mut lines = nodes[0].handle.logs(request.clone()).await.unwrap();
     let mut texts = BTreeSet::new();
-    while let Some(line) = timeout(PATIENCE, lines.recv()).await.unwrap() {
+    while let Some(line) = timeout(TIMEOUT, lines.recv()).await.unwrap() {
         assert_eq!(line.service, service);
         texts.insert(String::from_utf8(line.data.to_vec()).unwrap());
     }
@@ -100,7 +100,7 @@ async fn output_comes_from_all_nodes_and_ends() {
 }
 
 #[tokio::test]
-async fn following_sees_tasks_that_come_later() {
+async fn following_logs_includes_new_tasks() {
     let nodes = swarm_of_three().await;
     let service = create_service(&nodes[0], 0).await;
     let options = LogOptions { stdout: true, follow: true, ..LogOptions::default() };
@@ -109,7 +109,7 @@ async fn following_sees_tasks_that_come_later() {
     scale(&nodes[0], 3).await;
     let mut texts = BTreeSet::new();
     while texts.len() < 9 {
-        let line = timeout(PATIENCE, lines.recv()).await.unwrap().unwrap();
+        let line = timeout(TIMEOUT, lines.recv()).await.unwrap().unwrap();
         texts.insert(line.data);
     }
 }
@@ -140,17 +140,17 @@ async fn a_leaving_workers_tasks_stop_there_and_run_elsewhere() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    timeout(PATIENCE, moved).await.unwrap();
+    timeout(TIMEOUT, moved).await.unwrap();
 }
 
 #[tokio::test]
-async fn events_tell_of_the_swarms_changes() {
+async fn events_report_swarm_changes() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let mut events = manager.handle.subscribe();
     create_service(&manager, 1).await;
     loop {
-        let event = timeout(PATIENCE, events.recv()).await.unwrap().unwrap();
+        let event = timeout(TIMEOUT, events.recv()).await.unwrap().unwrap();
         if matches!(event.event.object(), Object::Service(service) if service.spec.annotations.name == "web") {
             return;
         }
@@ -182,7 +182,7 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.expect("the worker's runner gets the attachment");
+    timeout(TIMEOUT, waiting).await.expect("the worker's runner gets the attachment");
     let Ok(ControlResponse::Object(Object::Task(attached))) =
         nodes[0].handle.control(ControlRequest::GetTask(task.to_string())).await
     else {
@@ -203,5 +203,5 @@ async fn a_worker_attaches_its_own_containers_to_networks() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, waiting).await.expect("the attachment is gone from the worker");
+    timeout(TIMEOUT, waiting).await.expect("the attachment is gone from the worker");
 }

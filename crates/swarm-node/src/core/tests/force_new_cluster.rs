@@ -17,9 +17,9 @@ pub(super) fn forced(present: &ClusterSpec) -> InitOptions {
     InitOptions { force_new_cluster: true, spec, ..init_options() }
 }
 
-pub(super) async fn go_on_alone(manager: &TestNode) -> NodeId {
+pub(super) async fn force_new_cluster(manager: &TestNode) -> NodeId {
     let present = manager.handle.swarm_info().await.cluster.unwrap().spec.clone();
-    timeout(PATIENCE, manager.handle.swarm_init(forced(&present))).await.unwrap().unwrap()
+    timeout(TIMEOUT, manager.handle.swarm_init(forced(&present))).await.unwrap().unwrap()
 }
 
 /// Creates a secret and waits until `follower` has replicated it.
@@ -53,7 +53,7 @@ fn one_leads_and_others_are(state: NodeState) -> impl Fn(&[Node]) -> bool {
 }
 
 #[tokio::test]
-async fn a_manager_without_its_quorum_goes_on_alone_and_the_others_come_back_to_it() {
+async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     let mut managers = three_managers().await;
     let created = create_service(&managers[0], 3).await;
     running(&managers[0], 3).await;
@@ -64,8 +64,8 @@ async fn a_manager_without_its_quorum_goes_on_alone_and_the_others_come_back_to_
     // Stop both together, so that the survivor never becomes leader.
     let away: Vec<StoppedNode> = vec![managers.remove(0).stop().await, managers.remove(0).stop().await];
 
-    assert_eq!(go_on_alone(&survivor).await, id);
-    let nodes = survivor.nodes_become("the others down", one_leads_and_others_are(NodeState::Down)).await;
+    assert_eq!(force_new_cluster(&survivor).await, id);
+    let nodes = survivor.wait_for_nodes("the others down", one_leads_and_others_are(NodeState::Down)).await;
     assert_eq!(nodes.len(), 3);
     assert_eq!(survivor.cluster().await.root_ca, cluster.root_ca, "the join tokens are unchanged");
     assert_eq!(survivor.cluster().await.id, cluster.id);
@@ -76,49 +76,51 @@ async fn a_manager_without_its_quorum_goes_on_alone_and_the_others_come_back_to_
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    timeout(PATIENCE, tasks).await.expect("all tasks run on the surviving manager");
+    timeout(TIMEOUT, tasks).await.expect("all tasks run on the surviving manager");
 
     // Together, these two would form a majority of the old group.
     let back: Vec<TestNode> = away.into_iter().map(StoppedNode::start).collect();
-    survivor.nodes_become("three managers again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
+    survivor.wait_for_nodes("three managers again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     let leaders = |nodes: &[Node]| {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|s| s.leader)).map(|node| node.id).collect()
     };
     for manager in &back {
-        let nodes = manager.nodes_become("the others see three managers", |nodes| reachable(nodes) == 3).await;
+        let nodes = manager.wait_for_nodes("the others see three managers", |nodes| reachable(nodes) == 3).await;
         assert_eq!(BTreeSet::from([id]), leaders(&nodes));
     }
 }
 
 #[tokio::test]
-async fn managers_that_still_run_come_over_to_one_that_goes_on_alone() {
+async fn running_managers_join_a_forced_new_cluster() {
     let managers = three_managers().await;
     create_secret(&managers[0], &managers[2]).await;
-    let id = go_on_alone(&managers[2]).await;
+    let id = force_new_cluster(&managers[2]).await;
     assert!(secret_exists(&managers[2]).await);
-    managers[2].nodes_become("all managers have rejoined", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
+    managers[2]
+        .wait_for_nodes("all managers have rejoined", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3)
+        .await;
     for manager in &managers {
         let leads = |nodes: &[Node]| {
             nodes.iter().any(|node| node.id == id && node.manager_status.as_ref().is_some_and(|status| status.leader))
         };
-        manager.nodes_become("all agree on the leader", leads).await;
+        manager.wait_for_nodes("all agree on the leader", leads).await;
     }
 }
 
 #[tokio::test]
-async fn an_only_manager_loses_nothing_by_going_on_alone_and_stays_so_after_a_restart() {
+async fn force_new_cluster_on_a_single_manager_keeps_its_state_across_a_restart() {
     let manager = TestNode::start("manager1");
     let id = manager.init().await;
     create_service(&manager, 2).await;
     let before = running(&manager, 2).await;
     let token = manager.cluster().await.root_ca.join_tokens.worker;
-    assert_eq!(go_on_alone(&manager).await, id);
+    assert_eq!(force_new_cluster(&manager).await, id);
     let after = running(&manager, 2).await;
     let ids = |tasks: &[swarm_types::Task]| tasks.iter().map(|task| task.id).collect::<BTreeSet<_>>();
     assert_eq!(ids(&before), ids(&after), "the tasks keep running");
     assert_eq!(manager.cluster().await.spec.heartbeat_period, Duration::from_millis(200));
     let manager = manager.restart().await;
-    manager.nodes_become("ready again", all_ready(1)).await;
+    manager.wait_for_nodes("ready again", all_ready(1)).await;
     assert_eq!(manager.cluster().await.root_ca.join_tokens.worker, token);
     let worker = TestNode::start("worker1");
     worker.join(&manager, &token).await.unwrap();

@@ -34,18 +34,18 @@ const RETRY: Duration = Duration::from_secs(1);
 
 /// How long the data plane is left untouched after a restart. The records are incomplete until the other nodes have
 /// resent theirs, and reconciling earlier would break working connections.
-const HOLD: Duration = Duration::from_secs(2);
+const RESTART_GRACE: Duration = Duration::from_secs(2);
 
 /// The interval between full reconciliations, which restore links or rules that were removed by hand.
-const AUDIT: Duration = Duration::from_secs(30);
+const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The longest that a stopping task waits for the other nodes to acknowledge it. Docker always waits this long. It
 /// usually takes milliseconds, unless a node is busy or dead.
-const SETTLE: Duration = Duration::from_secs(2);
+const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The additional time for all nodes, including this one, to update their kernels. The task must keep serving while
 /// connections can still be routed to it.
-const FOLLOW: Duration = Duration::from_millis(500);
+const DRAIN_DELAY: Duration = Duration::from_millis(500);
 
 /// A request to the reconciler.
 pub(super) enum Command {
@@ -58,7 +58,7 @@ pub(super) enum Command {
 }
 
 /// Reconciles the data plane with the desired state of the node's networks.
-pub(super) struct Keeper {
+pub(super) struct NetworkReconciler {
     folders: Folders,
     file: FactsFile,
     gateway: Arc<dyn Gateway>,
@@ -75,7 +75,7 @@ pub(super) struct Keeper {
     /// The networks that have a namespace on this node.
     present: BTreeSet<NetworkId>,
     /// The ingress rules that the gateway last applied. `None` if they may no longer be in place.
-    handed_over: Option<Option<IngressRules>>,
+    ingress_rules: Option<Option<IngressRules>>,
     /// Replies to send once the data plane is up to date.
     waiting: Vec<oneshot::Sender<Result<(), String>>>,
     retry: bool,
@@ -85,7 +85,7 @@ pub(super) struct Keeper {
     sweep: bool,
 }
 
-impl Keeper {
+impl NetworkReconciler {
     pub fn new(folders: Folders, gateway: Arc<dyn Gateway>, dns: DnsServers) -> Self {
         Self {
             file: FactsFile::in_dir(&folders.state_dir),
@@ -101,7 +101,7 @@ impl Keeper {
             local: BTreeMap::new(),
             dirty: BTreeSet::new(),
             present: BTreeSet::new(),
-            handed_over: Some(None),
+            ingress_rules: Some(None),
             waiting: Vec::new(),
             retry: false,
             hold_until: None,
@@ -111,11 +111,11 @@ impl Keeper {
 
     pub async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Command>) {
         if let Some(facts) = self.file.read() {
-            self.hold_until = Some(tokio::time::Instant::now() + HOLD);
-            self.enter(Box::new(facts)).await;
-            self.settle().await;
+            self.hold_until = Some(tokio::time::Instant::now() + RESTART_GRACE);
+            self.apply_facts(Box::new(facts)).await;
+            self.reconcile().await;
         }
-        let mut audit = tokio::time::interval_at(tokio::time::Instant::now() + AUDIT, AUDIT);
+        let mut audit = tokio::time::interval_at(tokio::time::Instant::now() + AUDIT_INTERVAL, AUDIT_INTERVAL);
         audit.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
@@ -124,7 +124,7 @@ impl Keeper {
                     Some(command) => self.command(command).await,
                     None => return,
                 },
-                Some(event) = next(&mut self.events) => self.heard(event),
+                Some(event) = next(&mut self.events) => self.handle_gossip(event),
                 () = tokio::time::sleep(RETRY), if self.retry => {}
                 _ = audit.tick() => self.audit(),
             }
@@ -133,19 +133,19 @@ impl Keeper {
                 if let Ok(command) = inbox.try_recv() {
                     self.command(command).await;
                 } else if let Some(event) = self.events.as_mut().and_then(|events| events.try_recv().ok()) {
-                    self.heard(event);
+                    self.handle_gossip(event);
                 } else {
                     break;
                 }
             }
-            self.settle().await;
+            self.reconcile().await;
         }
     }
 
     /// Schedules a reconciliation of the whole data plane, including the ingress rules.
     fn audit(&mut self) {
         self.dirty.extend(self.present.iter().copied());
-        self.handed_over = self.handed_over.take().filter(Option::is_none);
+        self.ingress_rules = self.ingress_rules.take().filter(Option::is_none);
         self.sweep = true;
     }
 
@@ -163,8 +163,8 @@ impl Keeper {
 
     async fn command(&mut self, command: Command) {
         match command {
-            Command::Facts(Some(facts)) => self.learn(facts).await,
-            Command::Facts(None) => self.quit().await,
+            Command::Facts(Some(facts)) => self.update_facts(facts).await,
+            Command::Facts(None) => self.tear_down().await,
             Command::Join(joining, reply) => match self.join(*joining).await {
                 // Reply after reconciling, so that the container starts with a working network.
                 Ok(()) => self.waiting.push(reply),
@@ -183,21 +183,21 @@ impl Keeper {
         }
     }
 
-    async fn learn(&mut self, facts: Box<NetworkFacts>) {
+    async fn update_facts(&mut self, facts: Box<NetworkFacts>) {
         if self.facts.as_ref() == Some(&facts) {
             return;
         }
-        if self.facts.as_ref().is_some_and(|before| before.is_another_life(&facts)) {
-            self.quit().await;
+        if self.facts.as_ref().is_some_and(|before| before.has_different_identity(&facts)) {
+            self.tear_down().await;
         }
         if let Err(error) = self.file.write(&facts) {
             warn!("{error}");
         }
-        self.enter(facts).await;
+        self.apply_facts(facts).await;
     }
 
     /// Applies initial or updated facts.
-    async fn enter(&mut self, facts: Box<NetworkFacts>) {
+    async fn apply_facts(&mut self, facts: Box<NetworkFacts>) {
         if self.driver.is_none() {
             let config = OverlayConfig {
                 data_path: facts.data_path,
@@ -276,7 +276,7 @@ impl Keeper {
     }
 
     /// Tears down all networks after the node has left the swarm.
-    async fn quit(&mut self) {
+    async fn tear_down(&mut self) {
         for (container, _) in std::mem::take(&mut self.local) {
             self.dns.stop(&container);
         }
@@ -303,7 +303,7 @@ impl Keeper {
         }
     }
 
-    fn heard(&mut self, event: Event) {
+    fn handle_gossip(&mut self, event: Event) {
         match event {
             Event::Up(peer) => {
                 info!("node {} ({}) joined the gossip cluster", peer.name, peer.id);
@@ -384,22 +384,22 @@ impl Keeper {
     fn serve(&mut self, container: &str, serving: bool, done: oneshot::Sender<()>) {
         let (Some(facts), Some(joining)) = (&self.facts, self.local.get_mut(container)) else { return };
         joining.serving = serving;
-        let mut told = Vec::new();
+        let mut published = Vec::new();
         for (attachment, _) in joining.attachments.iter().filter(|(attachment, _)| attachment.service.is_some()) {
             let hosts = attachment.addresses.iter().map(|cidr| cidr.address).collect();
             let record = record(joining, attachment, hosts);
-            told.push((record.network, record.id.clone()));
+            published.push((record.network, record.id.clone()));
             self.dirty.insert(record.network);
             publish(&self.gossip, &mut self.records, facts.node, record);
         }
         // Only a stopping task has to wait for the other nodes. A starting task can serve whichever nodes already know
         // about it.
-        if let Some(gossip) = self.gossip.clone().filter(|_| !serving && !told.is_empty()) {
+        if let Some(gossip) = self.gossip.clone().filter(|_| !serving && !published.is_empty()) {
             tokio::spawn(async move {
-                for (network, id) in told {
-                    gossip.settled(network, id, SETTLE).await;
+                for (network, id) in published {
+                    gossip.settled(network, id, ACK_TIMEOUT).await;
                 }
-                tokio::time::sleep(FOLLOW).await;
+                tokio::time::sleep(DRAIN_DELAY).await;
                 let _ = done.send(());
             });
         }
@@ -429,7 +429,7 @@ impl Keeper {
     }
 
     /// Reconciles all dirty networks.
-    async fn settle(&mut self) {
+    async fn reconcile(&mut self) {
         self.retry = self.gossip.is_none() && self.facts.is_some();
         if self.retry
             && let Some(facts) = self.facts.clone()
@@ -441,7 +441,7 @@ impl Keeper {
         self.retry |= holds;
         let dirty = if holds { BTreeSet::new() } else { std::mem::take(&mut self.dirty) };
         for id in dirty {
-            if let Err(error) = self.follow(id).await {
+            if let Err(error) = self.reconcile_network(id).await {
                 warn!(network = %id, "failed to update the network's data plane: {error}; retrying");
                 self.dirty.insert(id);
                 self.retry = true;
@@ -459,7 +459,7 @@ impl Keeper {
     }
 
     /// Reconciles one network's namespace, peers, services and DNS names, or removes the network.
-    async fn follow(&mut self, id: NetworkId) -> Result<(), String> {
+    async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), String> {
         let key = id.to_string();
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
             let used = self.local.values().any(|one| one.attachments.iter().any(|(at, _)| at.network == id));
@@ -502,11 +502,11 @@ impl Keeper {
     }
 
     async fn hand_over(&mut self, rules: Option<IngressRules>) {
-        if self.handed_over.as_ref() == Some(&rules) {
+        if self.ingress_rules.as_ref() == Some(&rules) {
             return;
         }
         match self.gateway.hand_over(rules.clone()).await {
-            Ok(()) => self.handed_over = Some(rules),
+            Ok(()) => self.ingress_rules = Some(rules),
             Err(error) => {
                 warn!("failed to route published ports to the ingress network: {error}; retrying");
                 self.dirty.extend(self.present.iter().copied());

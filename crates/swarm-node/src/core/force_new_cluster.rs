@@ -9,27 +9,27 @@ use tracing::{info, warn};
 use super::active_node::{ActiveNode, GroupJoin};
 use super::handle::Reply;
 use super::joining::Addresses;
-use super::managing::Managing;
-use super::{Core, InitOptions, JOIN_PATIENCE, NodeError, NodeErrorKind, messages};
+use super::managing::RunningManager;
+use super::{Core, InitOptions, JOIN_TIMEOUT, NodeError, NodeErrorKind, messages};
 use crate::transport::Loss;
 
 impl Core {
-    pub(super) fn go_on_alone(&mut self, options: InitOptions, reply: Reply<NodeId>) {
+    pub(super) fn force_new_cluster(&mut self, options: InitOptions, reply: Reply<NodeId>) {
         let checked = match &self.active {
             Some(active) if active.is_manager() => self.check_init(&options),
             _ => Err(messages::not_a_manager()),
         };
         let Some(active) = &mut self.active else { return };
         let now = self.context.now();
-        match checked.and_then(|addresses| active.go_on_alone(now, addresses, &options.spec)) {
-            Ok(()) => active.set_returning(reply, now.plus(JOIN_PATIENCE)),
+        match checked.and_then(|addresses| active.force_new_cluster(now, addresses, &options.spec)) {
+            Ok(()) => active.set_returning(reply, now.plus(JOIN_TIMEOUT)),
             Err(error) => drop(reply.send(Err(error))),
         }
     }
 }
 
 impl ActiveNode {
-    fn go_on_alone(&mut self, now: Timestamp, addresses: Addresses, spec: &ClusterSpec) -> Result<(), NodeError> {
+    fn force_new_cluster(&mut self, now: Timestamp, addresses: Addresses, spec: &ClusterSpec) -> Result<(), NodeError> {
         let internal = |message: String| NodeError::new(NodeErrorKind::Internal, message);
         let raft_id = self.identity.raft_id.ok_or_else(messages::no_state)?;
         if spec.auto_lock_managers && self.identity.unlock_key.is_none() {
@@ -53,7 +53,7 @@ impl ActiveNode {
         let written = identity
             .store(&self.context.dir)
             .map_err(|error| error.to_string())
-            .and_then(|()| Managing::write_state_of_one(&self.context, &identity, raft_id, spec));
+            .and_then(|()| RunningManager::write_state_of_one(&self.context, &identity, raft_id, spec));
         if let Err(error) = written {
             self.store_identity();
             self.manage();
