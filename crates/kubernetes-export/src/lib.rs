@@ -46,8 +46,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) ->
     }
     if file.networks.len() > 1 || file.networks.values().any(|network| network["internal"] == true) {
         export.notes.insert(
-            "networks: in Kubernetes all containers reach each other; to keep some apart, write a NetworkPolicy"
-                .to_owned(),
+            "networks: in Kubernetes all pods can reach each other; to isolate them, write a NetworkPolicy".to_owned(),
         );
     }
     let mut text = String::new();
@@ -98,7 +97,7 @@ impl Export {
     ) -> Result<(), String> {
         let own = own_name(name);
         let Some(path) = definition["file"].as_str() else {
-            self.notes.insert(format!("config {name}: it is made elsewhere; make the ConfigMap {own}"));
+            self.notes.insert(format!("config {name}: it is external; create the ConfigMap {own}"));
             return Ok(());
         };
         let mut object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": own } });
@@ -113,10 +112,10 @@ impl Export {
     fn volume(&mut self, name: &str, definition: &Value) {
         let own = own_name(name);
         if definition["external"] == true {
-            self.notes.insert(format!("volume {name}: it is made elsewhere; make the PersistentVolumeClaim {own}"));
+            self.notes.insert(format!("volume {name}: it is external; create the PersistentVolumeClaim {own}"));
             return;
         }
-        self.notes.insert(format!("volume {name}: say how much room it needs; 1Gi is a guess"));
+        self.notes.insert(format!("volume {name}: set the storage size; 1Gi is a guess"));
         self.objects.push(json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": own },
             "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
@@ -163,10 +162,13 @@ impl Export {
 
     fn update(&mut self, name: &str, config: &Value) -> Result<Value, String> {
         if matches!(config["failure_action"].as_str(), Some("rollback")) {
-            self.note(name, "a Deployment never rolls back by itself; after a bad release, `kubectl rollout undo`");
+            self.note(
+                name,
+                "a Deployment never rolls back automatically; after a bad release, run `kubectl rollout undo`",
+            );
         }
         if time(config, "delay")?.is_some_and(|delay| !delay.is_zero()) {
-            self.note(name, "there is no pause between two replicas of a release; minReadySeconds comes close");
+            self.note(name, "a rolling update has no delay between replicas; minReadySeconds comes close");
         }
         let at_once = match config["parallelism"].as_u64().unwrap_or(1) {
             0 => json!("100%"),
@@ -188,7 +190,7 @@ impl Export {
         for (key, value) in variables {
             let value = value.as_str().unwrap_or_default();
             if value.contains("{{") {
-                self.note(name, &format!("{key} has a template; the downward API has some of what it says"));
+                self.note(name, &format!("{key} uses a template; the downward API provides some of the same values"));
             }
             env.push(json!({ "name": key, "value": value }));
         }
@@ -219,11 +221,11 @@ impl Export {
         pod["terminationGracePeriodSeconds"] = grace.into();
         self.placement(name, own, &service["deploy"]["placement"], &mut pod);
         for (field, what) in [
-            ("stop_signal", "its stop signal belongs into the image"),
-            ("logging", "where logs go is decided for the whole cluster"),
-            ("extra_hosts", "extra hosts are hostAliases"),
-            ("ulimits", "limits of processes and files are those of the node"),
-            ("sysctls", "sysctls need securityContext.sysctls, and the node's consent"),
+            ("stop_signal", "set its stop signal in the image"),
+            ("logging", "logging is configured for the whole cluster"),
+            ("extra_hosts", "use hostAliases for its extra hosts"),
+            ("ulimits", "ulimits can only be set on the node"),
+            ("sysctls", "sysctls need securityContext.sysctls, and the node must allow them"),
         ] {
             if !service[field].is_null() {
                 self.note(name, what);
@@ -238,7 +240,7 @@ impl Export {
             let (user, group) = user.split_once(':').map_or((user, None), |(user, group)| (user, Some(group)));
             match user.parse::<u32>() {
                 Ok(number) => security["runAsUser"] = number.into(),
-                Err(_) => self.note(name, "a user is a number here, not a name"),
+                Err(_) => self.note(name, "runAsUser needs a numeric ID, not a name"),
             }
             if let Some(group) = group.and_then(|group| group.parse::<u32>().ok()) {
                 security["runAsGroup"] = group.into();
@@ -268,7 +270,7 @@ impl Export {
             };
             let replicas = service["deploy"]["replicas"].as_u64().unwrap_or(1);
             if behind["persistentVolumeClaim"].is_object() && replicas > 1 {
-                self.note(name, "its replicas share one volume here; with a volume for each, it is a StatefulSet");
+                self.note(name, "its replicas share one volume here; use a StatefulSet to give each its own");
             }
             let mut one = json!({ "name": volume, "mountPath": mount["target"] });
             if mount["read_only"] == true {
@@ -319,7 +321,7 @@ impl Export {
                 }
                 (_, Some(label)) => json!({ "key": label, "operator": operator, "values": [value] }),
                 _ => {
-                    self.note(name, &format!("the constraint {constraint} has no counterpart"));
+                    self.note(name, &format!("the constraint {constraint} has no equivalent"));
                     continue;
                 }
             });
@@ -335,7 +337,7 @@ impl Export {
         });
         set(pod, "topologySpreadConstraints", spread.collect());
         if !placement["max_replicas_per_node"].is_null() {
-            self.note(name, "a limit of replicas for each node has no counterpart; podAntiAffinity knows one or any");
+            self.note(name, "max_replicas_per_node has no equivalent; podAntiAffinity can only enforce a limit of one");
         }
     }
 }

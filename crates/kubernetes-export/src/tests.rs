@@ -67,7 +67,7 @@ fn what_has_no_counterpart_is_told() {
         "services:\n  a:\n    image: x\n    user: tea\n    deploy:\n      update_config: {failure_action: rollback}\n\
          \x20     placement: {constraints: [node.role == manager, node.labels.disk != hdd, node.id == x], max_replicas_per_node: 2}\n",
     );
-    for part in ["rolls back", "a number here", "node.id == x", "limit of replicas"] {
+    for part in ["rolls back", "a numeric ID", "node.id == x", "max_replicas_per_node"] {
         assert!(notes.iter().any(|note| note.contains(part)), "{part} in {notes:?}");
     }
     let affinity = &all["Deployment/a"]["spec"]["template"]["spec"]["affinity"]["nodeAffinity"];

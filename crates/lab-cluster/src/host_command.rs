@@ -69,12 +69,12 @@ enum Swarmlab {
 /// `swarmlab backup ...`. The backup is stored and deleted with the lab, so a chapter can't name a learner's files.
 #[derive(Debug, Clone, PartialEq, Subcommand)]
 pub enum BackupAction {
-    /// Copy the swarm from the disk of a manager that is switched off; the lab keeps the last copy
+    /// Back up the swarm state of a manager that is switched off; the lab keeps the latest backup
     Take {
         /// The manager
         node: String,
     },
-    /// Put the copy on the disk of a node that is switched off, in place of the swarm that it was in
+    /// Restore the backup to a node that is switched off, replacing its swarm state
     Restore {
         /// The node
         node: String,
@@ -85,10 +85,8 @@ impl BackupAction {
     /// Runs the command and returns its output.
     pub fn run(&self, cluster: &dyn Cluster) -> Result<String, EngineError> {
         match self {
-            Self::Take { node } => {
-                cluster.back_up(node).map(|()| format!("{node}: the swarm is copied from its disk\n"))
-            }
-            Self::Restore { node } => cluster.restore(node).map(|()| format!("{node}: the copy is on its disk\n")),
+            Self::Take { node } => cluster.back_up(node).map(|()| format!("{node}: swarm state backed up\n")),
+            Self::Restore { node } => cluster.restore(node).map(|()| format!("{node}: backup restored\n")),
         }
     }
 }
@@ -96,9 +94,9 @@ impl BackupAction {
 /// `swarmlab fault ...`
 #[derive(Debug, Clone, PartialEq, Subcommand)]
 pub enum FaultAction {
-    /// Cut a node's power; its disk stays
+    /// Cut a node's power and keep its disk
     Kill {
-        /// The node; with --one or --any several with commas
+        /// The node, or a comma-separated list with --one or --any
         #[arg(required = true, value_delimiter = ',', value_name = "NODE")]
         nodes: Vec<String>,
         /// The options for picking one of the nodes in secret.
@@ -110,74 +108,74 @@ pub enum FaultAction {
         /// The node
         node: String,
     },
-    /// Let a node run again
+    /// Start a killed node or resume a frozen one
     Start {
         /// The node
         node: String,
     },
-    /// Lose the packets of a port
+    /// Drop a node's packets on a port
     Block {
         /// The node
         node: String,
-        /// The port at either end, as 4789/udp, 2377/tcp or 7946 (both); several with commas
+        /// Comma-separated source or destination ports, such as 4789/udp, 2377/tcp or 7946 (both protocols)
         #[arg(long = "port", required = true, value_delimiter = ',')]
         ports: Vec<Port>,
-        /// Only between the node and this one
+        /// Only affect traffic to and from this other node
         #[arg(long, value_name = "NODE")]
         peer: Option<String>,
-        /// Only what comes in
+        /// Only block incoming packets
         #[arg(long = "in", conflicts_with = "outward")]
         inward: bool,
-        /// Only what goes out
+        /// Only block outgoing packets
         #[arg(long = "out")]
         outward: bool,
-        /// Only one of the ports, and do not say which: a riddle, the same for a node each time
+        /// Block one of the ports without revealing which; the choice is fixed for each node
         #[arg(long)]
         one: bool,
     },
     /// Cut nodes off from others
     Partition {
-        /// The nodes on one side, with commas
+        /// Comma-separated nodes on one side
         #[arg(required = true, value_delimiter = ',')]
         nodes: Vec<String>,
-        /// The nodes on the other side, with commas [default: all others]
+        /// Comma-separated nodes on the other side [default: all others]
         #[arg(long, value_name = "NODE", value_delimiter = ',')]
         from: Vec<String>,
     },
-    /// Lose some of the packets that a node sends and receives
+    /// Drop some of the packets that a node sends and receives
     Loss {
         /// The node
         node: String,
-        /// How many of a hundred
+        /// The percentage of packets to drop
         #[arg(value_parser = percent)]
         percent: f64,
-        /// Only between the node and this one
+        /// Only affect traffic to and from this other node
         #[arg(long, value_name = "NODE")]
         peer: Option<String>,
     },
-    /// Hold back what a node sends
+    /// Delay a node's outgoing packets
     Delay {
-        /// The node; with --one or --any several with commas
+        /// The node, or a comma-separated list with --one or --any
         #[arg(required = true, value_delimiter = ',', value_name = "NODE")]
         nodes: Vec<String>,
-        /// How long, in milliseconds
+        /// The delay in milliseconds
         #[arg(value_parser = clap::value_parser!(u32).range(1..=60_000))]
         ms: u32,
-        /// How many milliseconds more or less it may be
+        /// The random variation of the delay in milliseconds
         #[arg(long, value_name = "MS", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=60_000))]
         jitter: u32,
         /// The options for picking one of the nodes in secret.
         #[command(flatten)]
         riddle: Riddle,
     },
-    /// End all faults of the network, or a node's part in them
+    /// Remove all network faults, or only those that involve a node
     Heal {
         /// The node
         node: Option<String>,
     },
-    /// List what is broken
+    /// List active faults and nodes that are down
     Ls {
-        /// How to tell
+        /// Output format
         #[arg(long, value_enum, default_value_t = Format::Table)]
         format: Format,
     },
@@ -186,10 +184,10 @@ pub enum FaultAction {
 /// Options that apply a fault to one of several nodes without revealing which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::Args)]
 pub struct Riddle {
-    /// Only one of the nodes, and do not say which: a riddle, the same each time
+    /// Pick one of the nodes without revealing which; the choice is the same each time
     #[arg(long)]
     one: bool,
-    /// The same, but which one is left to chance
+    /// Like --one, but pick the node at random
     #[arg(long, conflicts_with = "one")]
     any: bool,
 }
@@ -203,7 +201,7 @@ impl Riddle {
             (_, Self { any: true, .. }) => Ok((nodes[chance() % nodes.len()].clone(), nodes.to_vec())),
             ([node], _) => Ok((node.clone(), Vec::new())),
             (_, Self { one: true, .. }) => Ok((riddle("slow", nodes).unwrap_or_default(), nodes.to_vec())),
-            _ => Err(EngineError::Spec("one node at a time, or --one of several".to_owned())),
+            _ => Err(EngineError::Spec("name one node at a time, or add --one to pick one of several".to_owned())),
         }
     }
 }
@@ -211,9 +209,9 @@ impl Riddle {
 /// The output format of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Format {
-    /// For people
+    /// Human-readable text
     Table,
-    /// For scripts
+    /// JSON for scripts
     Json,
 }
 
@@ -242,7 +240,11 @@ pub fn parse(line: &str) -> Result<LabLine, String> {
             let first = first.trim_start_matches("error: ");
             // clap returns a help page for some mistakes, which isn't a useful error for an author.
             let first = if first.contains(':') || first.contains('\'') { first } else { "" };
-            Err(if first.is_empty() { format!("expected {known}") } else { format!("{first}; `lab$` knows {known}") })
+            Err(if first.is_empty() {
+                format!("expected {known}")
+            } else {
+                format!("{first}; `lab$` supports {known}")
+            })
         }
     }
 }
@@ -343,14 +345,14 @@ impl FaultAction {
                 let (node, among) = riddle.pick(&nodes)?;
                 Fault::Delay { node, ms, jitter, among }
             }
-            other => return Err(EngineError::Spec(format!("{other:?} is no fault of the network"))),
+            other => return Err(EngineError::Spec(format!("{other:?} isn't a network fault"))),
         })
     }
 }
 
 fn different(node: &str, peer: Option<&str>) -> Result<(), EngineError> {
     match peer {
-        Some(peer) if peer == node => Err(EngineError::Spec(format!("--peer wants another node than {node} itself"))),
+        Some(peer) if peer == node => Err(EngineError::Spec(format!("--peer must be a node other than {node}"))),
         _ => Ok(()),
     }
 }
@@ -361,10 +363,10 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     let after = cluster.broken()?;
     let mut said = String::new();
     for fault in before.faults.iter().filter(|fault| !after.faults.contains(fault)) {
-        let _ = writeln!(said, "no longer: {}", fault.solved());
+        let _ = writeln!(said, "healed: {}", fault.solved());
     }
     for fault in after.faults.iter().filter(|fault| !before.faults.contains(fault)) {
-        let _ = writeln!(said, "still: {fault}");
+        let _ = writeln!(said, "still active: {fault}");
     }
     if said.is_empty() {
         said.push_str("There was nothing to heal.\n");
@@ -378,7 +380,7 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
 /// Describes a node that is down.
 pub fn down_words(down: &crate::engine::DownNode) -> String {
     let how = if down.paused { "frozen" } else { "switched off" };
-    format!("{name}: {how}; `swarmlab fault start {name}` lets it run", name = down.name)
+    format!("{name}: {how}; start it with `swarmlab fault start {name}`", name = down.name)
 }
 
 /// The text that is shown instead of the name of a node that a riddle powered off.

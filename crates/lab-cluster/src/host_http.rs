@@ -24,7 +24,7 @@ pub fn objection(url: &str) -> Option<String> {
 
 /// Returns the port of an HTTP URL on localhost.
 fn port(url: &str) -> Result<u16, String> {
-    let wrong = || format!("`{url}`: only a port of this machine can be asked, as http://localhost:8080/");
+    let wrong = || format!("`{url}`: only a port of this machine can be requested, such as http://localhost:8080/");
     let uri: hyper::Uri = full(url).parse().map_err(|_| wrong())?;
     let here = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
     if uri.scheme_str() == Some("http") && here { Ok(uri.port_u16().unwrap_or(80)) } else { Err(wrong()) }
@@ -58,7 +58,7 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
         return from_a_node(cluster, url, requests);
     }
     let Some(at) = forwarded(cluster, published)? else {
-        return Ok(vec![Reply::Err(format!("localhost:{published}: nothing is published there"))]);
+        return Ok(vec![Reply::Err(format!("localhost:{published}: no service or container publishes this port"))]);
     };
     let failed = |error: std::io::Error| EngineError::Spec(format!("start event loop: {error}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
@@ -111,7 +111,7 @@ fn elsewhere(published: u16, port: u16) {
     static TOLD: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     if TOLD.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
         eprintln!(
-            "note: port {published} of this machine belongs to another program; the lab's is at http://localhost:{port}/"
+            "note: port {published} of this machine is in use by another program; the lab's port is at http://localhost:{port}/"
         );
     }
 }

@@ -76,7 +76,7 @@ pub fn watch() {
             std::process::exit(EXIT_INTERRUPTED);
         });
         if let Err(error) = watcher {
-            eprintln!("swarmlab: Ctrl-C will not end the cluster cleanly: {error}");
+            eprintln!("swarmlab: Ctrl-C won't shut down the cluster cleanly: {error}");
         }
     });
 }

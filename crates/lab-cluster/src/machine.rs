@@ -73,7 +73,7 @@ pub fn check() -> Vec<Finding> {
         Err(why) => findings.push(Finding::missing(
             "state-folder",
             why,
-            "set SWARMLAB_STATE_DIR to a folder of yours on a local disk, such as ~/.swarmlab",
+            "set SWARMLAB_STATE_DIR to a directory you own on a local disk, such as ~/.swarmlab",
         )),
     }
     findings.push(disk());
@@ -91,7 +91,7 @@ fn read(path: &str) -> Option<String> {
 
 fn system() -> Finding {
     let Ok(uname) = nix::sys::utsname::uname() else {
-        return Finding::missing("system", "the system does not tell what it is", "use Linux 5.12 or newer");
+        return Finding::missing("system", "couldn't determine the operating system", "use Linux 5.12 or newer");
     };
     let name = uname.sysname().to_string_lossy();
     let release = uname.release().to_string_lossy();
@@ -128,13 +128,13 @@ fn ability(name: &str, result: &Result<(), String>) -> Finding {
         "user-namespaces" | "namespaces" | "mount" => namespaces(known(name), &seen),
         "overlayfs" => Finding::missing(
             "overlayfs",
-            format!("cannot be mounted on the state folder: {why}"),
-            "sudo modprobe overlay; needs Linux 5.11 or newer without root, and a state folder that is not itself on \
-             overlayfs or a network: set SWARMLAB_STATE_DIR to one on a local disk or tmpfs",
+            format!("cannot be mounted in the state directory: {why}"),
+            "sudo modprobe overlay; needs Linux 5.11 or newer without root, and a state directory that is not itself on \
+             overlayfs or a network file system: set SWARMLAB_STATE_DIR to one on a local disk or tmpfs",
         ),
         "proc" | "sysfs" | "devpts" => Finding::missing(
             known(name),
-            format!("cannot be mounted afresh: {why}"),
+            format!("a new instance cannot be mounted: {why}"),
             "this happens inside containers that hide parts of /proc or /sys: run swarmlab outside, or start the \
              container with --privileged (Docker: also --security-opt systempaths=unconfined)",
         ),
@@ -150,12 +150,14 @@ fn ability(name: &str, result: &Result<(), String>) -> Finding {
         "nft-numgen" => Finding::note("nft-numgen", networks(&seen), load("nft_numgen", "CONFIG_NFT_NUMGEN")),
         "nft-fib" => Finding::note("nft-fib", networks(&seen), load("nft_fib_inet", "CONFIG_NFT_FIB_INET")),
         "nft-conntrack" => Finding::note("nft-conntrack", networks(&seen), load("nft_ct", "CONFIG_NFT_CT")),
-        "netem" => {
-            Finding::note("netem", format!("{seen}; `swarmlab fault delay` holds packets back itself"), NETEM_REMEDY)
-        }
+        "netem" => Finding::note(
+            "netem",
+            format!("{seen}; `swarmlab fault delay` delays packets in user space instead"),
+            NETEM_REMEDY,
+        ),
         _ => Finding::note(
             "tap",
-            format!("{seen}; encrypted networks need it, and `swarmlab fault delay` where the kernel has no netem"),
+            format!("{seen}; encrypted networks need it, as does `swarmlab fault delay` without netem"),
             tap_remedy(why),
         ),
     }
@@ -180,7 +182,9 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
     let missing: Vec<&str> = ways.iter().filter_map(|way| way.iter().find(refused).copied()).collect();
     let lacks = missing.len() == ways.len();
-    lacks.then(|| format!("this kernel has no {}; `swarmlab doctor` tells the remedy", missing.join(" and no ")))
+    lacks.then(|| {
+        format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no "))
+    })
 }
 
 /// Returns the static identifier for a feature name from the probe.
@@ -196,14 +200,14 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
         return Finding::missing(
             id,
             "user.max_user_namespaces is 0",
-            "sudo sysctl -w user.max_user_namespaces=28633 (lasting: a line in /etc/sysctl.d/90-swarmlab.conf)",
+            "sudo sysctl -w user.max_user_namespaces=28633 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
         );
     }
     if switch("kernel.unprivileged_userns_clone").as_deref() == Some("0") {
         return Finding::missing(
             id,
             "kernel.unprivileged_userns_clone is 0",
-            "sudo sysctl -w kernel.unprivileged_userns_clone=1 (lasting: a line in /etc/sysctl.d/90-swarmlab.conf)",
+            "sudo sysctl -w kernel.unprivileged_userns_clone=1 (to make it permanent, add it to /etc/sysctl.d/90-swarmlab.conf)",
         );
     }
     if switch("kernel.apparmor_restrict_unprivileged_userns").as_deref() == Some("1") {
@@ -212,28 +216,28 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             id,
             "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)",
             format!(
-                "allow this program alone: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
+                "allow only this program: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
                  flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab && sudo apparmor_parser -r \
-                 /etc/apparmor.d/swarmlab; or all: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+                 /etc/apparmor.d/swarmlab; or allow all: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
             ),
         );
     }
     Finding::missing(
         id,
         seen.to_owned(),
-        "no known switch of the kernel is off, so a container or a security policy forbids it: run swarmlab outside \
+        "no known sysctl disables namespaces, so a container or a security policy forbids them: run swarmlab outside \
          of the container, start the container with --privileged, or run swarmlab as root",
     )
 }
 
 fn disk() -> Finding {
-    let remedy = "free some space, or set SWARMLAB_STATE_DIR to a folder of yours on a larger disk";
+    let remedy = "free some space, or set SWARMLAB_STATE_DIR to a directory you own on a larger disk";
     let base = match state::base_dir() {
         Ok(base) => base,
         Err(error) => return Finding::missing("disk", error.to_string(), remedy),
     };
     let Ok(stat) = nix::sys::statvfs::statvfs(&base) else {
-        return Finding::note("disk", format!("free space of {} is not known", base.display()), "");
+        return Finding::note("disk", format!("couldn't determine the free space in {}", base.display()), "");
     };
     // These values have 32 bits on some platforms.
     #[allow(clippy::useless_conversion)]
@@ -254,22 +258,19 @@ fn lab_disks() -> Option<Finding> {
         Some(why) => Finding::note(
             "lab-disks",
             format!("labs may lose their disks at logout or reboot, because {why}"),
-            "set SWARMLAB_STATE_DIR to a directory of yours on a local disk",
+            "set SWARMLAB_STATE_DIR to a directory you own on a local disk",
         ),
     })
 }
 
 fn limits() -> Finding {
     if state::privileged() {
-        return Finding::ok(
-            "cgroups",
-            "limits of memory and processors are enforced, for containers and for whole labs",
-        );
+        return Finding::ok("cgroups", "memory and CPU limits are enforced, for containers and for whole labs");
     }
     Finding::note(
         "cgroups",
-        "without root, limits of memory and processors are accepted but not enforced: a lab may take all memory",
-        "nothing to do for your own labs; run as root to see limits enforced, or to run strangers' commands",
+        "without root, memory and CPU limits are accepted but not enforced: a lab can use all memory",
+        "nothing to do for your own labs; run as root to enforce limits or to run untrusted commands",
     )
 }
 
@@ -283,13 +284,13 @@ fn users() -> Finding {
     };
     let ranges = range("/etc/subuid") && range("/etc/subgid");
     if ranges && helper("newuidmap") && helper("newgidmap") {
-        return Finding::ok("user-ids", "containers may use users of their own");
+        return Finding::ok("user-ids", "containers can run as their own users");
     }
     let missing =
-        if ranges { "newuidmap is not installed" } else { "no range of user ids in /etc/subuid and /etc/subgid" };
+        if ranges { "newuidmap is not installed" } else { "no subordinate ID range in /etc/subuid and /etc/subgid" };
     Finding::note(
         "user-ids",
-        format!("{missing}: in containers every user is the same as root"),
+        format!("{missing}: every user in a container maps to root"),
         "nothing to do for the labs; otherwise: sudo apt-get install uidmap && sudo usermod --add-subuids \
          100000-165535 --add-subgids 100000-165535 $USER",
     )
@@ -309,7 +310,7 @@ mod tests {
         }
         for name in ABILITIES.into_iter().filter(|name| !["bridge", "veth"].contains(name)) {
             let finding = ability(name, &Err("EPERM".into()));
-            assert_eq!((finding.id, finding.severity), (name, Severity::Note), "labs of single nodes run without");
+            assert_eq!((finding.id, finding.severity), (name, Severity::Note), "single-node labs don't need it");
             assert!(finding.remedy.contains("sudo modprobe") && finding.remedy.contains("CONFIG_"), "{name}");
         }
     }

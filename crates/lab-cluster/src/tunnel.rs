@@ -20,7 +20,7 @@ pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>>
     Ok(move || {
         let (here, there) = UnixStream::pair()?;
         there.set_nonblocking(true)?;
-        ask.send(there).map_err(|_| io::Error::other("the tunnel has ended"))?;
+        ask.send(there).map_err(|_| io::Error::other("the tunnel is closed"))?;
         Ok(here)
     })
 }

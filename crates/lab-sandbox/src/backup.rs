@@ -42,7 +42,8 @@ pub fn pack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> 
     let swarm = data.join(SWARM);
     let has_log = fs::read_dir(swarm.join("raft")).is_ok_and(|mut files| files.next().is_some());
     if !has_log {
-        let why = format!("{node} is no manager, and only managers have the swarm on their disks: take one of them");
+        let why =
+            format!("{node} isn't a manager, and only managers store the swarm's state: back up a manager instead");
         return Err(SandboxError::Refused(why));
     }
     let write = || -> io::Result<()> {
@@ -56,7 +57,7 @@ pub fn pack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError> 
         tar.append_dir_all(SWARM, &swarm)?;
         tar.into_inner()?.flush()
     };
-    write().map_err(io_error(format!("copy the swarm from {node}'s disk")))
+    write().map_err(io_error(format!("back up the swarm state of {node}")))
 }
 
 fn digests(data: &Path) -> io::Result<BTreeMap<String, String>> {
@@ -88,7 +89,7 @@ fn digest(mut contents: impl Read) -> io::Result<String> {
 pub fn open(path: &Path) -> Result<File, SandboxError> {
     let mut archive = File::open(path).map_err(|error| match error.kind() {
         io::ErrorKind::NotFound => {
-            SandboxError::Refused("this lab has no backup: `swarmlab backup take MANAGER` makes one".into())
+            SandboxError::Refused("this lab has no backup: create one with `swarmlab backup take MANAGER`".into())
         }
         _ => io_error(format!("open the backup {}", path.display()))(error),
     })?;
@@ -147,14 +148,14 @@ pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError
         tar::Archive::new(BufReader::new(archive)).unpack(&unpacking)?;
         let unpacked = unpacking.join(SWARM);
         if !fs::symlink_metadata(&unpacked).is_ok_and(|found| found.is_dir()) {
-            return Err(io::Error::other("it has no folder `swarm`"));
+            return Err(io::Error::other("the archive has no `swarm` directory"));
         }
         state::remove_tree(&swarm)?;
         fs::rename(unpacked, &swarm)
     };
     let replaced = replace();
     let tidied = state::remove_tree(&unpacking);
-    replaced.and(tidied).map_err(io_error(format!("put the backup on {node}'s disk")))
+    replaced.and(tidied).map_err(io_error(format!("restore the backup to {node}")))
 }
 
 #[cfg(test)]

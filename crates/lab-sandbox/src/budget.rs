@@ -67,11 +67,11 @@ impl Budget {
             let there = groups.iter().flat_map(|group| files.map(|file| group.join(file))).find(|file| file.exists());
             let Some(file) = there else {
                 return Err(SandboxError::Refused(format!(
-                    "this machine cannot hold a lab to a budget of {what}: {}",
+                    "can't limit the lab's {what} on this machine: {}",
                     if groups.is_empty() {
-                        "only root can; run this as root"
+                        "that needs root, so run this command as root"
                     } else {
-                        "it has no control group for that"
+                        "the cgroup controller isn't available"
                     }
                 )));
             };
@@ -83,7 +83,7 @@ impl Budget {
 
     /// Applies the limits that don't need cgroups. Call this in the sandbox's new user namespace.
     pub fn limit_users(&self) -> Result<(), SandboxError> {
-        let (_, hard) = getrlimit(Resource::RLIMIT_NPROC).map_err(io_error("read the limit of processes"))?;
+        let (_, hard) = getrlimit(Resource::RLIMIT_NPROC).map_err(io_error("read the process limit"))?;
         let limit = self.processes.min(hard);
         setrlimit(Resource::RLIMIT_NPROC, limit, limit).map_err(io_error("limit the number of processes"))?;
         // Leave inotify instances for the user's desktop.
@@ -117,7 +117,7 @@ mod tests {
         let limit = group.path().join("memory.max");
         fs::write(&limit, "max").unwrap();
         let refused = Budget::STRICT.limit_groups(&[group.path().to_owned()]).unwrap_err();
-        assert!(refused.to_string().contains("a budget of processes"), "{refused}");
+        assert!(refused.to_string().contains("limit the lab's processes"), "{refused}");
         assert_eq!(fs::read_to_string(limit).unwrap(), Budget::STRICT.memory.to_string());
     }
 }

@@ -127,7 +127,7 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         match make_group(&path) {
             Ok(()) => made.push(path),
             Err(error) => {
-                eprintln!("cgroup {}: {error}: left out", path.display());
+                eprintln!("skipping cgroup {}: {error}", path.display());
             }
         }
     }
@@ -180,7 +180,7 @@ pub fn remove_recorded(dir: &Path) {
     for path in paths {
         let ours = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX));
         if ours && let Err(error) = remove_group(&path) {
-            eprintln!("cgroup {} not removed: {error}", path.display());
+            eprintln!("couldn't remove cgroup {}: {error}", path.display());
         }
     }
 }

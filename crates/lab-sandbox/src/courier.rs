@@ -19,13 +19,13 @@ pub struct Courier(OwnedFd);
 impl Courier {
     /// Connects to the sandbox whose state directory is `dir`.
     pub fn connect(dir: &Path) -> Result<Self, SandboxError> {
-        protocol::connect(&dir.join("init.sock")).map(Self).map_err(io_error("reach sandbox-init"))
+        protocol::connect(&dir.join("init.sock")).map(Self).map_err(io_error("connect to sandbox-init"))
     }
 
     /// Returns an unconnected, non-blocking socket in the lab's network.
     pub fn socket(&self, protocol: Protocol) -> Result<OwnedFd, SandboxError> {
         let (_, files) = self.request(&Request::Socket { protocol })?;
-        files.into_iter().next().ok_or_else(|| SandboxError::Remote("sandbox-init gave no socket".into()))
+        files.into_iter().next().ok_or_else(|| SandboxError::Remote("sandbox-init didn't return a socket".into()))
     }
 
     /// Reports where the published ports are reachable. sandbox-init forgets this when the connection closes.
@@ -44,7 +44,7 @@ impl Courier {
         match protocol::recv_timeout::<Reply>(self.0.as_fd(), TIMEOUT)? {
             Some((Reply::Failed { message } | Reply::Refused { message }, _)) => Err(SandboxError::Remote(message)),
             Some(answer) => Ok(answer),
-            None => Err(SandboxError::Remote("sandbox-init has ended".into())),
+            None => Err(SandboxError::Remote("sandbox-init has exited".into())),
         }
     }
 }

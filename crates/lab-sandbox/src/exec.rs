@@ -43,7 +43,7 @@ impl Running {
         let down = |why: String| SandboxError::NodeDown { node: node.to_owned(), why };
         let socket = protocol::connect(path).map_err(|error| match error.raw_os_error() {
             Some(nix::libc::ECONNREFUSED | nix::libc::ENOENT) => {
-                down(format!("it is switched off; `swarmlab fault start {node}` lets it run"))
+                down(format!("it is switched off; start it with `swarmlab fault start {node}`"))
             }
             _ => down(error.to_string()),
         })?;
@@ -57,13 +57,16 @@ impl Running {
         };
         protocol::send(socket.as_fd(), &request, &spec.files)?;
         if !protocol::wait_readable(socket.as_fd(), Instant::now() + START_TIMEOUT) {
-            return Err(down(format!("no program starts within {} s; is the node paused?", START_TIMEOUT.as_secs())));
+            return Err(down(format!(
+                "the program didn't start within {} s; is the node paused?",
+                START_TIMEOUT.as_secs()
+            )));
         }
         match protocol::recv::<Reply>(socket.as_fd())? {
             Some((Reply::Started { .. }, files)) => Ok(Self { socket, terminal: files.into_iter().next() }),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
-            Some(_) => Err(SandboxError::Remote("unexpected answer".into())),
-            None => Err(down("it was switched off meanwhile".into())),
+            Some(_) => Err(SandboxError::Remote("unexpected reply".into())),
+            None => Err(down("it was switched off while the program was starting".into())),
         }
     }
 
@@ -94,7 +97,7 @@ impl Running {
         match protocol::recv::<Reply>(self.socket.as_fd())? {
             Some((Reply::Exited { code }, _)) => Ok(code),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
-            Some(_) => Err(SandboxError::Remote("unexpected answer".into())),
+            Some(_) => Err(SandboxError::Remote("unexpected reply".into())),
             // The node was killed, and the program with it.
             None => Ok(128 + nix::libc::SIGKILL),
         }

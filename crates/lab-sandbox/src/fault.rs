@@ -215,8 +215,8 @@ impl fmt::Display for Fault {
                 let listed = if among.is_empty() { ports } else { among };
                 let names: Vec<String> = listed.iter().map(Port::to_string).collect();
                 let way = match direction {
-                    Direction::In => ", what comes in",
-                    Direction::Out => ", what goes out",
+                    Direction::In => ", incoming only",
+                    Direction::Out => ", outgoing only",
                     Direction::Both => "",
                 };
                 let one = if among.is_empty() { "" } else { "one of " };
@@ -231,11 +231,11 @@ impl fmt::Display for Fault {
                 write!(f, "{node}: {percent} % of the packets{} are lost", with(peer))
             }
             Self::Delay { ms, among, .. } if !among.is_empty() => {
-                write!(f, "one of {}: what it sends arrives {ms} ms later", among.join(", "))
+                write!(f, "one of {}: outgoing packets are delayed by {ms} ms", among.join(", "))
             }
-            Self::Delay { node, ms, jitter: 0, .. } => write!(f, "{node}: what it sends arrives {ms} ms later"),
+            Self::Delay { node, ms, jitter: 0, .. } => write!(f, "{node}: outgoing packets are delayed by {ms} ms"),
             Self::Delay { node, ms, jitter, .. } => {
-                write!(f, "{node}: what it sends arrives {ms} ms later, {jitter} ms more or less")
+                write!(f, "{node}: outgoing packets are delayed by {ms} ms, with {jitter} ms of jitter")
             }
         }
     }
@@ -245,7 +245,7 @@ impl fmt::Display for Fault {
 pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, String> {
     let mut all: Vec<Fault> = faults.iter().filter(|old| !old.replaced_by(&fault)).cloned().collect();
     if all.len() >= MOST {
-        return Err(format!("there are {} faults already; `swarmlab fault heal` ends them", all.len()));
+        return Err(format!("the limit of {} faults is reached; remove them with `swarmlab fault heal`", all.len()));
     }
     all.push(fault);
     Ok(all)
@@ -387,7 +387,7 @@ mod tests {
             direction: Direction::In,
             among: Vec::new(),
         };
-        assert_eq!(block.to_string(), "a: 4789/udp, 7946 are blocked between it and b, what comes in");
+        assert_eq!(block.to_string(), "a: 4789/udp, 7946 are blocked between it and b, incoming only");
         let done = compile(std::slice::from_ref(&block), &nodes());
         assert_eq!(done.keys().collect::<Vec<_>>(), ["a"]);
         assert_eq!(

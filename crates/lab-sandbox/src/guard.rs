@@ -45,7 +45,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("remove"), Some(dir)) => exit_code(state::remove_tree(&dir).map_err(io_error(dir.display().to_string()))),
         (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
         _ => {
-            eprintln!("swarmlab sandbox-init is started by swarmlab itself");
+            eprintln!("swarmlab sandbox-init is an internal command; don't run it directly");
             ExitCode::from(2)
         }
     }
@@ -62,7 +62,7 @@ pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
     for fd in [&socket, &lock] {
         let flags = nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC);
         if nix::fcntl::fcntl(fd, flags).is_err() {
-            eprintln!("swarmlab sandbox-init is started by swarmlab itself");
+            eprintln!("swarmlab sandbox-init is an internal command; don't run it directly");
             return None;
         }
     }

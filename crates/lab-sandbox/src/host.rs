@@ -57,10 +57,10 @@ impl Host {
     /// Waits until the host's file system is ready.
     pub fn await_ready(&mut self) -> Result<(), SandboxError> {
         let mut said = Vec::new();
-        self.ready.read_to_end(&mut said).map_err(io_error("hear from the node's host"))?;
+        self.ready.read_to_end(&mut said).map_err(io_error("wait for the node's host"))?;
         match said.as_slice() {
             [READY] => Ok(()),
-            [] => Err(SandboxError::Remote("the node's host ended while starting".into())),
+            [] => Err(SandboxError::Remote("the node's host exited during startup".into())),
             why => Err(SandboxError::Remote(String::from_utf8_lossy(why).into_owned())),
         }
     }
@@ -95,7 +95,7 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
         close_all_but(&[2, go.as_raw_fd(), ready.as_raw_fd()]);
         open_null()?;
         if (&go).read(&mut [0]).unwrap_or(0) != 1 {
-            return Err(SandboxError::Remote("the node's init has ended".into()));
+            return Err(SandboxError::Remote("the node's init has exited".into()));
         }
         nix::unistd::sethostname(&node.name).map_err(io_error("set hostname"))?;
         node_root::enter(spec, node, Part::Host)

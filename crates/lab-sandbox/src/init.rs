@@ -115,7 +115,7 @@ impl<'a> Init<'a> {
         }
         nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
         let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-            .map_err(io_error("create signal file"))?;
+            .map_err(io_error("create signalfd"))?;
         let listener = listen(spec, None)?;
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;
@@ -212,7 +212,7 @@ impl<'a> Init<'a> {
         if let Some(hierarchies) = &self.hierarchies {
             let groups = cgroup::node_groups(Path::new(root::CGROUP), hierarchies, &node.name);
             for group in &groups {
-                cgroup::make_group(group).map_err(io_error(format!("make cgroup {}", group.display())))?;
+                cgroup::make_group(group).map_err(io_error(format!("create cgroup {}", group.display())))?;
             }
             cgroup::enter(&groups, pid.as_raw())?;
         }
@@ -414,7 +414,7 @@ impl<'a> Init<'a> {
             }
             Request::BackUp { node } | Request::Restore { node } => {
                 if self.nodes[self.index(node)?].state != State::Dead {
-                    let why = format!("{node} is using its disk: `swarmlab fault kill {node}` first");
+                    let why = format!("{node} is using its disk: run `swarmlab fault kill {node}` first");
                     return Err(SandboxError::Refused(why));
                 }
                 let archive = files.pop().ok_or_else(|| SandboxError::Remote("no archive was sent".into()))?;
@@ -427,7 +427,7 @@ impl<'a> Init<'a> {
                     self.must_know(name)?;
                 }
                 if let Some(node) = fault.at().filter(|node| self.state(node) == Some(State::Dead)) {
-                    let why = format!("{node} is switched off: `swarmlab fault start {node}` first");
+                    let why = format!("{node} is switched off: run `swarmlab fault start {node}` first");
                     return Err(SandboxError::Refused(why));
                 }
                 let wanted = fault::add(&self.faults, fault.clone()).map_err(SandboxError::Refused)?;
@@ -448,7 +448,7 @@ impl<'a> Init<'a> {
             }
             Request::Forwards => Ok(Reply::Forwards(self.forwards.as_ref().map(|(_, forwards)| forwards.clone()))),
             Request::Shutdown => Ok(Reply::Done),
-            Request::Detach => Err(SandboxError::Remote("only who boots a sandbox can let go of it".into())),
+            Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
             Request::Spawn { .. } | Request::Signal { .. } | Request::Socket { .. } | Request::SetForwards { .. } => {
                 Err(SandboxError::Remote("programs are run by the nodes, not by sandbox-init".into()))
             }
@@ -510,8 +510,8 @@ impl<'a> Init<'a> {
             let name = &self.nodes[index].spec.name;
             let tap = tap_remedy(&error.to_string());
             SandboxError::Refused(format!(
-                "{name}: {error}; this kernel has no queueing discipline netem either, which delays packets. Remedy, \
-                 one of both: {tap}; or {NETEM_REMEDY}"
+                "{name}: {error}; this kernel doesn't have netem either, so packets can't be delayed. To fix \
+                 this, either: {tap}; or {NETEM_REMEDY}"
             ))
         })?;
         let program = match guard::clone_process(0) {
@@ -519,7 +519,7 @@ impl<'a> Init<'a> {
             Ok(None) => delay_line(line, delay),
             Err(errno) => {
                 let _ = self.plug_directly(index);
-                return Err(io_error("start a program that holds packets back")(errno));
+                return Err(io_error("start the process that delays packets")(errno));
             }
         };
         self.nodes[index].delay_line = Some((delay, program));
@@ -628,7 +628,7 @@ fn release(starting: &Starting) -> Result<(), SandboxError> {
 fn await_word(node: &NodeSpec, starting: &Starting, word: u8) -> Result<(), SandboxError> {
     let failed = |why: String| SandboxError::Remote(format!("node {}: {why}", node.name));
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
-        return Err(failed("its init does not become ready".into()));
+        return Err(failed("its init didn't become ready in time".into()));
     }
     let mut said = String::new();
     let mut first = [0u8; 1];
@@ -639,7 +639,7 @@ fn await_word(node: &NodeSpec, starting: &Starting, word: u8) -> Result<(), Sand
             let _ = (&starting.ready).read_to_string(&mut said);
             Err(failed(said))
         }
-        _ => Err(failed("its init ended while starting".into())),
+        _ => Err(failed("its init exited during startup".into())),
     }
 }
 

@@ -92,7 +92,7 @@ pub enum SandboxError {
     #[error("{0}")]
     Refused(String),
     /// The node isn't running or doesn't respond.
-    #[error("node {node} does not answer: {why}")]
+    #[error("node {node} isn't responding: {why}")]
     NodeDown {
         /// Node name.
         node: String,
@@ -186,7 +186,7 @@ impl Sandbox {
         let disk_lock = spec.disks.as_deref().map(|dir| disks::claim(dir, &spec.nodes)).transpose()?;
         for (name, remains) in state::reap(&base) {
             if let Err(error) = remains {
-                tracing::warn!(sandbox = name, %error, "left-over state could not be removed");
+                tracing::warn!(sandbox = name, %error, "couldn't remove leftover state");
             }
         }
         let (dir, lock) = state::create(&base, spec)?;
@@ -251,9 +251,9 @@ impl Sandbox {
         match protocol::recv_timeout::<Reply>(socket.as_fd(), BOOT_TIMEOUT)? {
             Some((Reply::Done, _)) => Ok(()),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
-            Some(_) => Err(SandboxError::Remote("unexpected answer at boot".into())),
+            Some(_) => Err(SandboxError::Remote("unexpected reply during boot".into())),
             None => Err(SandboxError::Remote(format!(
-                "sandbox-init ended while booting: {}",
+                "sandbox-init exited during boot: {}",
                 std::fs::read_to_string(self.dir.join("sandbox.log")).unwrap_or_default().trim()
             ))),
         }
@@ -277,7 +277,7 @@ impl Sandbox {
     pub fn disk_dir(&self) -> Result<PathBuf, SandboxError> {
         let path = self.dir.join(state::SPEC);
         let read = || -> io::Result<SandboxSpec> { Ok(serde_json::from_slice(&std::fs::read(&path)?)?) };
-        let spec = read().map_err(io_error(format!("read {} (has the sandbox ended?)", path.display())))?;
+        let spec = read().map_err(io_error(format!("read {} (has the sandbox exited?)", path.display())))?;
         Ok(spec.disks.unwrap_or_else(|| self.dir.clone()))
     }
 
@@ -319,10 +319,10 @@ impl Sandbox {
         let dir = self.disk_dir()?;
         let path = dir.join(state::BACKUP);
         backup::check_replaceable(&path)?;
-        let archive = tempfile::NamedTempFile::new_in(&dir).map_err(io_error("begin a backup"))?;
+        let archive = tempfile::NamedTempFile::new_in(&dir).map_err(io_error("create the backup file"))?;
         self.request_with(&Request::BackUp { node: node.into() }, &[archive.as_fd()])?;
-        archive.as_file().sync_all().map_err(io_error("keep the backup"))?;
-        archive.persist(path).map(drop).map_err(io_error("keep the backup"))
+        archive.as_file().sync_all().map_err(io_error("save the backup"))?;
+        archive.persist(path).map(drop).map_err(io_error("save the backup"))
     }
 
     /// Restores the backup to a node that is powered off.
@@ -345,7 +345,7 @@ impl Sandbox {
     pub fn broken(&self) -> Result<Broken, SandboxError> {
         match self.request(&Request::Faults)? {
             Reply::Faults(broken) => Ok(broken),
-            _ => Err(SandboxError::Remote("unexpected answer".into())),
+            _ => Err(SandboxError::Remote("unexpected reply".into())),
         }
     }
 
@@ -353,7 +353,7 @@ impl Sandbox {
     pub fn forwards(&self) -> Result<Option<Forwards>, SandboxError> {
         match self.request(&Request::Forwards)? {
             Reply::Forwards(forwards) => Ok(forwards),
-            _ => Err(SandboxError::Remote("unexpected answer".into())),
+            _ => Err(SandboxError::Remote("unexpected reply".into())),
         }
     }
 
@@ -363,7 +363,7 @@ impl Sandbox {
 
     fn request_with(&self, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
         let socket = protocol::connect(&self.dir.join("init.sock"))
-            .map_err(io_error("reach sandbox-init (has the sandbox ended?)"))?;
+            .map_err(io_error("connect to sandbox-init (has the sandbox exited?)"))?;
         ask(socket.as_fd(), request, files)
     }
 
@@ -423,7 +423,7 @@ fn ask(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> R
         Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
         Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
         Some((reply, _)) => Ok(reply),
-        None => Err(SandboxError::Remote("sandbox-init has ended".into())),
+        None => Err(SandboxError::Remote("sandbox-init has exited".into())),
     }
 }
 
@@ -432,7 +432,7 @@ impl Drop for Sandbox {
         if self.lock_held().is_some()
             && let Err(error) = self.shutdown()
         {
-            tracing::warn!(%error, "sandbox not removed; the next start will");
+            tracing::warn!(%error, "couldn't remove the sandbox; the next start will retry");
         }
     }
 }

@@ -54,7 +54,7 @@ pub fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SandboxEr
         MsFlags::MS_BIND | MsFlags::MS_REC | more,
         None::<&str>,
     )
-    .map_err(io_error(format!("show {} at {}", source.display(), target.display())))
+    .map_err(io_error(format!("bind-mount {} at {}", source.display(), target.display())))
 }
 
 pub fn bind_read_only(source: &Path, target: &Path) -> Result<(), SandboxError> {
@@ -94,7 +94,7 @@ pub fn below(root: &Path, absolute: &Path) -> PathBuf {
 }
 
 pub fn make_dir(path: &Path) -> Result<(), SandboxError> {
-    fs::create_dir_all(path).map_err(io_error(format!("make {}", path.display())))
+    fs::create_dir_all(path).map_err(io_error(format!("create {}", path.display())))
 }
 
 pub fn make_dir_unless_there(path: &Path) -> Result<(), SandboxError> {

@@ -81,7 +81,7 @@ fn prepare(
     } else {
         host = Some(Host::start(spec, node)?);
     }
-    ready.write_all(&[PLUG]).map_err(io_error("ask for the node's network"))?;
+    ready.write_all(&[PLUG]).map_err(io_error("request the node's network"))?;
     await_go(&go)?;
     drop(go);
     node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
@@ -92,7 +92,7 @@ fn prepare(
     mask.add(Signal::SIGCHLD);
     nix::sys::signal::sigprocmask(SigmaskHow::SIG_SETMASK, Some(&mask), None).map_err(io_error("block signals"))?;
     let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
-        .map_err(io_error("create signal file"))?;
+        .map_err(io_error("create signalfd"))?;
     let data = spec.data_at.clone();
     Ok(Server { hostname: node.name.clone(), host, data, signals, listener, clients: Vec::new() })
 }
@@ -100,7 +100,7 @@ fn prepare(
 fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
     match std::io::Read::read(&mut go, &mut [0u8; 1]) {
         Ok(1) => Ok(()),
-        _ => Err(SandboxError::Remote("sandbox-init has ended".into())),
+        _ => Err(SandboxError::Remote("sandbox-init has exited".into())),
     }
 }
 
@@ -260,7 +260,7 @@ impl Program<'_> {
             None => files.iter().map(AsRawFd::as_raw_fd).collect(),
         };
         if stdio.len() < 3 {
-            return Err(SandboxError::Remote("three files are needed".into()));
+            return Err(SandboxError::Remote("a program needs stdin, stdout and stderr".into()));
         }
         let (mut failure, failure_write) = guard::pipe()?;
         let (mut number, number_write) = guard::pipe()?;
@@ -411,7 +411,8 @@ fn open_pty(rows: u16, columns: u16) -> Result<Pty, SandboxError> {
 }
 
 fn c_string(text: &str) -> Result<CString, SandboxError> {
-    CString::new(text).map_err(|_| SandboxError::Refused(format!("{text:?} holds a zero byte, which no command can")))
+    CString::new(text)
+        .map_err(|_| SandboxError::Refused(format!("{text:?} contains a NUL byte, which isn't allowed in a command")))
 }
 
 fn c_strings<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<CString>, SandboxError> {

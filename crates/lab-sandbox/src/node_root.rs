@@ -155,7 +155,7 @@ fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
         match fs::read_link(entry.path()) {
             Ok(target) => link_at(&target, &here)?,
             Err(_) => {
-                fs::write(&here, b"").map_err(io_error("place our binary"))?;
+                fs::write(&here, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
                 bind(&entry.path(), &here, MsFlags::empty())?;
             }
         }

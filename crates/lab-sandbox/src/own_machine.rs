@@ -40,7 +40,7 @@ const ENDS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 /// # Errors
 /// Fails if the namespaces can't be created. Errors from starting the daemon are printed to stderr.
 pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxError> {
-    fs::create_dir_all(PINS).map_err(io_error(format!("make {PINS}")))?;
+    fs::create_dir_all(PINS).map_err(io_error(format!("create {PINS}")))?;
     let mut signals: SigSet = ENDS.into_iter().collect();
     signals.add(Signal::SIGCHLD);
     signals.thread_block().map_err(io_error("block signals"))?;
@@ -101,18 +101,18 @@ fn be_first(daemon: Command, say: OwnedFd, signals: &SigSet) -> ! {
 
 /// Starts the daemon, forwards termination signals to it and reaps orphans.
 fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
-    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("end with who started the node"))?;
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("set the parent-death signal"))?;
     // Leave the terminal's session, so that Ctrl-C reaches only the launcher, which forwards it.
-    nix::unistd::setsid().map_err(io_error("begin a session"))?;
+    nix::unistd::setsid().map_err(io_error("create a session"))?;
     let none = None::<&str>;
     // Receive the machine's later mounts, but don't propagate mounts back.
-    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("keep mounts apart"))?;
+    mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("isolate the node's mounts"))?;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount(Some("proc"), "/proc", Some("proc"), plain, none).map_err(io_error("mount /proc"))?;
     mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
         .map_err(io_error(format!("mount {PINS}")))?;
 
-    fcntl(&say, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("hand a pipe to the daemon"))?;
+    fcntl(&say, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to the daemon"))?;
     daemon.env(READY_FD, say.as_raw_fd().to_string());
     // SAFETY: The closure only makes one async-signal-safe system call.
     unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
@@ -176,7 +176,7 @@ impl Drop for Groups {
     fn drop(&mut self) {
         for group in &self.made {
             if let Err(error) = cgroup::remove_group(group) {
-                eprintln!("control group {} not removed: {error}", group.display());
+                eprintln!("couldn't remove cgroup {}: {error}", group.display());
             }
         }
     }

@@ -30,7 +30,7 @@ pub fn put(dir: &Path) -> PathBuf {
     match placed(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
-            tracing::warn!(%error, "nodes run a program that holds the book and its solutions");
+            tracing::warn!(%error, "couldn't strip the binary, so the book and its solutions are readable in the nodes");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }
@@ -112,7 +112,7 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
         let inside = (start..end).contains(&from) && from + bytes.len() as u64 <= end;
         inside.then(|| offset + (from - start))
     });
-    let start = found.ok_or_else(|| io::Error::other("the book is not found in the program"))?;
+    let start = found.ok_or_else(|| io::Error::other("couldn't locate the embedded book in the binary"))?;
     Ok(start..start + bytes.len() as u64)
 }
 
@@ -168,6 +168,6 @@ mod tests {
                 });
             }
         });
-        assert_eq!(fs::read_dir(&cache).unwrap().count(), 1, "one copy, and nothing half done");
+        assert_eq!(fs::read_dir(&cache).unwrap().count(), 1, "expected one copy and no temporary files");
     }
 }

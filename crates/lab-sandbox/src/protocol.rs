@@ -127,7 +127,7 @@ pub fn pair() -> Result<(OwnedFd, OwnedFd), SandboxError> {
 
 /// Listens at `path`, replacing any existing socket.
 pub fn listen_at(path: &Path) -> Result<OwnedFd, SandboxError> {
-    let what = format!("listen at {}", path.display());
+    let what = format!("listen on {}", path.display());
     let make = || -> nix::Result<OwnedFd> {
         let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
         let fd = socket(AddressFamily::Unix, SockType::SeqPacket, flags, None)?;
@@ -159,7 +159,7 @@ pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'
         serde_json::to_vec(message).map_err(|error| SandboxError::Remote(format!("encode message: {error}")))?;
     if bytes.len() > MAX_MESSAGE {
         return Err(SandboxError::Refused(format!(
-            "the command is too long: {} bytes, at most {MAX_MESSAGE} fit; put it into a file",
+            "the command is too long: {} bytes, and the limit is {MAX_MESSAGE}; put it in a script file",
             bytes.len()
         )));
     }
@@ -220,7 +220,7 @@ pub fn recv_timeout<T: DeserializeOwned>(
     timeout: Duration,
 ) -> Result<Option<(T, Vec<OwnedFd>)>, SandboxError> {
     if !wait_readable(fd, Instant::now() + timeout) {
-        return Err(SandboxError::Remote(format!("no answer within {} s", timeout.as_secs())));
+        return Err(SandboxError::Remote(format!("no reply within {} s", timeout.as_secs())));
     }
     recv(fd)
 }

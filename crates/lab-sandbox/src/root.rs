@@ -58,7 +58,7 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
             }
         } else if name == "etc" && !spec.trusted {
             make_dir(&here)?;
-            etc::copy(&entry.path(), &here).map_err(io_error("copy what programs need of /etc"))?;
+            etc::copy(&entry.path(), &here).map_err(io_error("copy files from /etc"))?;
         } else if kind.is_dir() && appears(name) && (name != "opt" || spec.trusted) {
             make_dir(&here)?;
             bind_read_only(&entry.path(), &here)?;
@@ -122,15 +122,16 @@ fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), Sand
     let own = tools.join("swarmlab");
     let kept = [dir.join(users::SHOWN), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
     let kept = kept.into_iter().find(|kept| same_file(kept));
-    let path = kept.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find our own binary"))?;
-    fs::write(&own, b"").map_err(io_error("place our binary"))?;
+    let path =
+        kept.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
+    fs::write(&own, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
     if same_file(&path) {
         bind_read_only(&path, &own)?;
     } else {
         // The binary was replaced or removed since this process started, but `/proc/self/exe` still has its contents.
-        fs::copy("/proc/self/exe", &own).map_err(io_error("copy our binary"))?;
+        fs::copy("/proc/self/exe", &own).map_err(io_error("copy the swarmlab binary"))?;
         let executable = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(&own, executable).map_err(io_error("copy our binary"))?;
+        fs::set_permissions(&own, executable).map_err(io_error("copy the swarmlab binary"))?;
     }
     for applet in lab_programs::APPLETS {
         link_at(Path::new("swarmlab"), &tools.join(applet))?;
@@ -178,7 +179,7 @@ fn bind_device(from: &Path, name: &str, dev: &Path) -> Result<(), SandboxError> 
         return Ok(());
     }
     let target = dev.join(name);
-    fs::write(&target, b"").map_err(io_error(format!("place /dev/{name}")))?;
+    fs::write(&target, b"").map_err(io_error(format!("create /dev/{name}")))?;
     bind(&source, &target, MsFlags::empty())
 }
 
@@ -224,7 +225,7 @@ pub fn make_way_in_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError
     for hierarchy in hierarchies.iter().filter(|h| h.options.is_empty()) {
         let top = Path::new(CGROUP).join(&hierarchy.folder);
         let leaf = top.join("init");
-        cgroup::make_group(&leaf).map_err(io_error("make cgroup leaf"))?;
+        cgroup::make_group(&leaf).map_err(io_error("create leaf cgroup"))?;
         // PID 0 means the writing process, in any PID namespace.
         cgroup::enter(&[leaf], 0)?;
         cgroup::enable_controllers(&top);

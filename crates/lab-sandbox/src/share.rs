@@ -47,7 +47,7 @@ pub struct Share {
 /// the switch disconnects.
 pub fn machine(doors: &Path) -> ExitCode {
     let serve = || -> Result<(), SandboxError> {
-        let switch = protocol::connect(&doors.join(SWITCH_SOCKET)).map_err(io_error("reach the switch"))?;
+        let switch = protocol::connect(&doors.join(SWITCH_SOCKET)).map_err(io_error("connect to the switch"))?;
         let Some((spec, _)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
         let sandbox = match Sandbox::boot(&spec) {
             Ok(sandbox) => sandbox,
@@ -83,5 +83,5 @@ pub fn plug_in(share: &Share, init: Pid) -> Result<(), SandboxError> {
         let there = NetNamespace::of_pid(init.as_raw().cast_unsigned())?;
         NetNamespace::current()?.move_link(&share.uplink, &there).await
     };
-    runtime.block_on(moved).map_err(|error| SandboxError::Remote(format!("the way to the other nodes: {error}")))
+    runtime.block_on(moved).map_err(|error| SandboxError::Remote(format!("move the uplink into the sandbox: {error}")))
 }

@@ -58,7 +58,7 @@ pub fn base_dir() -> Result<PathBuf, SandboxError> {
     }
     if !owned(&base) {
         return Err(SandboxError::Refused(format!(
-            "{} belongs to someone else or is not a folder: remove it, or set SWARMLAB_STATE_DIR to a folder of yours",
+            "{} belongs to someone else or isn't a directory: remove it, or set SWARMLAB_STATE_DIR to a directory you own",
             base.display()
         )));
     }
@@ -110,8 +110,8 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     let socket = dir.as_os_str().len() + "/nodes//docker.sock".len() + longest.unwrap_or(0);
     if socket > MAX_SOCKET_PATH {
         return Err(SandboxError::Refused(format!(
-            "the path of a node's socket below {} would have {socket} bytes, the kernel allows {MAX_SOCKET_PATH}: \
-             use a shorter name, or set SWARMLAB_STATE_DIR to a shorter folder",
+            "the path of a node's socket in {} would be {socket} bytes long, but the kernel allows {MAX_SOCKET_PATH}: \
+             use a shorter name, or set SWARMLAB_STATE_DIR to a shorter path",
             dir.display()
         )));
     }
@@ -121,7 +121,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     let (dir, lock) = create_locked(base, &spec.name)?;
     for node in &spec.nodes {
         for folder in seen(&node_dir(&dir, &node.name)) {
-            fs::create_dir_all(folder).map_err(io_error("create node folder"))?;
+            fs::create_dir_all(folder).map_err(io_error("create node directory"))?;
         }
     }
     for mount_point in [dir.join("root"), budget::disks(&dir)] {
@@ -158,7 +158,7 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     // hold the lock.
     #[allow(deprecated)]
     nix::fcntl::flock(std::os::fd::AsRawFd::as_raw_fd(&lock), FlockArg::LockExclusive)
-        .map_err(io_error("lock state folder"))?;
+        .map_err(io_error("lock state directory"))?;
     Ok((dir, lock))
 }
 
@@ -195,7 +195,7 @@ pub fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
     let nodes = dir.join("nodes");
     clear(dir, &["nodes", "lock", BACKUP, KEPT])
         .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| clear(&node?.path(), &DISKS)))
-        .map_err(io_error(format!("take up {}", dir.display())))
+        .map_err(io_error(format!("clean up {}", dir.display())))
 }
 
 /// Takes the lock that serializes creating and reaping, so that a new directory isn't reaped before it is locked.
@@ -338,10 +338,10 @@ pub fn wait_for_exit(pid: Pid, deadline: Instant) -> bool {
 
 /// Waits until the lock is released.
 pub fn wait_for_unlock(lock: File, timeout: Duration) -> Result<(), SandboxError> {
-    let late = || SandboxError::Remote(format!("the sandbox did not end within {} s", timeout.as_secs()));
+    let late = || SandboxError::Remote(format!("the sandbox didn't exit within {} s", timeout.as_secs()));
     let lock = lock_within(lock, timeout)?.ok_or_else(late)?;
     // Closing isn't enough: a process that another thread is just starting may have a copy of the file.
-    lock.unlock().map_err(io_error("unlock the state folder"))
+    lock.unlock().map_err(io_error("unlock the state directory"))
 }
 
 /// Locks a file until every copy of it is closed; `None` if it is still locked after `timeout`. The kernel has no lock with a
@@ -351,7 +351,7 @@ pub fn lock_within(file: File, timeout: Duration) -> Result<Option<File>, Sandbo
     std::thread::spawn(move || {
         let _ = sender.send(file.lock().map(|()| file));
     });
-    receiver.recv_timeout(timeout).ok().transpose().map_err(io_error("wait for the sandbox's end"))
+    receiver.recv_timeout(timeout).ok().transpose().map_err(io_error("wait for the sandbox to exit"))
 }
 
 #[cfg(test)]
@@ -404,7 +404,7 @@ mod tests {
         fs::write(dir.join(KEPT), "").unwrap();
         drop(lock);
         let (_, lock) = create(base, &spec(false)).unwrap();
-        assert!(!note.exists(), "who does not resume begins with empty disks");
+        assert!(!note.exists(), "a boot without resume starts with empty disks");
         drop(lock);
         assert_eq!(reap(base).len(), 1);
         assert_eq!(folders(base), [] as [&str; 0]);

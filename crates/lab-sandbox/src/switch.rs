@@ -41,7 +41,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
     let Some((runner, lock)) = guard::inherited() else { return std::process::ExitCode::from(2) };
     let mut begin = || -> Result<(Switch, OwnedFd), SandboxError> {
         let Some((mut spec, _)) = protocol::recv::<SandboxSpec>(runner.as_fd())? else {
-            return Err(SandboxError::Remote("the runner has ended".into()));
+            return Err(SandboxError::Remote("the runner has exited".into()));
         };
         let switch = Switch::start(dir, uplink, &mut spec, machines)?;
         Ok((switch, protocol::listen_at(&dir.join("init.sock"))?))
@@ -64,7 +64,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
     match buried {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("state folder not removed: {error}");
+            eprintln!("couldn't remove the state directory: {error}");
             std::process::ExitCode::FAILURE
         }
     }
@@ -103,9 +103,9 @@ impl Switch {
         let mut started = Vec::new();
         for (number, ((node, doors), listener)) in doors.into_iter().zip(&listeners).enumerate() {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
-                return Err(SandboxError::Remote(format!("the machine of {node} does not come up: {}", said(&doors))));
+                return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", said(&doors))));
             }
-            let held = protocol::accept(listener.as_fd()).map_err(io_error("hear from a machine"))?;
+            let held = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
             // The path is the same in every machine.
             let there = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: there };
@@ -138,13 +138,13 @@ impl Switch {
         let machine = self.machines.iter().find(|machine| machine.node == node);
         let machine = machine.ok_or_else(|| SandboxError::Remote(format!("no node named {node:?}")))?;
         let socket = protocol::connect(&machine.doors.join(SANDBOX_SOCKET))
-            .map_err(io_error(format!("reach the machine of {node} (has it ended?)")))?;
+            .map_err(io_error(format!("connect to the machine for {node} (has it exited?)")))?;
         protocol::send(socket.as_fd(), request, &files.iter().map(AsFd::as_fd).collect::<Vec<_>>())?;
         match protocol::recv_timeout::<Reply>(socket.as_fd(), ANSWER_TIMEOUT)? {
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
             Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
             Some(answer) => Ok(answer),
-            None => Err(SandboxError::Remote(format!("the machine of {node} has ended"))),
+            None => Err(SandboxError::Remote(format!("the machine for {node} has exited"))),
         }
     }
 
@@ -169,7 +169,7 @@ impl Switch {
                 Ok((Reply::Forwards(forwards.as_ref().map(|(_, told)| told.clone())), Vec::new()))
             }
             Request::Shutdown => Ok(done),
-            Request::Detach => Err(SandboxError::Remote("only who boots a sandbox can let go of it".into())),
+            Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
             Request::Spawn { .. } | Request::Signal { .. } => {
                 Err(SandboxError::Remote("programs are run by the nodes, not by the switch".into()))
             }
@@ -217,10 +217,11 @@ fn said(doors: &Path) -> String {
 /// keeps everyone else out.
 fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
     let doors = node.join("doors");
-    fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("make a folder for sockets"))?;
+    fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("create the socket directory"))?;
     open_to_all(&doors)?;
     // Link the node's socket to the path where clients expect it.
-    symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock")).map_err(io_error("name a socket"))?;
+    symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
+        .map_err(io_error("link the node's socket"))?;
     Ok(doors)
 }
 
@@ -303,12 +304,13 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
         .and_then(|()| etc::copy(Path::new("/etc"), &etc))
         // Docker mounts its own files over these.
         .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
-        .map_err(io_error("copy what programs need of /etc"))?;
+        .map_err(io_error("copy files from /etc"))?;
     parts.shown.push((etc, "/etc".into()));
     let program =
         [dir.join(program::PROGRAM), "/proc/self/exe".into()].into_iter().find_map(|path| path.canonicalize().ok());
-    let program =
-        program.ok_or_else(|| SandboxError::Refused("this program's own file was removed: start it anew".into()))?;
+    let program = program.ok_or_else(|| {
+        SandboxError::Refused("the swarmlab binary was deleted while it was running: run the command again".into())
+    })?;
     parts.shown.push((program, PROGRAM.into()));
     Ok(parts)
 }

@@ -82,7 +82,7 @@ impl Users {
         }
         for path in folders.into_iter().chain(cgroup::delegated(groups)) {
             chown(&path, Some(first), Some(first))
-                .map_err(io_error(format!("give {} to the sandbox", path.display())))?;
+                .map_err(io_error(format!("change the owner of {} to the sandbox's root", path.display())))?;
         }
         Ok(())
     }
@@ -131,11 +131,15 @@ impl Shown {
         let shown = Self { home };
         let mount = |source: Option<&Path>, target: &Path, kind: Option<&str>, flags| {
             mount(source, target, kind, flags, None::<&str>)
-                .map_err(io_error(format!("show {}", source.unwrap_or(target).display())))
+                .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
         };
         mount(None, Path::new("/"), None, MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
         let mount_point = dir.join(SHOWN);
-        fs::DirBuilder::new().mode(0o755).recursive(true).create(&mount_point).map_err(io_error("make a folder"))?;
+        fs::DirBuilder::new()
+            .mode(0o755)
+            .recursive(true)
+            .create(&mount_point)
+            .map_err(io_error("create a mount point"))?;
         mount(None, &mount_point, Some("tmpfs"), MsFlags::MS_NOSUID)?;
         show_tap(&mount_point)?;
         let kept = dir.join(program::PROGRAM);
@@ -143,22 +147,22 @@ impl Shown {
         // If the binary was replaced since this process started, the sandbox copies it instead.
         if let Ok(exe) = exe.canonicalize() {
             let program = mount_point.join(program::PROGRAM);
-            fs::write(&program, "").map_err(io_error("place our binary"))?;
+            fs::write(&program, "").map_err(io_error("create the mount point for the swarmlab binary"))?;
             mount(Some(&exe), &program, None, MsFlags::MS_BIND)?;
         }
         for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
             let name = number.to_string();
-            fs::create_dir(mount_point.join(&name)).map_err(io_error("make a folder"))?;
+            fs::create_dir(mount_point.join(&name)).map_err(io_error("create a mount point"))?;
             mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *outside = Path::new(SHOWN).join(name);
         }
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");
-            fs::create_dir(&nodes).map_err(io_error("make a folder"))?;
+            fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
             mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND)?;
             *disks = PathBuf::from(SHOWN);
         }
-        nix::unistd::chdir(dir).map_err(io_error("enter the state folder"))?;
+        nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;
         Ok(shown)
     }
 }
@@ -168,11 +172,11 @@ impl Shown {
 fn show_tap(mount_point: &Path) -> Result<(), SandboxError> {
     let Ok(device) = fs::metadata(Path::new("/dev").join(TAP)) else { return Ok(()) };
     let here = mount_point.join(TAP);
-    fs::create_dir_all(here.parent().unwrap_or(mount_point)).map_err(io_error("make a folder"))?;
+    fs::create_dir_all(here.parent().unwrap_or(mount_point)).map_err(io_error("create a mount point"))?;
     mknod(&here, SFlag::S_IFCHR, Mode::empty(), device.rdev())
         .map_err(std::io::Error::from)
         .and_then(|()| fs::set_permissions(&here, fs::Permissions::from_mode(0o666)))
-        .map_err(io_error("make /dev/net/tun"))
+        .map_err(io_error("create /dev/net/tun"))
 }
 
 impl Drop for Shown {

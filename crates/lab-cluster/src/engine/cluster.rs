@@ -191,7 +191,7 @@ fn explain(error: SandboxError) -> EngineError {
     missing.push(machine::Finding {
         id: "page",
         severity: machine::Severity::Missing,
-        what: "another way: the book's web edition runs its labs inside the page, and needs only a browser".into(),
+        what: "alternative: the book's web edition runs its labs in the page and only needs a browser".into(),
         remedy: "ask your teacher for its address; \"On the web\" in README.md says how to publish one".into(),
     });
     missing.extend(docker::instead());
@@ -334,7 +334,7 @@ impl Cluster for SandboxCluster {
             let mut running = self.sandbox.spawn(node, &spec)?;
             let terminal = running
                 .take_terminal()
-                .ok_or_else(|| SandboxError::Remote("the node gave no terminal for the command".into()))?;
+                .ok_or_else(|| SandboxError::Remote("the node didn't return a terminal for the command".into()))?;
             let input = options
                 .stdin
                 .is_some()

@@ -123,15 +123,15 @@ impl Starting {
                 if fds[0].any().unwrap_or(false) {
                     return Err(self.died());
                 }
-                Err(self.failed(format!("its socket does not answer: {error}")))
+                Err(self.failed(format!("its socket isn't responding: {error}")))
             }
         }
     }
 
     fn died(&self) -> EngineError {
         match self.running.finish() {
-            Ok(code) => self.failed(format!("its daemon ended with exit code {code}")),
-            Err(error) => self.failed(format!("its daemon ended: {error}")),
+            Ok(code) => self.failed(format!("its daemon exited with code {code}")),
+            Err(error) => self.failed(format!("its daemon exited: {error}")),
         }
     }
 

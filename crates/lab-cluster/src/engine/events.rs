@@ -88,12 +88,12 @@ mod tests {
         };
         assert_eq!(twice(), [false, false], "it is off");
         let node = UnixListener::bind(&path).unwrap();
-        assert_eq!(twice(), [true, false], "it has come, and is too busy to answer");
+        assert_eq!(twice(), [true, false], "it is up but hasn't responded yet");
         let (mut stream, _) = node.accept().unwrap();
         stream.write_all(&[b' '; 10_000]).unwrap();
-        assert_eq!(twice(), [true, false], "it has spoken");
+        assert_eq!(twice(), [true, false], "it sent an event");
         std::fs::remove_file(&path).unwrap();
         stream.shutdown(Shutdown::Both).unwrap();
-        assert_eq!(twice(), [true, false], "it has ended");
+        assert_eq!(twice(), [true, false], "it went down");
     }
 }

@@ -40,7 +40,7 @@ pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, En
 }
 
 fn failed(errno: Errno) -> EngineError {
-    SandboxError::Io { what: "hand a command's input and output on".into(), source: errno.into() }.into()
+    SandboxError::Io { what: "relay the command's input and output".into(), source: errno.into() }.into()
 }
 
 struct Hand<'a> {

@@ -137,11 +137,12 @@ impl ClusterSpec {
             return Err(EngineError::Spec(format!("cluster name {:?}: use 1 to 24 letters, digits or '-'", self.name)));
         }
         if total == 0 || total > MAX_NODES {
-            return Err(EngineError::Spec(format!("a cluster of {total} nodes: ask for 1 to {MAX_NODES}")));
+            return Err(EngineError::Spec(format!("can't create a cluster of {total} nodes: use 1 to {MAX_NODES}")));
         }
         if self.managers == 0 && self.workers > 0 && self.form_swarm {
             return Err(EngineError::Spec(
-                "workers need a manager to join: ask for at least one manager, or for --plain engines".into(),
+                "workers need a manager to join: add at least one manager, or use --plain for standalone engines"
+                    .into(),
             ));
         }
         Ok(())
@@ -256,7 +257,7 @@ pub enum EngineError {
     },
     /// Another process is still booting the cluster.
     #[error(
-        "the cluster {name:?} is just being started: wait until it is up, or end it: `swarmlab cluster down {name}`"
+        "the cluster {name:?} is still starting: wait until it is up, or stop it with `swarmlab cluster down {name}`"
     )]
     Booting {
         /// The cluster's name.
@@ -405,7 +406,7 @@ pub trait Cluster: Send + Sync {
 
     /// Starts a command in a node with no input, and returns a pipe with its combined stdout and stderr.
     fn start(&self, _node: &str, _argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
-        Err(EngineError::Spec(format!("the engine {} tells a command's output only at its end", self.engine())))
+        Err(EngineError::Spec(format!("the {} engine can't stream a command's output", self.engine())))
     }
 
     /// Runs an interactive shell on this process's terminal and returns its exit code.
@@ -414,7 +415,7 @@ pub trait Cluster: Send + Sync {
     /// Opens an interactive shell on a new terminal of (rows, columns), with extra environment variables. The caller
     /// displays it.
     fn open_shell(&self, _node: &str, _size: (u16, u16), _env: &[(String, String)]) -> Result<NodeShell, EngineError> {
-        Err(EngineError::Spec(format!("the engine {} has no terminals to lend", self.engine())))
+        Err(EngineError::Spec(format!("the {} engine doesn't support embedded terminals", self.engine())))
     }
 
     /// Simulates a power loss: kills all of the node's processes and keeps its disk.
@@ -440,7 +441,7 @@ pub trait Cluster: Send + Sync {
 
     /// Returns the error for an engine that can't access its nodes' disks.
     fn without_disks(&self) -> EngineError {
-        EngineError::Spec(format!("the engine {} does not reach the disks of its nodes", self.engine()))
+        EngineError::Spec(format!("the {} engine can't access its nodes' disks", self.engine()))
     }
 
     /// Injects a network fault. On failure, nothing changes.
@@ -470,7 +471,7 @@ pub trait Cluster: Send + Sync {
 
     /// Returns the error for an engine that doesn't control its nodes' network.
     fn without_faults(&self) -> EngineError {
-        EngineError::Spec(format!("the engine {} has no network between its nodes that could be broken", self.engine()))
+        EngineError::Spec(format!("the {} engine doesn't support network faults", self.engine()))
     }
 
     /// Copies an idle cluster that isn't strict to a new directory. A cluster that boots from the copy has the same tasks, containers and
@@ -513,5 +514,5 @@ fn daemon_of(name: &str) -> Result<Box<dyn daemon::Daemon>, EngineError> {
 }
 
 fn unknown(name: &str) -> EngineError {
-    EngineError::Spec(format!("engine {name:?} is not known (engines: embedded, docker, dockerd, remote)"))
+    EngineError::Spec(format!("unknown engine {name:?} (engines: embedded, docker, dockerd, remote)"))
 }

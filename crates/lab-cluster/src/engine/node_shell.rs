@@ -43,7 +43,7 @@ pub fn open(
 fn start(sandbox: &Sandbox, node: &str, size: (u16, u16), spec: SpawnSpec<'_>) -> Result<NodeShell, EngineError> {
     let mut running = sandbox.spawn(node, &SpawnSpec { tty: Some(size), ..spec })?;
     let terminal =
-        running.take_terminal().ok_or_else(|| SandboxError::Remote("the node gave no terminal for it".into()))?;
+        running.take_terminal().ok_or_else(|| SandboxError::Remote("the node didn't return a terminal".into()))?;
     Ok(NodeShell { terminal, running })
 }
 

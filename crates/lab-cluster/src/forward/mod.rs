@@ -32,7 +32,7 @@ use watch::{Said, Swarm};
 pub fn main(args: &[OsString]) -> ExitCode {
     let listen = args.get(1).map(|text| text.to_string_lossy().parse::<IpAddr>());
     let (Some(dir), Ok(listen)) = (args.first(), listen.transpose()) else {
-        eprintln!("swarmlab forwarder is started by swarmlab itself");
+        eprintln!("swarmlab forwarder is an internal command; don't run it directly");
         return ExitCode::from(2);
     };
     match run(Path::new(dir), listen) {

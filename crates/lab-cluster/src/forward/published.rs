@@ -222,7 +222,7 @@ mod tests {
         nodes.get_mut("manager2").unwrap().connected = false;
         assert_eq!(ports(&nodes), [80, 81, 90]);
         nodes.get_mut("manager1").unwrap().connected = false;
-        assert_eq!(ports(&nodes), [80, 90], "none answers: what was said last");
+        assert_eq!(ports(&nodes), [80, 90], "no manager is connected, so the latest report wins");
         assert_eq!(merge(&nodes).1.len(), 1, "each address once");
     }
 

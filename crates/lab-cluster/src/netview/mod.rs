@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::host_command::Format;
 use target::Target;
 
-/// Show interfaces, bridges, VXLAN, forwarding and packet filter of this node or one of its networks
+/// Show the interfaces, bridges, VXLAN, forwarding and firewall rules of this node or one of its networks
 #[derive(Debug, Parser)]
 #[command(name = "netview", disable_help_subcommand = true)]
 pub struct Args {
@@ -28,12 +28,12 @@ pub struct Args {
 /// The namespace to show and the output format.
 #[derive(Debug, Clone, clap::Args)]
 pub struct What {
-    /// A network by name or id, or a namespace of /var/run/docker/netns; without it the node's own
+    /// A network's name or ID, or a namespace in /var/run/docker/netns [default: the node's own]
     pub network: Option<String>,
-    /// A container by name or id
+    /// A container's name or ID
     #[arg(long, value_name = "NAME", conflicts_with = "network")]
     pub container: Option<String>,
-    /// How to tell
+    /// Output format
     #[arg(long, value_enum, default_value_t = Format::Table)]
     pub format: Format,
 }

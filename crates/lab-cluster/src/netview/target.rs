@@ -133,7 +133,7 @@ async fn network(wanted: &str) -> Result<Target, String> {
     let found = match get(&format!("/networks/{wanted}")).await {
         Ok(found) => found,
         Err(ApiError::Refused { status: 404, .. }) => return unlisted(wanted).await,
-        Err(error) => return Err(format!("Docker does not tell its networks: {error}")),
+        Err(error) => return Err(format!("couldn't inspect the network: {error}")),
     };
     let (id, name) = (found["Id"].as_str().unwrap_or_default(), found["Name"].as_str().unwrap_or(wanted));
     let driver = found["Driver"].as_str().unwrap_or_default();
@@ -180,7 +180,7 @@ async fn unlisted(wanted: &str) -> Result<Target, String> {
 async fn container(wanted: &str) -> Result<Target, String> {
     let found = get(&format!("/containers/{wanted}/json")).await.map_err(|error| match error {
         ApiError::Refused { message, .. } => message,
-        ApiError::Transport(why) => format!("Docker does not tell its containers: {why}"),
+        ApiError::Transport(why) => format!("couldn't inspect the container: {why}"),
     })?;
     let name = found["Name"].as_str().unwrap_or(wanted).trim_start_matches('/').to_owned();
     let pid = found["State"]["Pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
@@ -191,6 +191,6 @@ async fn container(wanted: &str) -> Result<Target, String> {
             bridge: None,
             namespaces: Vec::new(),
         }),
-        None => Err(format!("container {name} does not run, so it has no network")),
+        None => Err(format!("container {name} isn't running, so it has no network")),
     }
 }

@@ -35,7 +35,7 @@ pub fn ask<T: DeserializeOwned>(cluster: &dyn Cluster, node: &str, args: &[&str]
         _ => {
             let said = String::from_utf8_lossy(&done.stderr).trim().to_owned();
             let what = args.join(" ");
-            Answer::Trouble(format!("{node}: the probe `{what}` ended with {}: {said}", done.exit_code))
+            Answer::Trouble(format!("{node}: the probe `{what}` exited with code {}: {said}", done.exit_code))
         }
     })
 }

@@ -32,7 +32,7 @@ pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr
     if let Some(ip) = container.host(host) {
         return Ok(SocketAddr::new(ip, port));
     }
-    let server = container.name_server().ok_or_else(|| format!("{host}: the container has no name server"))?;
+    let server = container.name_server().ok_or_else(|| format!("{host}: the container has no DNS server"))?;
     let server = SocketAddr::new(server, 53);
     for wanted in [Wanted::A, Wanted::Aaaa] {
         let found = lookup(server, host, wanted).await.map_err(|why| format!("{host}: {why}"))?;

@@ -68,7 +68,7 @@ fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) ->
     match runtime() {
         Ok(runtime) => match runtime.block_on(ask(container.as_ref())) {
             Some(()) => ExitCode::SUCCESS,
-            None => trouble("the answer cannot be told"),
+            None => trouble("couldn't serialize the result"),
         },
         Err(why) => trouble(&why),
     }
@@ -102,7 +102,7 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
 async fn records(name: &str, wanted: Wanted, inside: Option<&Container>) -> Option<()> {
     let answer = match inside.and_then(Container::name_server) {
         Some(server) => lookup(SocketAddr::new(server, 53), name, wanted).await,
-        None => Err("the container has no name server in its /etc/resolv.conf".to_owned()),
+        None => Err("the container has no DNS server in its /etc/resolv.conf".to_owned()),
     };
     tell(&answer)
 }

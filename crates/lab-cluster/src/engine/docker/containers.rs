@@ -46,7 +46,7 @@ const TAP: &str = "/dev/net/tun";
 pub fn main(args: &[OsString]) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
     let (Some(dir), Ok(runtime)) = (args.first().map(PathBuf::from), runtime) else {
-        eprintln!("swarmlab {} is started by swarmlab itself", super::MODE);
+        eprintln!("swarmlab {} is an internal command; don't run it directly", super::MODE);
         return ExitCode::from(2);
     };
     let lab = format!("swarmlab-{}", dir.file_name().unwrap_or_default().to_string_lossy());
@@ -90,18 +90,18 @@ impl Machines for Containers {
 }
 
 fn refused(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
-    SandboxError::Refused(format!("Docker did not {what}: {why}"))
+    SandboxError::Refused(format!("Docker failed to {what}: {why}"))
 }
 
 /// Imports the image if necessary, creates the network and returns the image's tag.
 async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
-    let docker = docker_client_instance().await.map_err(|error| refused("answer", &error))?;
+    let docker = docker_client_instance().await.map_err(|error| refused("respond", &error))?;
     let archive = image(parts).map_err(|error| refused("get an image", &error))?;
     let tag = format!("{:.12x}", Sha256::digest(&archive));
     if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
         let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
         let made = docker.create_image(Some(options), Some(body_full(archive.into())), None);
-        made.try_collect::<Vec<_>>().await.map_err(|error| refused("take the image of a node", &error))?;
+        made.try_collect::<Vec<_>>().await.map_err(|error| refused("import the node image", &error))?;
     }
     forget_networks(&docker).await;
     let network = NetworkCreateRequest {
@@ -126,10 +126,10 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
         let why = error.to_string();
         if why.contains("overlaps") {
             return SandboxError::Refused(format!(
-                "{why}: does another lab run on this Docker? There can be one at a time; `docker network ls` shows whose it is"
+                "{why}: is another lab running on this Docker Engine? Only one can run at a time; `docker network ls` shows its name"
             ));
         }
-        refused("make a network", &why)
+        refused("create a network", &why)
     })?;
     Ok(tag)
 }

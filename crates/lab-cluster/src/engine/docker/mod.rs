@@ -45,7 +45,7 @@ impl Engine for Docker {
         let host = usable.map_err(|finding| EngineError::Machine(vec![finding]))?;
         if spec.strict {
             return Err(EngineError::Spec(
-                "strangers' commands run in nodes of this machine's only: use --engine embedded".into(),
+                "the docker engine can't run untrusted commands: use --engine embedded".into(),
             ));
         }
         let keeper = Keeper { mode: &[MODE], env: vec![("DOCKER_HOST", host)] };
@@ -60,8 +60,8 @@ pub fn instead() -> Option<Finding> {
     Some(Finding {
         id: "docker",
         severity: Severity::Missing,
-        what: "another way: Docker runs here, and its containers can be the nodes".into(),
-        remedy: format!("{remedy}the same with --engine docker"),
+        what: "alternative: Docker is running here, so the nodes can be containers".into(),
+        remedy: format!("{remedy}run the same command with --engine docker"),
     })
 }
 
@@ -70,7 +70,7 @@ fn missing(what: String, remedy: &str) -> Finding {
 }
 
 fn not_built() -> Finding {
-    missing("this swarmlab was built without the engine docker".into(), "cargo build --release --features docker")
+    missing("this swarmlab was built without the docker engine".into(), "cargo build --release --features docker")
 }
 
 /// Returns the address of the learner's Docker Engine, if it can run nodes.
@@ -83,30 +83,32 @@ fn usable() -> Result<String, Finding> {
 /// Checks that the Docker Engine at `host` can run nodes.
 fn check(host: &str) -> Result<(), Finding> {
     let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
-        let what = format!("Docker is at {host}, and its containers must see the programs of this machine");
+        let what =
+            format!("Docker is at {host}, but it must be local so that its containers can use this machine's programs");
         return Err(missing(what, "unset DOCKER_HOST, or docker context use default"));
     };
     if state::base_dir().is_ok_and(|base| socket.starts_with(base)) {
-        let what = format!("{host} is a node of a lab, not your Docker");
+        let what = format!("{host} is a lab node, not your own Docker Engine");
         return Err(missing(what, "unset DOCKER_HOST"));
     }
     if let Err(error) = UnixStream::connect(socket) {
         return Err(match error.kind() {
-            ErrorKind::PermissionDenied => {
-                missing(format!("you may not use Docker at {host}"), "sudo usermod -aG docker $USER, then log in again")
-            }
+            ErrorKind::PermissionDenied => missing(
+                format!("you don't have permission to use Docker at {host}"),
+                "sudo usermod -aG docker $USER, then log in again",
+            ),
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
-                missing(format!("no Docker runs at {host}"), "sudo systemctl start docker")
+                missing(format!("Docker isn't running at {host}"), "sudo systemctl start docker")
             }
-            _ => missing(format!("Docker at {host} does not answer: {error}"), "docker info tells more"),
+            _ => missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details"),
         });
     }
-    let info = api::call(socket, "GET", "/info", None, TIMEOUT)
-        .map_err(|error| missing(format!("Docker at {host} does not answer: {error}"), "docker info tells more"))?;
+    let info = api::call(socket, "GET", "/info", None, TIMEOUT).map_err(|error| {
+        missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details")
+    })?;
     if info["OperatingSystem"].as_str().is_some_and(|system| system.contains("Docker Desktop")) {
-        let what =
-            "Docker Desktop has its containers in a virtual machine, where they do not see the programs of this one";
-        return Err(missing(what.into(), "docker context use default, where Docker runs on this machine as well"));
+        let what = "Docker Desktop runs containers in a virtual machine, where they can't use this machine's programs";
+        return Err(missing(what.into(), "docker context use default, if Docker Engine is also installed"));
     }
     Ok(())
 }
@@ -123,7 +125,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let host = format!("unix://{}", dir.path().join("docker.sock").display());
         let off = check(&host).unwrap_err();
-        assert_eq!(off.what, format!("no Docker runs at {host}"));
+        assert_eq!(off.what, format!("Docker isn't running at {host}"));
         assert_eq!(off.remedy, "sudo systemctl start docker; or use --engine embedded");
     }
 }

@@ -99,7 +99,7 @@ const PROGRAMS: &[&str] = &[
 
 /// Returns the archive's path in the cache.
 pub fn archive_path() -> Result<PathBuf, SandboxError> {
-    let failed = |source: io::Error| SandboxError::Io { what: "look at our own binary".into(), source };
+    let failed = |source: io::Error| SandboxError::Io { what: "read the swarmlab binary's metadata".into(), source };
     let binary = fs::metadata("/proc/self/exe").map_err(failed)?;
     // Size and modification time identify the build. Changes to the machine's programs are rare and harmless.
     let key = format!("{:x}-{:x}-{:x}", binary.size(), binary.mtime(), binary.mtime_nsec());

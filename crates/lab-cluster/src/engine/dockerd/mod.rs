@@ -41,12 +41,12 @@ impl Engine for Dockerd {
     fn lacks(&self, feature: &str) -> Option<String> {
         match feature {
             "vip" => (!has_module("ip_vs") && !Path::new("/proc/net/ip_vs").exists()).then(|| {
-                "genuine Docker needs IPVS in the kernel for virtual addresses and published ports, and this kernel has \
+                "Docker Engine needs IPVS for virtual IPs and published ports, and this kernel has \
                  none"
                     .to_owned()
             }),
             "encryption" => (!has_module("esp4"))
-                .then(|| "genuine Docker has the kernel encrypt (ESP), and this kernel cannot".to_owned()),
+                .then(|| "Docker Engine needs ESP for encryption, and this kernel doesn't support it".to_owned()),
             // The lab's own network has the same kernel requirements on every engine.
             other => machine::kernel_lacks(other),
         }
@@ -57,12 +57,12 @@ impl Engine for Dockerd {
         let [Some(_), Some(_), Some(_), Some(docker)] = found else {
             return Err(EngineError::Machine(vec![missing(
                 "dockerd, containerd, runc and the docker command are not all installed",
-                "sudo apt-get install docker.io (its service may stay switched off), or use --engine embedded",
+                "sudo apt-get install docker.io (its service can stay disabled), or use --engine embedded",
             )]));
         };
         if !state::privileged() {
             return Err(EngineError::Machine(vec![missing(
-                "genuine dockerd runs as root only",
+                "dockerd must run as root",
                 "run with sudo, or use --engine embedded",
             )]));
         }

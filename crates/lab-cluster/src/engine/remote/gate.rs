@@ -96,10 +96,10 @@ impl Gate {
             return Ok(());
         };
         drop(hold);
-        let removed = keeper.join().unwrap_or_else(|_| Err("removing what the lab made panicked".into()));
+        let removed = keeper.join().unwrap_or_else(|_| Err("the cleanup thread panicked".into()));
         let kinds = MADE.map(Kind::word).join("|");
         removed.map_err(|why| {
-            format!("{why}. What is left on the swarm bears a label: docker ({kinds}) ls --filter label={}", self.label)
+            format!("{why}. To list the leftover objects: docker ({kinds}) ls --filter label={}", self.label)
         })
     }
 }
@@ -142,7 +142,7 @@ fn text(status: StatusCode, value: &Value) -> Response<Body> {
 }
 
 fn away(why: String) -> Refusal {
-    (StatusCode::BAD_GATEWAY, format!("the swarm does not answer: {why}"))
+    (StatusCode::BAD_GATEWAY, format!("the swarm isn't responding: {why}"))
 }
 
 /// Returns Docker's error for a missing object.
@@ -163,7 +163,7 @@ impl State {
         let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let Some(wish) = rules::wish(method.as_str(), &path) else {
             let message = format!(
-                "{method} {path}: on a swarm that is not its own, a lab has services, networks, secrets and configs"
+                "{method} {path}: on an external swarm, a lab can only use services, networks, secrets and configs"
             );
             return Err((StatusCode::FORBIDDEN, message));
         };
@@ -254,7 +254,7 @@ impl State {
             let (_, own) = self.find(Kind::Network, &format!("/networks/{network}"), &network).await?;
             if !own {
                 let message =
-                    format!("on a swarm that is not its own, a lab uses networks that it made, not {network}");
+                    format!("on an external swarm, a lab can only use networks that it created, not {network}");
                 return Err((StatusCode::FORBIDDEN, message));
             }
         }
@@ -310,6 +310,6 @@ pub async fn list(swarm: &Upstream, kind: Kind) -> Result<Vec<Value>, String> {
     let (status, all) = swarm.ask(&Method::GET, &format!("/{}", kind.path()), Bytes::new()).await?;
     match all {
         Value::Array(all) if status.is_success() => Ok(all),
-        refused => Err(refused["message"].as_str().unwrap_or("it does not tell its objects").to_owned()),
+        refused => Err(refused["message"].as_str().unwrap_or("it didn't return a list of objects").to_owned()),
     }
 }

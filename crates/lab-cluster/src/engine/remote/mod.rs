@@ -38,7 +38,7 @@ impl Engine for Remote {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        Some(format!("on a swarm that is not the lab's own, `{feature}` cannot be looked at from here"))
+        Some(format!("`{feature}` can't be checked on an external swarm"))
     }
 
     fn refuses(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
@@ -54,12 +54,12 @@ impl Engine for Remote {
                     }
                     let word = kind.word();
                     let whose = match kind.run(&object) {
-                        Some(run) => format!("It is of a run that was killed, or still runs ({LABEL}={run})"),
-                        None => "It is not the lab's, so it is left alone".to_owned(),
+                        Some(run) => format!("It belongs to a run that was killed or is still running ({LABEL}={run})"),
+                        None => "It doesn't belong to the lab, so it wasn't changed".to_owned(),
                     };
                     return Err(format!(
                         "the swarm has a {word} `{name}` already, and the chapter uses that name. {whose}: remove it \
-                         (`docker {word} rm {name}`), or take another swarm"
+                         (`docker {word} rm {name}`), or use another swarm"
                     ));
                 }
             }
@@ -70,12 +70,12 @@ impl Engine for Remote {
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
         if spec.lifetime == Lifetime::Detached {
             return Err(EngineError::Spec(
-                "a lab on a swarm elsewhere ends with its command: use `swarmlab run` without --keep".into(),
+                "a lab on an external swarm can't outlive its command: use `swarmlab run` without --keep".into(),
             ));
         }
         if !spec.form_swarm {
             return Err(EngineError::Spec(
-                "this chapter makes its swarm itself, and so cannot use one that exists".into(),
+                "this chapter creates its own swarm, so it can't use an existing one".into(),
             ));
         }
         let swarm = find()?;
@@ -107,7 +107,7 @@ fn find() -> Result<Upstream, EngineError> {
 fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| EngineError::Spec(format!("start an event loop: {error}")))?;
-    runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` speaks to: {why}")))
+    runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` connects to: {why}")))
 }
 
 /// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
@@ -115,7 +115,7 @@ fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineErr
 async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), String> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
-        let why = nodes["message"].as_str().unwrap_or("it does not tell its nodes");
+        let why = nodes["message"].as_str().unwrap_or("it didn't return a list of nodes");
         return Err(format!("{why} (HTTP {status})"));
     };
     let (status, _) = swarm.ask(&Method::GET, AN_IMAGE, Bytes::new()).await?;
@@ -125,7 +125,7 @@ async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool),
         if nodes.len() > 1 {
             let path = images::archive_path().map_err(|error| error.to_string())?;
             return Err(format!(
-                "its machines do not have the lab's images. Bring this file to each of them, and type `docker load -i` with it: {}",
+                "its nodes don't have the lab's images. Copy this file to each node and load it with `docker load -i`: {}",
                 path.display()
             ));
         }
@@ -148,9 +148,7 @@ struct Borrowed {
 
 impl Borrowed {
     fn no_power(&self) -> EngineError {
-        EngineError::Spec(
-            "the machines of a swarm that is not the lab's own are not switched off and on from here".into(),
-        )
+        EngineError::Spec("can't kill, pause or start the nodes of an external swarm".into())
     }
 }
 

@@ -157,19 +157,19 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
                     !types.is_empty() && types.iter().all(|kind| **kind == "tmpfs")
                 };
                 (!is_empty(value) && !value.as_array().is_some_and(|all| all.iter().all(tmpfs)))
-                    .then_some("folders and volumes of its machines")
+                    .then_some("bind mounts or volumes")
             }
             "capabilityadd" | "seccomp" | "apparmor" | "pluginspec" | "networkattachmentspec" => {
-                (!is_empty(value)).then_some("powers over its machines")
+                (!is_empty(value)).then_some("extra privileges")
             }
-            "runtime" => (!is_empty(value) && value != "container").then_some("other programs than containers"),
+            "runtime" => (!is_empty(value) && value != "container").then_some("runtimes other than containers"),
             "replicas" | "totalcompletions" | "maxconcurrent" => {
                 value.as_u64().is_some_and(|count| count > REPLICAS).then_some("more than 100 replicas")
             }
             _ => None,
         };
         if let Some(what) = refused {
-            return Some(format!("on a swarm that is not its own, a lab gets no {what}"));
+            return Some(format!("on an external swarm, a lab can't use {what}"));
         }
         // These maps have arbitrary keys and values.
         if matches!(key.as_str(), "labels" | "options" | "sysctls") {
@@ -192,12 +192,12 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
 /// # Errors
 /// Fails if the spec isn't allowed. The error is meant for the client.
 pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), String> {
-    let Value::Object(all) = body else { return Err("the request's body is no JSON object".into()) };
+    let Value::Object(all) = body else { return Err("the request body isn't a JSON object".into()) };
     if kind == Kind::Network {
         let drivers: Vec<&Value> =
             all.iter().filter(|(key, _)| folded(key) == "driver").map(|(_, value)| value).collect();
         if drivers.is_empty() || drivers.iter().any(|driver| **driver != "overlay") {
-            return Err("on a swarm that is not its own, a lab gets overlay networks only: `--driver overlay`".into());
+            return Err("on an external swarm, a lab can only create overlay networks: use `--driver overlay`".into());
         }
     }
     let mut networks = Vec::new();

@@ -33,7 +33,7 @@ impl Upstream {
         let said = whole(answer.into_body()).await?;
         match status.is_success() {
             true => Ok(()),
-            false => Err(said["message"].as_str().unwrap_or("it takes no images").to_owned()),
+            false => Err(said["message"].as_str().unwrap_or("the images were rejected").to_owned()),
         }
     }
 
@@ -63,7 +63,7 @@ impl Upstream {
 /// Reads a response body as JSON.
 pub async fn whole(body: Incoming) -> Result<Value, String> {
     let bytes = tokio::time::timeout(PATIENCE, Limited::new(body, MOST).collect()).await;
-    let bytes = bytes.map_err(|_| "the answer did not end".to_owned())?.map_err(|error| error.to_string())?;
+    let bytes = bytes.map_err(|_| "timed out reading the response".to_owned())?.map_err(|error| error.to_string())?;
     Ok(serde_json::from_slice(&bytes.to_bytes()).unwrap_or_default())
 }
 
