@@ -18,7 +18,7 @@ use nix::unistd::AccessFlags;
 use crate::state::{self, KEPT};
 use crate::tree_copy::copy_tree_as;
 use crate::users::Users;
-use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error};
+use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, mapped_root};
 
 /// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
@@ -126,7 +126,7 @@ impl DiskStore {
         let partial = self.persistent.join(format!("{MOVING}{}", std::process::id()));
         state::remove(&partial)?;
         let sync = || -> io::Result<()> { Ok(nix::unistd::syncfs(File::open(&partial)?)?) };
-        let copied = guard::copy_as_mapped_root(source, &partial)
+        let copied = mapped_root::copy_as_mapped_root(source, &partial)
             .and_then(|()| sync().map_err(io_error("sync the copied lab")))
             .and_then(|()| fs::rename(&partial, target).map_err(io_error(format!("create {}", target.display()))));
         copied.and(state::remove(&partial))
@@ -207,7 +207,7 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
     create_private(to)?;
     let mut attempts = 0..SNAPSHOT_ATTEMPTS;
     // A file that a node replaces at this moment fails the copy.
-    while let Err(error) = guard::copy_as_mapped_root(&dir.join("nodes"), &to.join("nodes")) {
+    while let Err(error) = mapped_root::copy_as_mapped_root(&dir.join("nodes"), &to.join("nodes")) {
         state::remove(&to.join("nodes"))?;
         attempts.next().ok_or(error)?;
     }
@@ -223,7 +223,7 @@ pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), Sandb
         fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
         match users {
             Users::SetAside { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
-            Users::Machine | Users::Caller => guard::copy_as_mapped_root(&from, &to)?,
+            Users::Machine | Users::Caller => mapped_root::copy_as_mapped_root(&from, &to)?,
         }
     }
     copy_backup(snapshot, target)

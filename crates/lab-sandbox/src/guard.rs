@@ -20,6 +20,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
 
 use crate::budget::Budget;
+use crate::process::{clone_process, pipe};
 use crate::protocol::Reply;
 use crate::users::{self, Users};
 use crate::{
@@ -177,78 +178,4 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         return Err(error);
     }
     Ok((child, groups))
-}
-
-/// Creates a pipe whose ends are closed on exec.
-pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
-    let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))?;
-    Ok((fs::File::from(read), write))
-}
-
-/// Forks with the given `clone` flags and returns `None` in the child. The caller must be single-threaded.
-pub fn clone_process(flags: i32) -> nix::Result<Option<Pid>> {
-    let flags = libc::c_ulong::try_from(flags | libc::SIGCHLD).unwrap_or_default();
-    // SAFETY: No stack or pointers are passed, so the child continues on a copy of the memory, as after `fork`.
-    let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
-    let pid = nix::errno::Errno::result(pid)?;
-    Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
-}
-
-/// Removes a directory that may hold files of any of a sandbox's users.
-pub fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
-    if state::privileged() {
-        return state::remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
-    }
-    run_as_mapped_root("remove", &[dir])
-}
-
-/// Copies a directory that may hold files of any of a sandbox's users, and keeps their owners.
-pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
-    if state::privileged() {
-        return tree_copy::copy_tree(from, to).map_err(io_error("copy"));
-    }
-    run_as_mapped_root("copy", &[from, to])
-}
-
-/// Runs `swarmlab sandbox-init MODE PATHS...` as root of a user namespace with the same ID mapping as a sandbox.
-fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
-    use std::os::unix::process::CommandExt;
-    let failed = |why: String| SandboxError::Remote(format!("{mode}: {why}"));
-    let (ready_read, ready_write) = pipe()?;
-    let (go_read, go_write) = pipe()?;
-    let (ready_fd, go_fd) = (std::os::fd::AsRawFd::as_raw_fd(&ready_write), std::os::fd::AsRawFd::as_raw_fd(&go_read));
-    let mut command = std::process::Command::new("/proc/self/exe");
-    command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear().stdin(std::process::Stdio::null());
-    // SAFETY: The closure only calls `unshare`, `read`, `write` and `getpid`, which are async-signal-safe.
-    unsafe {
-        command.pre_exec(move || {
-            if libc::unshare(libc::CLONE_NEWUSER) != 0 {
-                return Err(std::io::Error::last_os_error());
-            }
-            let pid = libc::getpid().to_ne_bytes();
-            libc::write(ready_fd, pid.as_ptr().cast(), pid.len());
-            let mut go = 0u8;
-            libc::read(go_fd, (&raw mut go).cast(), 1);
-            Ok(())
-        });
-    }
-    // `output` blocks while the child waits for its ID mapping, so it runs on another thread. That thread also closes
-    // the child's pipe ends, which unblocks the read below if the child couldn't start.
-    let child = std::thread::spawn(move || {
-        let result = command.output();
-        drop((ready_write, go_read));
-        result
-    });
-    let mut pid = [0u8; 4];
-    let mut ready_read = ready_read;
-    if ready_read.read_exact(&mut pid).is_ok() {
-        users::map_caller(Pid::from_raw(i32::from_ne_bytes(pid)))?;
-    }
-    let _ = fs::File::from(go_write).write_all(b"g");
-    match child.join() {
-        Ok(Ok(output)) if output.status.success() => Ok(()),
-        Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
-        Ok(Err(error)) => Err(failed(error.to_string())),
-        Err(_) => Err(failed("helper thread panicked".into())),
-    }
 }

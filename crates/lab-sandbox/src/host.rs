@@ -16,9 +16,9 @@ use nix::sys::signal::{SigSet, Signal};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::node_init::{READY, open_null};
 use crate::node_root::{self, Part};
-use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, users};
+use crate::process::{READY, open_null};
+use crate::{NodeSpec, SandboxError, SandboxSpec, id_map, io_error, process};
 
 /// The node init's handle to its host.
 pub struct Host {
@@ -31,21 +31,21 @@ pub struct Host {
 impl Host {
     /// Creates the host's namespaces and joins its network and UTS namespaces. Returns before its file system is ready.
     pub fn start(spec: &SandboxSpec, node: &NodeSpec) -> Result<Self, SandboxError> {
-        let (go_read, go) = guard::pipe()?;
-        let (ready, ready_write) = guard::pipe()?;
+        let (go_read, go) = process::pipe()?;
+        let (ready, ready_write) = process::pipe()?;
         let flags = libc::CLONE_NEWUSER
             | libc::CLONE_NEWNS
             | libc::CLONE_NEWPID
             | libc::CLONE_NEWNET
             | libc::CLONE_NEWUTS
             | libc::CLONE_NEWIPC;
-        let pid = guard::clone_process(flags).map_err(io_error("create the namespaces of the node's host"))?;
+        let pid = process::clone_process(flags).map_err(io_error("create the namespaces of the node's host"))?;
         let Some(pid) = pid else {
             drop((go, ready));
             main(spec, node, go_read, ready_write);
         };
         drop((go_read, ready_write));
-        users::map_the_same(pid)?;
+        id_map::map_the_same(pid)?;
         File::from(go).write_all(b"g").map_err(io_error("wake the node's host"))?;
         // The child hasn't been reaped, so its PID can't have been reused.
         let handle = container_runtime::open_process(pid.as_raw()).map_err(io_error("open the node's host"))?;

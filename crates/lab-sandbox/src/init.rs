@@ -28,7 +28,7 @@ use crate::cgroup::{self, Hierarchy};
 use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
 use crate::protocol::{Broken, DownNode, Reply, Request};
-use crate::{NodeSpec, SandboxError, SandboxSpec, backup, guard, io_error, node_init, protocol, root, share};
+use crate::{NodeSpec, SandboxError, SandboxSpec, backup, io_error, node_init, process, protocol, root, share};
 
 /// The bridge that connects the nodes.
 const BRIDGE: &str = "lab0";
@@ -166,12 +166,12 @@ impl<'a> Init<'a> {
             started.push(self.clone_node(node)?);
         }
         for (index, (node, starting)) in self.spec.here().zip(&started).enumerate() {
-            await_word(node, starting, node_init::PLUG)?;
+            await_word(node, starting, process::PLUG)?;
             self.wire(index, node, starting.pid)?;
             release(starting)?;
         }
         for (node, starting) in self.spec.here().zip(started) {
-            await_word(node, &starting, node_init::READY)?;
+            await_word(node, &starting, process::READY)?;
             self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
         }
         Ok(())
@@ -182,20 +182,20 @@ impl<'a> Init<'a> {
         self.end_delay_line(index);
         let starting = self.clone_node(&spec)?;
         self.nodes[index].pid = starting.pid;
-        await_word(&spec, &starting, node_init::PLUG)?;
+        await_word(&spec, &starting, process::PLUG)?;
         self.wire(index, &spec, starting.pid)?;
         if let Some(broken) = fault::compile(&self.faults, &self.spec.nodes).remove(&spec.name) {
             self.break_node(index, &broken)?;
         }
         release(&starting)?;
-        await_word(&spec, &starting, node_init::READY)?;
+        await_word(&spec, &starting, process::READY)?;
         self.nodes[index].state = State::Running;
         Ok(())
     }
 
     fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
-        let (go_read, go) = guard::pipe()?;
-        let (ready, ready_write) = guard::pipe()?;
+        let (go_read, go) = process::pipe()?;
+        let (ready, ready_write) = process::pipe()?;
         // Create the socket outside the node's view, so that nothing in the node can replace it.
         let listener = listen(self.spec, Some(node))?;
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
@@ -203,7 +203,8 @@ impl<'a> Init<'a> {
             // In an untrusted sandbox, the node's host creates these namespaces.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
-        let pid = guard::clone_process(flags).map_err(io_error(format!("create namespaces of node {}", node.name)))?;
+        let pid =
+            process::clone_process(flags).map_err(io_error(format!("create namespaces of node {}", node.name)))?;
         let Some(pid) = pid else {
             drop(go);
             drop(ready);
@@ -514,7 +515,7 @@ impl<'a> Init<'a> {
                  this, either: {tap}; or {NETEM_REMEDY}"
             ))
         })?;
-        let program = match guard::clone_process(0) {
+        let program = match process::clone_process(0) {
             Ok(Some(pid)) => pid,
             Ok(None) => delay_line(line, delay),
             Err(errno) => {

@@ -22,12 +22,10 @@ use nix::unistd::Pid;
 use crate::cgroup::Hierarchy;
 use crate::host::{self, Host};
 use crate::node_root::{self, Part};
+use crate::process::{PLUG, READY, open_null};
 use crate::protocol::{Reply, Request, Who};
-use crate::{NodeSpec, SandboxError, SandboxSpec, guard, io_error, protocol, root};
+use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, root};
 
-/// Sent on the ready pipe once the network namespace exists. [`READY`] follows, and anything else is an error message.
-pub const PLUG: u8 = b'~';
-pub const READY: u8 = b'+';
 const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /// Runs a node's init.
@@ -102,22 +100,6 @@ fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
         Ok(1) => Ok(()),
         _ => Err(SandboxError::Remote("sandbox-init has exited".into())),
     }
-}
-
-/// Reopens stdin and stdout as `/dev/null`.
-pub(super) fn open_null() -> Result<(), SandboxError> {
-    let null = std::fs::File::options().read(true).write(true).open("/dev/null").map_err(io_error("open /dev/null"))?;
-    for fd in [0, 1] {
-        // SAFETY: The caller has just closed descriptors 0 and 1, so nothing owns them.
-        if unsafe { libc::dup2(null.as_raw_fd(), fd) } < 0 {
-            return Err(io_error("open /dev/null")(Errno::last()));
-        }
-    }
-    // If the file itself got descriptor 0 or 1, it must stay open.
-    if null.as_raw_fd() <= 1 {
-        std::mem::forget(null);
-    }
-    Ok(())
 }
 
 struct Client {
@@ -262,9 +244,9 @@ impl Program<'_> {
         if stdio.len() < 3 {
             return Err(SandboxError::Remote("a program needs stdin, stdout and stderr".into()));
         }
-        let (mut failure, failure_write) = guard::pipe()?;
-        let (mut number, number_write) = guard::pipe()?;
-        let Some(child) = guard::clone_process(0).map_err(io_error("fork"))? else {
+        let (mut failure, failure_write) = process::pipe()?;
+        let (mut number, number_write) = process::pipe()?;
+        let Some(child) = process::clone_process(0).map_err(io_error("fork"))? else {
             // Move the pipe above the descriptors that the program will get.
             // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
@@ -304,7 +286,7 @@ impl Program<'_> {
             Who::Judge => host::judge(host.handle(), self.data),
             Who::Guest => {
                 host::enter(host.handle())?;
-                if let Some(pid) = guard::clone_process(libc::CLONE_PARENT)? {
+                if let Some(pid) = process::clone_process(libc::CLONE_PARENT)? {
                     nix::unistd::write(&number, &pid.as_raw().to_ne_bytes())?;
                     // SAFETY: Exits the intermediate process. The program continues in the child.
                     unsafe { libc::_exit(0) }

@@ -18,7 +18,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 
-use crate::{SandboxError, cgroup, guard, io_error};
+use crate::{SandboxError, cgroup, io_error, process};
 
 /// The variable that names the descriptor on which the daemon signals readiness.
 const READY_FD: &str = "SWARMLAB_READY_FD";
@@ -45,8 +45,8 @@ pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxErr
     signals.add(Signal::SIGCHLD);
     signals.thread_block().map_err(io_error("block signals"))?;
     let heard = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
-    let (said, say) = guard::pipe()?;
-    let first = guard::clone_process(libc::CLONE_NEWNS | libc::CLONE_NEWPID);
+    let (said, say) = process::pipe()?;
+    let first = process::clone_process(libc::CLONE_NEWNS | libc::CLONE_NEWPID);
     let Some(first) = first.map_err(io_error("create the namespaces of the node's processes"))? else {
         drop(said);
         be_first(daemon, say, &signals);

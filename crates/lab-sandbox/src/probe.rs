@@ -14,7 +14,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::wait::waitpid;
 
-use crate::{guard, state};
+use crate::{process, state};
 
 /// A kernel feature's name and, if it is unavailable, the reason.
 pub type Ability = (String, Result<(), String>);
@@ -132,7 +132,7 @@ fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
 
 /// Runs a test in a child process. Only children enter the new PID namespace, and it dies with the first one.
 fn in_child(try_it: impl FnOnce()) {
-    match guard::clone_process(0) {
+    match process::clone_process(0) {
         Ok(None) => {
             try_it();
             // SAFETY: The child must exit, or it would continue as a second probe.

@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::Pid;
 
-use crate::{SandboxError, SandboxSpec, budget, cgroup, guard, io_error, program, protocol};
+pub use crate::process::privileged;
+use crate::{SandboxError, SandboxSpec, budget, cgroup, io_error, mapped_root, program, protocol};
 
 /// The file that marks a sandbox's disks to be kept after it exits. The engine defines its contents.
 pub const KEPT: &str = "kept";
@@ -63,16 +64,6 @@ pub fn base_dir() -> Result<PathBuf, SandboxError> {
         )));
     }
     base.canonicalize().map_err(io_error(format!("open {}", base.display())))
-}
-
-/// Returns `true` if this process is root with `CAP_SYS_ADMIN`, and so can create namespaces without a user namespace.
-pub fn privileged() -> bool {
-    /// The capability that mounts and namespaces require.
-    const CAP_SYS_ADMIN: u32 = 21;
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let effective = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
-    let effective = effective.and_then(|hex| u64::from_str_radix(hex.trim(), 16).ok()).unwrap_or(0);
-    nix::unistd::geteuid().is_root() && effective & (1 << CAP_SYS_ADMIN) != 0
 }
 
 /// Returns the subdirectories that are visible in a node: its [`DISKS`] and [`INSIDE`].
@@ -291,7 +282,15 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     }
     // Containers leave files of other mapped users and directories without permissions. Only root of an equivalent user
     // namespace can remove those.
-    guard::remove_as_mapped_root(dir)
+    remove_as_mapped_root(dir)
+}
+
+/// Removes a directory that may hold files of any of a sandbox's users.
+fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
+    if privileged() {
+        return remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
+    }
+    mapped_root::run_as_mapped_root("remove", &[dir])
 }
 
 /// Removes a directory tree that is no longer in use. Succeeds if it doesn't exist.

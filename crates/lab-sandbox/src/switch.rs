@@ -14,7 +14,7 @@ use crate::fault::Fault;
 use crate::forwarded::Forwards;
 use crate::protocol::{self, Broken, Reply, Request};
 use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, open_to_all};
-use crate::{SandboxError, SandboxSpec, etc, guard, io_error, program, root, state};
+use crate::{SandboxError, SandboxSpec, etc, guard, io_error, process, program, root, state};
 
 /// How long a machine may take to start and connect, and then to boot its sandbox.
 const MACHINE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -227,7 +227,7 @@ fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
 
 /// Serves requests until shutdown, or until the runner exits without detaching.
 fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
-    let Ok((end, told_to_end)) = guard::pipe() else { return };
+    let Ok((end, told_to_end)) = process::pipe() else { return };
     let told_to_end = Arc::new(told_to_end);
     let mut tied = true;
     loop {

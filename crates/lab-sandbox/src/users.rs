@@ -13,6 +13,7 @@ use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::{Gid, Pid, Uid};
 
+use crate::id_map::{map_caller, write_map};
 use crate::{SandboxError, SandboxSpec, cgroup, io_error, program, state};
 
 /// The number of IDs per sandbox, which covers those that images use.
@@ -187,67 +188,4 @@ impl Drop for Shown {
             std::process::abort();
         }
     }
-}
-
-fn write_map(child: Pid, file: &str, text: &str) -> Result<(), SandboxError> {
-    let path = format!("/proc/{child}/{file}");
-    fs::write(&path, text).map_err(io_error(format!("write {path}")))
-}
-
-/// Maps the caller to root in the child's user namespace. Also maps a subordinate range if `newuidmap` and
-/// `/etc/subuid` provide one, which containers with non-root users need.
-pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
-    let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
-    if map_ranges(child, uid, gid).is_some() {
-        return Ok(());
-    }
-    write_map(child, "setgroups", "deny")?;
-    write_map(child, "uid_map", &format!("0 {uid} 1\n"))?;
-    write_map(child, "gid_map", &format!("0 {gid} 1\n"))
-}
-
-/// Writes an identity mapping of this namespace's IDs for the child's new user namespace.
-pub fn map_the_same(child: Pid) -> Result<(), SandboxError> {
-    ["uid_map", "gid_map"].iter().try_for_each(|file| {
-        let ours = fs::read_to_string(format!("/proc/self/{file}")).map_err(io_error(format!("read {file}")))?;
-        let same = ours.lines().filter_map(|line| {
-            let mut numbers = line.split_whitespace();
-            let (inside, _outside, count) = (numbers.next()?, numbers.next()?, numbers.next()?);
-            Some(format!("{inside} {inside} {count}\n"))
-        });
-        write_map(child, file, &same.collect::<String>())
-    })
-}
-
-fn map_ranges(child: Pid, uid: Uid, gid: Gid) -> Option<()> {
-    let user = nix::unistd::User::from_uid(uid).ok().flatten()?.name;
-    let (uid_start, uid_count) = sub_range("/etc/subuid", &user, uid.as_raw())?;
-    let (gid_start, gid_count) = sub_range("/etc/subgid", &user, uid.as_raw())?;
-    let run = |program: &str, own: u32, start: u32, count: u32| {
-        std::process::Command::new(program)
-            .args([child.to_string(), "0".into(), own.to_string(), "1".into()])
-            .args(["1".to_owned(), start.to_string(), count.to_string()])
-            .env("PATH", "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin")
-            .stdin(std::process::Stdio::null())
-            .stderr(std::process::Stdio::null())
-            .status()
-            .is_ok_and(|status| status.success())
-    };
-    // Map the groups first: if that fails, nothing is mapped yet and the single-ID fallback still works.
-    (run("newgidmap", gid.as_raw(), gid_start, gid_count) && run("newuidmap", uid.as_raw(), uid_start, uid_count))
-        .then_some(())
-}
-
-/// Returns the user's first range in `/etc/subuid` or `/etc/subgid`, capped at the 65536 IDs that images use.
-fn sub_range(file: &str, user: &str, uid: u32) -> Option<(u32, u32)> {
-    let text = fs::read_to_string(file).ok()?;
-    text.lines().find_map(|line| {
-        let mut parts = line.trim().split(':');
-        let (name, start, count) = (parts.next()?, parts.next()?, parts.next()?);
-        if name != user && name != uid.to_string() {
-            return None;
-        }
-        let count: u32 = count.parse().ok()?;
-        (count > 0).then_some((start.parse().ok()?, count.min(65536)))
-    })
 }

@@ -13,8 +13,8 @@ use nix::libc;
 use serde::{Deserialize, Serialize};
 
 use super::daemon::{self, Daemon};
-use super::docker;
 use super::formation::{self, Joiner};
+use super::local_docker;
 use super::saved_state::SavedState;
 use super::stopped::{self, BootDisks};
 use super::{
@@ -194,7 +194,7 @@ fn explain(error: SandboxError) -> EngineError {
         what: "alternative: the book's web edition runs its labs in the page and only needs a browser".into(),
         remedy: "ask your teacher for its address; \"On the web\" in README.md says how to publish one".into(),
     });
-    missing.extend(docker::instead());
+    missing.extend(local_docker::instead());
     EngineError::Machine(missing)
 }
 

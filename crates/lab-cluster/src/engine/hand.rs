@@ -121,7 +121,7 @@ fn hand_out((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
     let mut bytes = [0u8; PIECE];
     match nix::unistd::read(&*file, &mut bytes) {
         Ok(count) if count > 0 => {
-            super::node_shell::write_all(*to, &bytes[..count]);
+            write_all(*to, &bytes[..count]);
             true
         }
         Err(Errno::EINTR) => true,
@@ -129,6 +129,17 @@ fn hand_out((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
         _ => {
             *from = None;
             false
+        }
+    }
+}
+
+/// Writes all of `bytes`, giving up silently on an error.
+pub(super) fn write_all(fd: BorrowedFd<'_>, mut bytes: &[u8]) {
+    while !bytes.is_empty() {
+        match nix::unistd::write(fd, bytes) {
+            Ok(count) => bytes = &bytes[count..],
+            Err(Errno::EINTR) => {}
+            Err(_) => return,
         }
     }
 }

@@ -24,6 +24,7 @@ mod embedded;
 pub mod events;
 mod formation;
 mod hand;
+mod local_docker;
 mod node_shell;
 mod remote;
 mod saved_state;

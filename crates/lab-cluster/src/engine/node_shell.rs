@@ -10,6 +10,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 
 use super::EngineError;
+use super::hand::write_all;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
 /// How often to poll the window size. SIGWINCH would need a signal handler in a process that may have threads.
@@ -134,16 +135,6 @@ fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size
                 Err(Errno::EINTR) => {}
                 _ => input_open = false,
             }
-        }
-    }
-}
-
-pub(super) fn write_all(fd: BorrowedFd<'_>, mut bytes: &[u8]) {
-    while !bytes.is_empty() {
-        match nix::unistd::write(fd, bytes) {
-            Ok(count) => bytes = &bytes[count..],
-            Err(Errno::EINTR) => {}
-            Err(_) => return,
         }
     }
 }

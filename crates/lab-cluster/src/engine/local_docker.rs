@@ -1,0 +1,91 @@
+//! Checks whether the learner's Docker Engine can run a lab's nodes.
+
+use std::io::ErrorKind;
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+use std::time::Duration;
+
+use super::api;
+use crate::machine::{Finding, Severity};
+use lab_sandbox::state;
+
+/// The timeout for `GET /info`.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Suggests this engine to a user who can't create namespaces, if a usable Docker Engine is running.
+pub fn instead() -> Option<Finding> {
+    usable().ok()?;
+    let remedy = if cfg!(feature = "docker") { "" } else { "cargo build --release --features docker, then " };
+    Some(Finding {
+        id: "docker",
+        severity: Severity::Missing,
+        what: "alternative: Docker is running here, so the nodes can be containers".into(),
+        remedy: format!("{remedy}run the same command with --engine docker"),
+    })
+}
+
+fn missing(what: String, remedy: &str) -> Finding {
+    Finding { id: "docker", severity: Severity::Missing, what, remedy: format!("{remedy}; or use --engine embedded") }
+}
+
+/// Returns the finding for a build without the `docker` feature.
+pub fn not_built() -> Finding {
+    missing("this swarmlab was built without the docker engine".into(), "cargo build --release --features docker")
+}
+
+/// Returns the address of the learner's Docker Engine, if it can run nodes.
+pub fn usable() -> Result<String, Finding> {
+    let found = docker_endpoint::find(&Default::default(), &|name| std::env::var(name).ok());
+    let host = found.map_err(|why| missing(why, "docker context use default"))?.to_string();
+    check(&host).map(|()| host)
+}
+
+/// Checks that the Docker Engine at `host` can run nodes.
+fn check(host: &str) -> Result<(), Finding> {
+    let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
+        let what =
+            format!("Docker is at {host}, but it must be local so that its containers can use this machine's programs");
+        return Err(missing(what, "unset DOCKER_HOST, or docker context use default"));
+    };
+    if state::base_dir().is_ok_and(|base| socket.starts_with(base)) {
+        let what = format!("{host} is a lab node, not your own Docker Engine");
+        return Err(missing(what, "unset DOCKER_HOST"));
+    }
+    if let Err(error) = UnixStream::connect(socket) {
+        return Err(match error.kind() {
+            ErrorKind::PermissionDenied => missing(
+                format!("you don't have permission to use Docker at {host}"),
+                "sudo usermod -aG docker $USER, then log in again",
+            ),
+            ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
+                missing(format!("Docker isn't running at {host}"), "sudo systemctl start docker")
+            }
+            _ => missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details"),
+        });
+    }
+    let info = api::call(socket, "GET", "/info", None, TIMEOUT).map_err(|error| {
+        missing(format!("Docker at {host} isn't responding: {error}"), "run `docker info` for details")
+    })?;
+    if info["OperatingSystem"].as_str().is_some_and(|system| system.contains("Docker Desktop")) {
+        let what = "Docker Desktop runs containers in a virtual machine, where they can't use this machine's programs";
+        return Err(missing(what.into(), "docker context use default, if Docker Engine is also installed"));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_docker_that_cannot_be_used_is_told_with_a_remedy() {
+        let elsewhere = check("tcp://10.0.0.1:2375").unwrap_err();
+        assert!(elsewhere.remedy.starts_with("unset DOCKER_HOST"), "{elsewhere:?}");
+        let dir = tempfile::tempdir().unwrap();
+        let host = format!("unix://{}", dir.path().join("docker.sock").display());
+        let off = check(&host).unwrap_err();
+        assert_eq!(off.what, format!("Docker isn't running at {host}"));
+        assert_eq!(off.remedy, "sudo systemctl start docker; or use --engine embedded");
+    }
+}
