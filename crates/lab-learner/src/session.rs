@@ -1,9 +1,10 @@
-//! What a learner has done, and in which lab they are: one small file, replaced as a whole.
+//! The progress file, which stores what a learner has done and which lab is open. It is small and is replaced
+//! atomically.
 //!
-//! Several processes change it at the same time: the learner's commands, and the [attendant](crate::daemon) that
-//! follows them. So nobody writes back what they once read: [`Session::edit`] reads, changes and writes under a lock.
+//! The learner's commands and the [lab daemon](crate::daemon) modify it concurrently. To avoid lost updates,
+//! [`Session::edit`] does each read-modify-write under a lock.
 //!
-//! It is keyed by chapter and step id, and is never evidence for a grade: grading replays commands in a fresh cluster.
+//! Progress is keyed by chapter and step ID. It is never used for grading, which replays commands on a fresh cluster.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -21,11 +22,12 @@ use student::Student;
 
 pub mod student;
 
-/// The version of the file.
+/// The current version of the file format.
 const FORMAT_VERSION: u32 = 1;
-/// The lock of [`Session::alone`], and whether this process ever held it.
+/// The lock file used by [`Session::alone`].
 const ALONE: &str = "open.lock";
 const FILE: &str = "progress.json";
+/// Whether this process has ever taken [`Session::alone`]'s lock.
 static OWN: AtomicBool = AtomicBool::new(false);
 
 impl From<SessionError> for lab_runner::error::Failure {
@@ -34,100 +36,100 @@ impl From<SessionError> for lab_runner::error::Failure {
     }
 }
 
-/// Why the progress file cannot be used.
+/// An error from reading or writing the progress file.
 #[derive(Debug, thiserror::Error)]
 pub enum SessionError {
-    /// It cannot be read or written.
-    #[error("the progress file {}: {why}", path.display())]
+    /// The file can't be read or written.
+    #[error("can't access the progress file {}: {why}", path.display())]
     Io {
         /// The file.
         path: PathBuf,
-        /// The system's words.
+        /// The underlying I/O error.
         why: io::Error,
     },
-    /// It is damaged.
-    #[error("the progress file {} is damaged ({why}); mend it or move it away, then progress starts anew", path.display())]
+    /// The file can't be parsed.
+    #[error("the progress file {} is damaged ({why}); fix it, or move it away to start over", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What the reader said.
+        /// The parse error.
         why: String,
     },
-    /// It was written by a newer swarmlab.
-    #[error("the progress file {} has format_version {version}; this swarmlab knows {FORMAT_VERSION}: use a newer one", path.display())]
+    /// The file was written by a newer swarmlab.
+    #[error("the progress file {} has format_version {version}, but this swarmlab supports only {FORMAT_VERSION}; upgrade swarmlab", path.display())]
     Newer {
         /// The file.
         path: PathBuf,
-        /// Its version.
+        /// The file's format version.
         version: u32,
     },
-    /// There is no home to keep it in.
-    #[error("no folder for the progress file: set HOME or XDG_STATE_HOME")]
+    /// Neither `XDG_STATE_HOME` nor `HOME` is set to an absolute path.
+    #[error("can't find a directory for the progress file; set HOME or XDG_STATE_HOME")]
     NoHome,
-    /// No lab was started.
+    /// No lab is open.
     #[error(
-        "no lab is open; `swarmlab list` shows the chapters, `swarmlab start CHAPTER` opens one, `swarmlab start` the last"
+        "no lab is open; `swarmlab list` shows the chapters, `swarmlab start CHAPTER` opens one, and `swarmlab start` reopens the last one"
     )]
     NotStarted,
 }
 
-/// The progress file.
+/// The contents of the progress file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
     format_version: u32,
     /// The lab that is open.
     #[serde(default)]
     open: Option<Open>,
-    /// The lab that was open last.
+    /// The most recently closed lab.
     #[serde(default)]
     last: Option<Open>,
     /// Progress by chapter.
     #[serde(default)]
     chapters: BTreeMap<String, BTreeMap<String, StepProgress>>,
-    /// By chapter the step that its learner dealt with last.
+    /// The step that the learner last worked on, by chapter.
     #[serde(default, rename = "places")]
     last_steps: BTreeMap<String, String>,
-    /// By chapter the demo that was last seen to come true, until its learner hears of it.
+    /// The last demo that was seen to pass and hasn't been announced to the learner yet, by chapter.
     #[serde(default)]
     news: BTreeMap<String, String>,
-    /// By chapter the folder that its lab was last opened from, where it is not the binary's own.
+    /// The directory that each chapter's lab was last opened from, unless it is built in.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     origins: BTreeMap<String, PathBuf>,
-    /// By chapter the step that its lab was set to, until that has passed.
+    /// The step that each chapter's lab was prepared for, until that step passes.
     #[serde(default)]
     set_to: BTreeMap<String, String>,
-    /// By chapter what its learner made besides the steps, in a lab that is switched off.
+    /// The objects that the learner created outside the steps in each stopped lab, by chapter.
     #[serde(default)]
     left: BTreeMap<String, Vec<String>>,
-    /// The class that its learner has joined.
+    /// The class that the learner has joined.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub class: Option<Student>,
 }
 
-/// The lab that is open.
+/// Identifies an open lab.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Open {
     /// The chapter.
     pub chapter: String,
-    /// The engine that it runs on.
+    /// The engine that the lab runs on.
     pub engine: String,
-    /// The folder whose chapters and labs are meant, where it is not the binary's own.
+    /// The directory that contains the chapters and labs, or `None` for the built-in ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labs: Option<PathBuf>,
-    /// Its cluster lacks steps that are done: doing them again goes on, or was interrupted.
+    /// Whether completed steps are still being replayed on the cluster, or their replay was interrupted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
 }
 
 impl Open {
-    /// A lab that is opened on this engine, with its cluster as it should be.
+    /// Describes a lab that is opened on `engine` and has no replay pending.
     pub fn of(content: &Content, lab: &Lab, engine: &str) -> Self {
         let labs = content.folder().map(|folder| folder.canonicalize().unwrap_or_else(|_| folder.to_owned()));
         Self { chapter: lab.id.clone(), engine: engine.to_owned(), labs, unfinished: false }
     }
 }
 
-/// The name of the cluster that a lab's learner works on.
+/// Returns the name of the learner's cluster for a lab.
 pub fn cluster_name(lab: &Lab) -> String {
     let stem: String = lab.id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(20).collect();
     format!("lab-{stem}")
@@ -139,7 +141,7 @@ fn folder() -> Result<PathBuf, SessionError> {
     state.map(|s| s.join("swarmlab")).ok_or(SessionError::NoHome)
 }
 
-/// Waits for its turn.
+/// Takes an exclusive file lock, blocking until it is available.
 fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, SessionError> {
     let path = folder.join(name);
     let io = |why| SessionError::Io { path: path.clone(), why };
@@ -149,12 +151,12 @@ fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, SessionError> {
 }
 
 impl Session {
-    /// Reads the file; a new session where there is none.
+    /// Reads the progress file, or returns an empty session if it doesn't exist.
     pub fn load() -> Result<Self, SessionError> {
         Self::read(&folder()?.join(FILE))
     }
 
-    /// When the file was written last; `None` where there is none.
+    /// Returns the file's modification time, or `None` if it doesn't exist.
     pub fn written() -> Option<std::time::SystemTime> {
         fs::metadata(folder().ok()?.join(FILE)).ok()?.modified().ok()
     }
@@ -191,7 +193,7 @@ impl Session {
         serde_json::from_str(&text).map_err(damaged)
     }
 
-    /// Changes the file as it is now: others change it too.
+    /// Applies `change` to the file's current contents, under a lock because other processes write it too.
     pub fn edit<T>(change: impl FnOnce(&mut Self) -> T) -> Result<T, SessionError> {
         let folder = folder()?;
         let _alone = lock(&folder, "progress.lock")?;
@@ -205,21 +207,22 @@ impl Session {
         Ok(result)
     }
 
-    /// Held while a lab is being opened, closed or prepared for a step: whoever comes second finds what the first has made of it.
+    /// Takes the lock that serializes opening, closing and preparing a lab. Blocks until it is available.
     pub fn alone() -> Result<Flock<fs::File>, SessionError> {
         let alone = lock(&folder()?, ALONE)?;
         OWN.store(true, Ordering::SeqCst);
         Ok(alone)
     }
 
-    /// Whether another process holds that. To one that held it itself nobody else is in the way.
+    /// Returns whether another process holds the lock of [`Session::alone`]. Always false once this process has taken
+    /// that lock.
     pub fn is_busy() -> bool {
         let file = folder().ok().and_then(|folder| fs::File::open(folder.join(ALONE)).ok());
         let free = |file| Flock::lock(file, FlockArg::LockSharedNonblock).is_ok();
         !OWN.load(Ordering::SeqCst) && file.is_some_and(|file| !free(file))
     }
 
-    /// Replaces the file: whoever reads it sees the old or the new one, never half of one.
+    /// Replaces the file atomically, so that readers never see a partial write.
     fn write(&self, path: &Path) -> Result<(), SessionError> {
         let io = |why| SessionError::Io { path: path.to_owned(), why };
         let folder = path.parent().unwrap_or(Path::new("."));
@@ -232,56 +235,56 @@ impl Session {
         Ok(())
     }
 
-    /// Where the fixtures of a lab are kept whose cluster outlives the command that booted it.
+    /// Returns the fixtures directory for a lab whose cluster outlives the command that booted it.
     pub fn fixtures_dir(chapter: &str) -> Result<PathBuf, SessionError> {
         Ok(folder()?.join("fixtures").join(chapter))
     }
 
-    /// Where a teacher's open class is kept.
+    /// Returns the directory that stores a teacher's open class.
     pub fn class_dir() -> Result<PathBuf, SessionError> {
         Ok(folder()?.join("class"))
     }
 
-    /// Where the key of the book's pages is kept, see [`serve`](lab_web).
+    /// Returns the path of the access key for the pages of `swarmlab serve`.
     pub fn page_key() -> Result<PathBuf, SessionError> {
         Ok(folder()?.join("page.key"))
     }
 
-    /// Programs for the shell on the learner's own machine.
+    /// Returns the directory of extra programs for the host shell.
     pub fn tools_dir() -> Result<PathBuf, SessionError> {
         Ok(folder()?.join("bin"))
     }
 
-    /// Opens a lab.
+    /// Marks a lab as open.
     pub fn enter(&mut self, open: Open) {
         self.origins.remove(&open.chapter);
         self.origins.extend(open.labs.clone().map(|labs| (open.chapter.clone(), labs)));
         self.open = Some(open);
     }
 
-    /// The folder that a chapter's lab was last opened from.
+    /// Returns the directory that a chapter's lab was last opened from.
     pub fn origin(&self, chapter: &str) -> Option<&Path> {
         self.origins.get(chapter).map(PathBuf::as_path)
     }
 
-    /// Whether the open lab's cluster lacks steps that are done.
+    /// Sets whether the open lab still has completed steps to replay.
     pub fn unfinished(&mut self, unfinished: bool) {
         if let Some(open) = &mut self.open {
             open.unfinished = unfinished;
         }
     }
 
-    /// Notes what is in a lab besides its steps, while nobody can ask it.
+    /// Records the objects that the learner created outside the steps, because a stopped lab can't be queried.
     pub fn leave_behind(&mut self, chapter: &str, own: Vec<String>) {
         self.left.insert(chapter.to_owned(), own);
     }
 
-    /// What was noted so.
+    /// Returns the objects recorded by [`Session::leave_behind`].
     pub fn left(&self, chapter: &str) -> Vec<String> {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 
-    /// Whether a chapter's lab should have disks: it is open, or it was stopped and not discarded.
+    /// Returns whether a chapter's lab should have disks: it is open, or it was stopped and not discarded.
     pub fn expects_disks(&self, chapter: &str) -> bool {
         self.left.contains_key(chapter) || self.open.as_ref().is_some_and(|open| open.chapter == chapter)
     }
@@ -291,27 +294,27 @@ impl Session {
         self.left.remove(chapter);
     }
 
-    /// Closes the lab; its progress stays.
+    /// Marks the lab as closed, keeping its progress.
     pub fn leave(&mut self) {
         self.last = self.open.take().or(self.last.take());
     }
 
-    /// The lab that is open.
+    /// Returns the open lab.
     pub fn open(&self) -> Result<&Open, SessionError> {
         self.open.as_ref().ok_or(SessionError::NotStarted)
     }
 
-    /// The lab that is open, or was open last.
+    /// Returns the open lab, or else the most recently closed one.
     pub fn last(&self) -> Option<&Open> {
         self.open.as_ref().or(self.last.as_ref())
     }
 
-    /// The progress of a step.
+    /// Returns the progress of a step.
     pub fn step(&self, chapter: &str, step: &str) -> StepProgress {
         self.chapters.get(chapter).and_then(|c| c.get(step)).cloned().unwrap_or_default()
     }
 
-    /// The progress through a chapter.
+    /// Returns the progress through a chapter.
     pub fn progress(&self, chapter: &str) -> Progress {
         let mut progress = Progress::default();
         progress.steps = self.chapters.get(chapter).cloned().unwrap_or_default();

@@ -1,36 +1,36 @@
-//! Where things are in the window. Pure.
+//! Computes the window layout.
 
 use ratatui::layout::{Position, Rect};
 
 use crate::model::{Hands, Model};
 
-/// The smallest window (columns, rows) that the workbook fits in.
+/// The minimum window size (columns, rows).
 pub const SMALLEST: (u16, u16) = (56, 14);
-/// From so many columns on text and shell stand side by side.
+/// The minimum width for showing the text and the shell side by side.
 const WIDE: u16 = 126;
-/// From so many rows on they stand one above the other.
+/// The minimum height for showing the text above the shell.
 const HIGH: u16 = 30;
 
-/// The parts of the window; one without rows or columns is not shown.
+/// The regions of the window. An empty region is hidden.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Areas {
     /// The chapter's title.
     pub title: Rect,
-    /// The text.
+    /// The chapter's text.
     pub text: Rect,
     /// The step with its checks.
     pub step: Rect,
-    /// The names of the shells.
+    /// The tab bar.
     pub tabs: Rect,
-    /// The shell in view.
+    /// The active shell.
     pub shell: Rect,
-    /// The line between two sides.
+    /// The vertical divider between the text and the shell.
     pub between: Rect,
-    /// Keys and progress.
+    /// The footer, with key hints and progress.
     pub foot: Rect,
 }
 
-/// Divides a window; `step` is how many rows the step's part asks for.
+/// Lays out the window. `step` is the number of rows that the step panel needs.
 pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     if Areas::too_small(window) {
         return Areas::default();
@@ -46,7 +46,7 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     if !model.zoomed && width >= WIDE {
         let left = (width * 2 / 5).clamp(50, 72);
         let (title, text, step) = book(0, 0, left, height);
-        // a line, and a blank
+        // One column is for the divider and one for padding.
         let right = width - left - 2;
         let (tabs, shell) = (row(left + 2, 0, right, 1), row(left + 2, 1, right, height - 1));
         let between = row(left, 0, 1, height);
@@ -62,24 +62,24 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
         let (title, text, step) = book(0, 0, width, height);
         return Areas { title, text, step, foot, ..Areas::default() };
     }
-    // the step's own line stays in view
+    // The step's summary line stays visible above the shell.
     let (step, tabs, shell) = (row(0, 0, width, 1), row(0, 1, width, 1), row(0, 2, width, height - 2));
     Areas { step, tabs, shell, foot, ..Areas::default() }
 }
 
 impl Areas {
-    /// Whether there is too little room for anything.
+    /// Returns whether the window is below the minimum size.
     pub fn too_small(window: Rect) -> bool {
         window.width < SMALLEST.0 || window.height < SMALLEST.1
     }
 
-    /// The cell of the shell that a cell of the window shows, if it does.
+    /// Converts window coordinates to shell coordinates, or returns `None` outside the shell.
     pub fn in_shell(&self, column: u16, row: u16) -> Option<(u16, u16)> {
         let inside = self.shell.contains(Position::new(column, row));
         inside.then(|| (column - self.shell.x, row - self.shell.y))
     }
 
-    /// Whether a cell belongs to the book.
+    /// Returns whether a cell is in the book pane.
     pub fn in_book(&self, column: u16, row: u16) -> bool {
         let at = Position::new(column, row);
         [self.title, self.text, self.step].iter().any(|area| area.contains(at))

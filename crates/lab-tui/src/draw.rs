@@ -1,4 +1,4 @@
-//! Draws the workbook. Reads the state and changes nothing.
+//! Renders the workbook without modifying its state.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
@@ -14,27 +14,27 @@ use crate::{overlay, panel};
 use lab_learner::terminal::tab::Kind;
 use lab_runner::report::count;
 
-/// Columns for `↑ 5000 lines back`.
+/// The columns reserved for the scroll indicator, such as `↑ 5000 lines back`.
 const BESIDE_TABS: usize = 18;
 
-/// From so many columns on there is room for more than keys in the last line.
+/// The minimum width at which the footer also shows points.
 const ROOMY: u16 = 96;
 
-/// What is drawn besides the state.
+/// The inputs to rendering that aren't part of the model.
 pub struct View<'v> {
     /// The chapter's text, laid out for its area.
     pub text: &'v [Line<'static>],
-    /// The lines of the step's part.
+    /// The lines of the step panel.
     pub step: &'v [Line<'static>],
-    /// The terminal of the shell in view.
+    /// The emulator of the active shell.
     pub shell: Option<&'v Emulator>,
-    /// The signs that the terminal knows.
+    /// The symbols that the terminal supports.
     pub signs: &'v Signs,
-    /// Whether colours are welcome.
+    /// Whether to use colours.
     pub colours: bool,
 }
 
-/// Draws everything; where the cursor belongs.
+/// Draws the whole window and returns the cursor position.
 pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) -> Option<Position> {
     let window = buffer.area;
     if Areas::too_small(window) {
@@ -67,8 +67,8 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
 fn too_small(window: Rect, buffer: &mut Buffer) {
     let (columns, rows) = areas::SMALLEST;
     let text = format!(
-        "This window has {} columns and {} rows; the workbook needs {columns} and {rows}. Make it larger, or leave with \
-         Ctrl-G q: the lab goes on.",
+        "This window has {} columns and {} rows; the workbook needs {columns} and {rows}. Make it larger, or quit with \
+         Ctrl-G q. The lab keeps running.",
         window.width, window.height
     );
     let pieces = [(text, theme::PLAIN)];
@@ -78,7 +78,7 @@ fn too_small(window: Rect, buffer: &mut Buffer) {
     }
 }
 
-/// A line with something at its left and its right end; the left one gives way.
+/// Draws a line with a left-aligned and a right-aligned part, truncating the left part if needed.
 pub fn ends(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut Buffer, cut_off: &str) {
     let width = usize::from(area.width);
     let right_width = right.width().min(width);
@@ -120,7 +120,7 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
     }
     let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
     if rest.is_empty() {
-        // beside the shell in a small window: one line has to say it all
+        // A small window has room for only a summary line above the shell.
         ends(first, panel::short(model, signs), panel::marks(model, signs), buffer, signs.cut);
         return;
     }
@@ -176,7 +176,7 @@ fn tab_name(model: &Model, at: usize) -> String {
     model.tabs.get(at).map_or_else(String::new, |tab| format!(" {} ", tab.name()))
 }
 
-/// The shells around the one in view whose names fit; the room for what is told beside them is always left.
+/// Returns the range of tabs around the active one that fit, always leaving room for the scroll indicator.
 fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
     let width = |from: usize, to: usize| (from..to).map(|at| columns(&tab_name(model, at))).sum::<usize>() + 2;
     let room = usize::from(area.width).saturating_sub(BESIDE_TABS);
@@ -187,7 +187,7 @@ fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
     (from, to)
 }
 
-/// The shell whose name is at a column of the window.
+/// Returns the index of the tab at a window column.
 pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
     let (from, to) = tabs_in_view(model, area);
     let mut end = usize::from(area.x) + usize::from(from > 0);
@@ -197,7 +197,7 @@ pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
     })
 }
 
-/// What can be pressed now, as much as there is room for, and how far one is.
+/// Draws the footer: as many key hints as fit, and the learner's progress.
 fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
     let (earned, possible) = model.points();
     let points = match possible > 0 && area.width >= ROOMY {
@@ -209,9 +209,9 @@ fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
     let command = model.next_command();
     let command = command.as_deref().map(|command| ("Enter", command));
     let fixed: &[(&str, &str)] = match (model.hands, ended) {
-        (Hands::Earlier, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "back to now")],
+        (Hands::Earlier, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
         (Hands::Shell, Some(tab)) if matches!(tab.kind, Kind::Work(..)) => &[("Enter", "back to the step")],
-        (Hands::Shell, Some(_)) => &[("Enter", "a new shell"), ("Ctrl-G", "the book")],
+        (Hands::Shell, Some(_)) => &[("Enter", "new shell"), ("Ctrl-G", "the book")],
         (Hands::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
         (Hands::Book, _) => {
             &[("n p", "next, previous"), ("?", "keys"), ("Esc", "to the shell"), ("h", "hint"), ("Up Down", "scroll")]

@@ -1,7 +1,7 @@
-//! The terminal that a shell runs on: takes in what programs print, and knows what a screen would show.
+//! A terminal emulator that turns a program's output into screen contents.
 //!
-//! `alacritty_terminal` does the work. What programs print may be anything, and an emulator that gives up over it must
-//! not take the workbook with it: it is then replaced by an empty one.
+//! It wraps `alacritty_terminal`. Programs can print anything, so if the emulator panics it is replaced by an empty one
+//! instead of crashing the workbook.
 
 use std::cell::Cell as ThreadCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -20,41 +20,40 @@ use ratatui::style::{Color, Modifier, Style};
 
 use crate::key_bytes::Asked;
 
-/// Lines that can be scrolled back to.
+/// The number of scrollback lines.
 const HISTORY: usize = 5_000;
-/// A terminal is never made smaller than this: programs, and the emulator, are not prepared for it.
+/// The minimum size (rows, columns). Neither programs nor the emulator handle smaller ones.
 const SMALLEST: (u16, u16) = (2, 10);
 
 thread_local! {
     static GUARDED: ThreadCell<bool> = const { ThreadCell::new(false) };
 }
 
-/// Whether this thread is where a panic is expected and taken care of.
+/// Returns whether this thread is inside the emulator, where panics are caught.
 pub fn is_guarded() -> bool {
     GUARDED.get()
 }
 
-/// A terminal.
+/// A terminal emulator.
 pub struct Emulator {
     term: Term<Answers>,
     parser: Processor<AtOnce>,
     answers: Sender<Vec<u8>>,
 }
 
-/// Sends what a program asked the terminal for.
+/// Forwards the terminal's responses to a program's queries.
 struct Answers(Sender<Vec<u8>>);
 
 impl EventListener for Answers {
     fn send_event(&self, event: Event) {
         if let Event::PtyWrite(text) = event {
-            // the shell has ended
+            // Sending fails only if the shell has exited.
             let _ = self.0.send(text.into_bytes());
         }
     }
 }
 
-/// Shows what is printed at once, also between the marks of a program that would have it shown together: one that ends
-/// between them would leave the screen as it was.
+/// Disables synchronized updates, because a program that exits in the middle of one would freeze the screen.
 #[derive(Default)]
 struct AtOnce;
 
@@ -94,19 +93,19 @@ impl Dimensions for Size {
 }
 
 impl Emulator {
-    /// A terminal of (rows, columns). What it answers to programs goes to `answers`.
+    /// Creates an emulator of `size` (rows, columns). Responses to programs' queries are sent to `answers`.
     pub fn new(size: (u16, u16), answers: Sender<Vec<u8>>) -> Self {
         let config = Config { scrolling_history: HISTORY, ..Config::default() };
         let term = Term::new(config, &Size::of(size), Answers(answers.clone()));
         Self { term, parser: Processor::new(), answers }
     }
 
-    /// Takes in what a program printed.
+    /// Processes a program's output.
     pub fn print(&mut self, bytes: &[u8]) {
         self.guard(|own| own.parser.advance(&mut own.term, bytes));
     }
 
-    /// Changes the size to (rows, columns); lines that were broken are put together again.
+    /// Resizes the screen to `size` (rows, columns) and reflows wrapped lines.
     pub fn resize(&mut self, size: (u16, u16)) {
         self.guard(|own| own.term.resize(Size::of(size)));
     }
@@ -119,18 +118,18 @@ impl Emulator {
         if done.is_err() {
             *self = Self::new(size, self.answers.clone());
         } else if self.back() > self.term.history_size() {
-            // what was looked at is gone, and the emulator has not noticed
+            // The view points past the end of the scrollback, which `alacritty_terminal` doesn't correct.
             self.scroll_to_end();
         }
     }
 
-    /// Its rows and columns.
+    /// Returns the size as (rows, columns).
     pub fn size(&self) -> (u16, u16) {
         let side = |side: usize| u16::try_from(side).unwrap_or(u16::MAX);
         (side(self.term.screen_lines()), side(self.term.columns()))
     }
 
-    /// What programs have asked for.
+    /// Returns the terminal modes that programs have enabled.
     pub fn asked(&self) -> Asked {
         let mode = *self.term.mode();
         Asked {
@@ -141,28 +140,28 @@ impl Emulator {
         }
     }
 
-    /// How many lines the view is scrolled back.
+    /// Returns how many lines the view is scrolled back.
     pub fn back(&self) -> usize {
         self.term.grid().display_offset()
     }
 
-    /// Scrolls by so many lines, back where positive.
+    /// Scrolls by `lines`. Positive values scroll back.
     pub fn scroll(&mut self, lines: i32) {
         let most = i32::try_from(HISTORY).unwrap_or(i32::MAX);
         self.term.scroll_display(Scroll::Delta(lines.clamp(-most, most)));
     }
 
-    /// Scrolls to what is printed now.
+    /// Scrolls to the latest output.
     pub fn scroll_to_end(&mut self) {
         self.term.scroll_display(Scroll::Bottom);
     }
 
-    /// Begins to select at a cell of the view, (column, row) from 0.
+    /// Starts a selection at a zero-based (column, row) in the view.
     pub fn select_from(&mut self, at: (u16, u16)) {
         self.term.selection = Some(Selection::new(SelectionType::Simple, self.point(at), Side::Left));
     }
 
-    /// Selects up to and with a cell of the view.
+    /// Extends the selection to include a cell of the view.
     pub fn select_to(&mut self, at: (u16, u16)) {
         let point = self.point(at);
         if let Some(selection) = &mut self.term.selection {
@@ -170,12 +169,12 @@ impl Emulator {
         }
     }
 
-    /// The text that is selected. It stays marked until something else is, or the text changes.
+    /// Returns the selected text. The selection lasts until another one starts or the text changes.
     pub fn selected(&self) -> Option<String> {
         self.term.selection_to_string().filter(|text| !text.is_empty())
     }
 
-    /// Whether anything was printed yet: a shell's first prompt.
+    /// Returns whether anything has been printed yet, such as a shell's first prompt.
     pub fn has_begun(&self) -> bool {
         let cursor = self.term.grid().cursor.point;
         cursor != Point::new(Line(0), Column(0)) || self.term.history_size() > 0
@@ -187,7 +186,7 @@ impl Emulator {
         viewport_to_point(self.back(), Point::new(row, Column(column)))
     }
 
-    /// Draws the view; where its cursor is, if it shows one.
+    /// Draws the view. Returns the cursor position if the cursor is visible.
     pub fn draw(&self, area: Rect, buffer: &mut Buffer) -> Option<Position> {
         let content = self.term.renderable_content();
         let offset = i32::try_from(content.display_offset).unwrap_or(0);
@@ -205,7 +204,7 @@ impl Emulator {
             let mut text = String::from(if cell.c.is_control() { ' ' } else { cell.c });
             text.extend(cell.zerowidth().into_iter().flatten());
             if cell.flags.contains(Flags::WIDE_CHAR) && at.x + 1 >= area.right() {
-                // only its half would fit
+                // Only half of the wide character would fit.
                 text = " ".to_owned();
             }
             if let Some(target) = buffer.cell_mut(at) {
@@ -216,7 +215,7 @@ impl Emulator {
         in_view(content.cursor.point).filter(|_| shown)
     }
 
-    /// What the view shows, as text.
+    /// Returns the screen contents as text.
     #[cfg(test)]
     pub fn text(&self) -> String {
         let end = Point::new(Line(self.term.screen_lines() as i32 - 1), self.term.last_column());
@@ -244,7 +243,7 @@ fn style(cell: &Cell) -> Style {
     style
 }
 
-/// A program's colours are its own choice, and handed on.
+/// Converts a program's colour without restricting it to the theme.
 fn colour(colour: Painted) -> Color {
     match colour {
         Painted::Named(name) if (name as usize) < 16 => Color::Indexed(name as u8),
@@ -313,7 +312,7 @@ mod tests {
 
     #[test]
     fn no_bytes_bring_it_down() {
-        // the same on every run
+        // A fixed seed keeps the test deterministic.
         let mut seed = 7u64;
         let mut next = |below: u64| {
             seed ^= seed << 13;

@@ -1,24 +1,24 @@
-//! What keys and the mouse mean to a program on a terminal: the bytes that xterm sends. Pure.
+//! Encodes key presses and mouse events as the bytes that xterm sends to a program.
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers, MouseButton, MouseEvent, MouseEventKind};
 
-/// What a program has asked of its terminal.
+/// The terminal modes that a program has enabled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Asked {
-    /// Arrow keys in their application form.
+    /// Application cursor keys.
     pub application_cursor: bool,
-    /// A mark around what is pasted.
+    /// Bracketed paste.
     pub bracketed_paste: bool,
-    /// It has the screen to itself: an editor, a pager.
+    /// The alternate screen, as used by editors and pagers.
     pub whole_screen: bool,
-    /// Clicks and the wheel.
+    /// Mouse reporting.
     pub mouse: bool,
 }
 
-/// The bytes of a key; none where xterm has none.
+/// Encodes a key press. Returns nothing for keys that xterm doesn't encode.
 pub fn key(event: &KeyEvent, asked: Asked) -> Vec<u8> {
     let held = event.modifiers;
-    // 1 and: shift 1, alt 2, control 4
+    // xterm's modifier parameter is 1 plus 1 for Shift, 2 for Alt and 4 for Ctrl.
     let number = 1
         + u8::from(held.contains(KeyModifiers::SHIFT))
         + 2 * u8::from(held.contains(KeyModifiers::ALT))
@@ -86,10 +86,9 @@ fn with_alt(mut bytes: Vec<u8>, held: KeyModifiers) -> Vec<u8> {
     bytes
 }
 
-/// The bytes of a text that is put in at once. A program that marks what is pasted does not run a line of it before its
-/// reader presses Enter.
+/// Encodes pasted text. With bracketed paste, the program doesn't run any of it until the user presses Enter.
 pub fn paste(text: &str, asked: Asked) -> Vec<u8> {
-    // nothing in the text may end the mark
+    // Remove control characters, so that the text can't end the bracketed paste early.
     let text: String = text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect();
     match asked.bracketed_paste {
         true => format!("\x1b[200~{text}\x1b[201~").into_bytes(),
@@ -97,18 +96,18 @@ pub fn paste(text: &str, asked: Asked) -> Vec<u8> {
     }
 }
 
-/// A command, put in for the learner without running it: what stood on the line goes.
+/// Encodes the input that replaces the shell's current line with a command, without running it.
 pub fn command(line: &str, asked: Asked) -> Vec<u8> {
     let mut bytes = vec![0x15];
     match asked.bracketed_paste {
         true => bytes.extend(paste(line, asked)),
-        // each line end would run what stands before it
+        // Without bracketed paste, each newline would submit the line before it.
         false => bytes.extend(paste(&joined(line), asked)),
     }
     bytes
 }
 
-/// Lines that go on by `\` as one.
+/// Joins lines that are continued with `\`.
 fn joined(line: &str) -> String {
     let parts: Vec<&str> = line.split("\\\n").collect();
     let last = parts.len() - 1;
@@ -119,8 +118,8 @@ fn joined(line: &str) -> String {
     trimmed.collect::<Vec<_>>().join(" ")
 }
 
-/// The bytes of the mouse for a program that wants them, at a cell counted from 0 in its terminal. Without a wish for
-/// them the wheel moves what has the whole screen, as arrow keys do.
+/// Encodes a mouse event at a zero-based cell of the terminal. If the program hasn't enabled mouse reporting, the wheel
+/// is sent as arrow keys.
 pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), asked: Asked) -> Vec<u8> {
     let button = |button: MouseButton| match button {
         MouseButton::Left => 0,

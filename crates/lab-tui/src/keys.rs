@@ -1,95 +1,98 @@
-//! What the keys do while they belong to the book. One key brings them there, Ctrl-G; all others belong to the shell.
-//! Pure: help, foot line and behaviour are made from the same table.
+//! The key bindings of the book pane, and their help text. Ctrl-G moves the focus to the book. Until then, all other
+//! keys go to the shell.
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-/// What a key of the book does.
+/// An action that is bound to a key in the book pane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Act {
-    /// Puts the step's next command into the shell.
+    /// Types the step's next command into the shell.
     Type,
-    /// Goes one step on.
+    /// Goes to the next step.
     Next,
-    /// Goes one step back.
+    /// Goes to the previous step.
     Previous,
-    /// Tells a hint, and more at each call.
+    /// Shows the next hint.
     Hint,
-    /// Shows all steps, to go to one.
+    /// Opens the list of steps.
     Steps,
-    /// Moves the text by lines.
+    /// Scrolls the text by lines.
     Lines(i32),
-    /// Moves the text by pages.
+    /// Scrolls the text by pages.
     Pages(i32),
-    /// Goes to the next shell, or back.
+    /// Switches to the next or previous shell.
     Shell(i32),
-    /// Goes to a shell by its number, from 1.
+    /// Switches to a shell by its 1-based number.
     ShellNumber(usize),
-    /// Looks at what the shell printed earlier.
+    /// Enters the shell's scrollback.
     Earlier,
-    /// One side takes the whole window, or no longer.
+    /// Toggles whether the focused pane fills the window.
     Zoom,
     /// Shows or hides the answers of the quiz.
     Answers,
-    /// Has the step done.
+    /// Solves the step for the learner.
     Solve,
     /// Undoes the step.
     Reset,
-    /// Shows all keys.
+    /// Shows the key bindings.
     Help,
-    /// Leaves; the lab goes on.
+    /// Quits, leaving the lab running.
     Leave,
-    /// Gives the keys back to the shell.
+    /// Returns the focus to the shell.
     Back,
-    /// The shell gets the key that is ours.
+    /// Sends a literal Ctrl-G to the shell.
     Switch,
 }
 
-/// A line of the help: keys, what they do.
+/// A help entry: the keys and their description.
 type Told = (&'static str, &'static str);
 
-/// All keys of the book in groups, for the help.
+/// The help entries, in titled groups.
 pub const HELP: [(&str, &[Told]); 4] = [
     (
         "The step",
         &[
-            ("Enter", "type its command into the shell; again: run it"),
+            ("Enter", "type its command; press again to run it"),
             ("n  p", "next step, previous step"),
-            ("o", "all steps: go to one"),
-            ("h", "a hint; again: one more"),
-            ("S", "have it done for you (it counts as skipped)"),
-            ("R", "undo it, to try again"),
+            ("o", "choose from a list of all steps"),
+            ("h", "show a hint; press again for more"),
+            ("S", "solve it for you (counts as skipped)"),
+            ("R", "reset it, to try again"),
         ],
     ),
-    ("The text", &[("Up Down PgUp PgDn", "scroll"), ("a", "show or hide the answers of the quiz")]),
+    ("The text", &[("Up Down PgUp PgDn", "scroll"), ("a", "show or hide the quiz answers")]),
     (
         "The shells",
         &[
-            ("Tab  1-9", "next node, or by its number"),
-            ("b", "back through what was printed"),
-            ("z", "the whole window for one side, or no longer"),
-            ("mouse", "drag copies, the middle button pastes"),
-            ("Shift and mouse", "as without the book"),
+            ("Tab  1-9", "switch to the next shell, or by number"),
+            ("b", "scroll back through the output"),
+            ("z", "zoom the focused pane in or out"),
+            ("mouse", "drag to copy, middle-click to paste"),
+            ("Shift and mouse", "use your terminal's own selection"),
         ],
     ),
-    ("And", &[("g", "a Ctrl-G for the shell"), ("q", "leave; the lab goes on"), ("Esc", "the keys back to the shell")]),
+    (
+        "Other",
+        &[("g", "send Ctrl-G to the shell"), ("q", "quit; the lab keeps running"), ("Esc", "return to the shell")],
+    ),
 ];
 
-/// The key that brings the others to the book.
+/// Returns the key that focuses the book, Ctrl-G.
 pub fn switch() -> KeyEvent {
     KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL)
 }
 
-/// Whether this is it.
+/// Returns whether `key` is Ctrl-G.
 pub fn is_switch(key: &KeyEvent) -> bool {
     key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('g')
 }
 
-/// The key that stops a program.
+/// Returns whether `key` is Ctrl-C.
 pub fn is_stop(key: &KeyEvent) -> bool {
     key.modifiers.contains(KeyModifiers::CONTROL) && key.code == KeyCode::Char('c')
 }
 
-/// What a key does while the keys belong to the book.
+/// Returns the action that `key` triggers while the book has the focus.
 pub fn act(key: &KeyEvent) -> Option<Act> {
     if key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT) {
         return None;

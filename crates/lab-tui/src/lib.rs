@@ -1,14 +1,15 @@
-//! `swarmlab learn`: a chapter as a workbook in one terminal. Text and checks on one side, a real shell on the other.
+//! The terminal interface of `swarmlab learn`: a chapter's text and checks in one pane, and a real shell in the other.
 //!
 //! ```text
-//!  keys, mouse --> model (pure) --> deeds: type, open a shell, look at a step
-//!  shells, watcher  --> news ----^        |
-//!  chapter --> page --> prose (pure) --> draw <-- emulator
+//! keys, mouse, watcher --> model (pure) --> effects: type, open a shell, watch a step
+//!                                 |
+//!                                 v
+//! chapter --> page --> prose --> draw <-- emulator <-- shells
 //! ```
 //!
-//! [`workbook`] holds the threads together. Everything that decides is pure and tested without a terminal; what the
-//! watcher finds true stands in the progress file, as for `swarmlab check`. Without a terminal that can be drawn on,
-//! [`plain`] says the same in lines.
+//! [`workbook`] runs the event loop and its threads. All decisions are made by pure code that is tested without a
+//! terminal. The watcher records passed steps in the progress file, as `swarmlab check` does. [`plain`] is a line-based
+//! alternative for when a full-screen interface isn't usable.
 
 mod areas;
 mod draw;

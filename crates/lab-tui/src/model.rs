@@ -1,5 +1,5 @@
-//! What the workbook shows and what a key does to it. Pure: [`Model::key`] and [`Model::news`] change the state and say
-//! what is to be done outside of it.
+//! The workbook's state machine. It does no I/O: [`Model::key`] and [`Model::news`] update the state, and side effects
+//! are returned for the caller to perform.
 
 use std::sync::Arc;
 
@@ -13,129 +13,129 @@ use lab_learner::session::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
 use lab_learner::watcher::event::{News, for_nothing, holds};
 
-/// Whose the keys are.
+/// The pane that has the keyboard focus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Hands {
-    /// All but one go to the shell.
+    /// All keys except Ctrl-G go to the shell.
     Shell,
-    /// They move the text and act on the step.
+    /// Keys scroll the text and act on the step.
     Book,
-    /// They scroll through what the shell printed.
+    /// Keys scroll through the shell's earlier output.
     Earlier,
 }
 
-/// How something is told.
+/// The severity of a note, which determines its style.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
-    /// It is good.
+    /// A success.
     Good,
-    /// It helps on.
+    /// Information.
     Plain,
-    /// It needs attention.
+    /// A warning.
     Alert,
 }
 
-/// What lies over everything else.
+/// A dialog that is drawn over the workbook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Over {
-    /// All keys.
+    /// The key bindings.
     Help,
-    /// All steps, and the one that is chosen.
+    /// The list of steps, with the index of the selected one.
     Steps(usize),
-    /// Whether this is really to be done.
+    /// A confirmation prompt for solving or resetting the step.
     Ask(Work),
 }
 
-/// What is to be done outside of the state.
+/// A side effect that the event loop performs for the model.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Deed {
-    /// The shell in view gets this key.
+    /// Sends a key to the active shell.
     Key(KeyEvent),
-    /// This command of the step, by its index, is typed into the shell in view.
+    /// Types a command into the active shell, given the step's index and the command's index.
     Type(usize, usize),
-    /// This tab has to have a shell.
+    /// Starts a shell for this tab, unless it has one.
     Open(usize),
-    /// This tab's shell has ended: it gets another.
+    /// Replaces this tab's exited shell.
     Renew(usize),
-    /// This tab, the last one, has gone.
+    /// Removes this tab, which is the last one.
     Close(usize),
-    /// The watcher looks at this step, or at none.
+    /// Sets the step that the watcher evaluates.
     LookAt(Option<usize>),
-    /// The next hint of this step is wanted.
+    /// Requests this step's next hint.
     Hint(usize),
-    /// The reader has gone on from this demo, whose checks hold.
+    /// Records that the learner moved past this demo while its checks passed.
     Passed(usize),
-    /// The shell in view is scrolled by lines, back where positive.
+    /// Scrolls the active shell by lines. Positive values scroll back.
     Scroll(i32),
-    /// The shell in view shows what is printed now.
+    /// Scrolls the active shell to its latest output.
     ScrollToEnd,
-    /// The end.
+    /// Quits.
     Leave,
 }
 
-/// How the text is set right now: what scrolling has to know.
+/// The dimensions of the laid-out text, which scrolling needs.
 #[derive(Debug, Clone, Default)]
 pub struct Page {
-    /// All its lines.
+    /// The total number of lines.
     pub lines: usize,
-    /// How many of them are seen at once.
+    /// The number of visible lines.
     pub seen: usize,
-    /// Where the steps stand.
+    /// The position of each step.
     pub steps: Vec<StepLines>,
 }
 
-/// What a learner has asked to be told of the step.
+/// The hints that the learner has requested for the current step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hint {
-    /// How many of the author's hints.
+    /// The number of the author's hints to show.
     pub told: usize,
 }
 
-/// The state.
+/// The state of the workbook.
 pub struct Model {
     /// The lab.
     pub lab: Arc<Lab>,
     /// Progress of each step, in order.
     pub progress: Vec<StepProgress>,
-    /// The index of the step that is read.
+    /// The index of the current step.
     pub at: usize,
-    /// Its checks, as they were seen last.
+    /// The latest results of the current step's checks.
     pub checks: Vec<CheckReport>,
-    /// What the swarm is busy with, or why nothing can be seen of it.
+    /// What the swarm is working on, or why it can't be observed.
     pub busy: Option<String>,
-    /// What has happened, in words.
+    /// A message for the learner.
     pub note: Option<(String, Tone)>,
-    /// What was asked for of its hints.
+    /// The hints requested for the current step.
     pub hint: Option<Hint>,
-    /// Which of its commands is typed next.
+    /// The index of the step's next command to type.
     command: usize,
-    /// The shell where the book has typed a command that nobody has run yet.
+    /// The tab that holds a typed command that hasn't been run yet.
     typed: Option<usize>,
     /// The shells.
     pub tabs: Vec<Tab>,
-    /// The one in view.
+    /// The index of the active tab.
     pub tab: usize,
-    /// Whose the keys are.
+    /// The pane that has the keyboard focus.
     pub hands: Hands,
-    /// What lies over everything.
+    /// The open dialog.
     pub over: Option<Over>,
-    /// One side has the whole window.
+    /// Whether the focused pane fills the window.
     pub zoomed: bool,
-    /// The answers of the quiz are shown.
+    /// Whether the quiz answers are shown.
     pub answers: bool,
-    /// The first line of the text that is seen.
+    /// The first visible line of the text.
     pub top: usize,
-    /// How the text is set.
+    /// The dimensions of the laid-out text.
     pub page: Page,
 }
 
 impl Model {
-    /// A lab that is just opened, at a step.
+    /// Creates the initial state, with the step at index `at` as the current one.
     pub fn new(lab: Arc<Lab>, progress: Vec<StepProgress>, at: usize) -> Self {
         let nodes = lab.cluster.nodes().into_iter().map(|node| Tab::new(Kind::Node(node)));
         let tabs: Vec<Tab> = nodes.chain([Tab::new(Kind::Own)]).collect();
         let first = progress.iter().all(|step| step.state == StepState::Open);
-        let welcome = "The shell is a real one. Type in it what the book shows, or let Ctrl-G Enter type it for you.";
+        let welcome = "This is a real shell. Type the book's commands, or press Ctrl-G Enter to have them typed.";
         let mut model = Self {
             lab,
             progress,
@@ -159,30 +159,30 @@ impl Model {
         model
     }
 
-    /// The step that is read.
+    /// Returns the current step.
     pub fn step(&self) -> &Step {
-        // a lab has steps, and `at` is only ever set to one of them
+        // A lab has at least one step, and `at` is always a valid index.
         &self.lab.steps[self.at]
     }
 
-    /// How far a step is.
+    /// Returns the state of the step at this index.
     pub fn state(&self, step: usize) -> StepState {
         self.progress.get(step).map(|progress| progress.state).unwrap_or_default()
     }
 
-    /// Points that were earned, and all.
+    /// Returns the points earned and the lab's total.
     pub fn points(&self) -> (u32, u32) {
         let done = self.lab.steps.iter().enumerate().filter(|(at, _)| self.state(*at) == StepState::Done);
         (done.map(|(_, step)| step.points).sum(), self.lab.points())
     }
 
-    /// Takes in a key.
+    /// Handles a key press.
     pub fn key(&mut self, key: &KeyEvent) -> Vec<Deed> {
         if let Some(over) = self.over {
             return self.key_over(over, key);
         }
         if keys::is_switch(key) {
-            // whoever had the keys before: after this one the others always mean the same
+            // Ctrl-G isn't a toggle, so the keys that follow it always mean the same.
             let from = std::mem::replace(&mut self.hands, Hands::Book);
             return if from == Hands::Earlier { vec![Deed::ScrollToEnd] } else { Vec::new() };
         }
@@ -191,7 +191,7 @@ impl Model {
             Hands::Earlier => self.key_earlier(key),
             Hands::Book => match keys::act(key) {
                 Some(act) => self.act(act),
-                // who types something else has the shell in mind
+                // A key without a binding was probably meant for the shell.
                 None => {
                     self.hands = Hands::Shell;
                     self.key_for_shell(key)
@@ -209,7 +209,7 @@ impl Model {
             Some(Tab { kind: Kind::Work(..), ended: Some(_) }) if enter => self.close_work(),
             Some(Tab { ended: Some(_), .. }) if enter => self.renew(),
             Some(Tab { ended: Some(_), .. }) => Vec::new(),
-            // it asks nothing; but it can be stopped
+            // `solve` and `reset` take no input, but can be interrupted.
             Some(Tab { kind: Kind::Work(..), .. }) if !keys::is_stop(key) => Vec::new(),
             _ => vec![Deed::Key(*key)],
         }
@@ -269,7 +269,7 @@ impl Model {
             Act::Steps => self.over = Some(Over::Steps(self.at)),
             Act::Lines(lines) => self.scroll(lines),
             Act::Pages(pages) => {
-                // two lines stay, so that the eye finds its place
+                // Keep two lines of overlap for context.
                 let page = i32::try_from(self.page.seen.saturating_sub(2).max(1)).unwrap_or(1);
                 self.scroll(pages * page);
             }
@@ -301,14 +301,14 @@ impl Model {
         Vec::new()
     }
 
-    /// Moves the text, as far as there is any.
+    /// Scrolls the text by `lines`, stopping at either end.
     pub fn scroll(&mut self, lines: i32) {
         let last = self.page.lines.saturating_sub(self.page.seen);
         let by = usize::try_from(lines.unsigned_abs()).unwrap_or(usize::MAX);
         self.top = if lines < 0 { self.top.saturating_sub(by) } else { self.top.saturating_add(by) }.min(last);
     }
 
-    /// Shows a step and what leads to it.
+    /// Scrolls to the text that introduces the current step.
     pub fn show_step(&mut self) {
         if let Some(lines) = self.page.steps.get(self.at) {
             let last = self.page.lines.saturating_sub(self.page.seen);
@@ -324,13 +324,14 @@ impl Model {
         vec![self.look()]
     }
 
-    /// What is done by swarmlab itself must not be taken for the learner's doing.
+    /// Selects the step to watch. Watching pauses during `solve` and `reset`, so that their work isn't credited to the
+    /// learner.
     fn look(&self) -> Deed {
         let works = self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..)) && tab.ended.is_none());
         Deed::LookAt((!works).then_some(self.at))
     }
 
-    /// The reader leaves a demo whose checks pass. It counts as done only if the shell's history shows its commands.
+    /// Handles moving past a demo whose checks pass. It counts as done only if the shell history shows its commands.
     fn passed(&mut self) -> Option<Deed> {
         let holds = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;
@@ -343,20 +344,20 @@ impl Model {
         Some(Deed::Passed(self.at))
     }
 
-    /// The tab where the step's next command is typed.
+    /// Returns the tab in which the step's next command is typed.
     fn tab_of_step(&self) -> usize {
         let node = self.step().commands.get(self.command).map(|command| command.node.as_str());
         let tab = node.and_then(|node| self.tabs.iter().position(|tab| tab.name() == node));
         tab.unwrap_or(self.tab)
     }
 
-    /// What Enter does in the book: `types the command`, or `types command 2 of 4`, then runs it, and when all have run it goes
-    /// on; nothing for an exercise.
+    /// Returns the footer label for Enter, which types each command, runs it, and finally moves to the next step.
+    /// Returns `None` for an exercise.
     pub fn next_command(&self) -> Option<String> {
         match self.step().commands.len() {
             _ if self.typed.is_some() => Some("runs the command".to_owned()),
             0 => None,
-            all if self.command >= all => Some("goes on".to_owned()),
+            all if self.command >= all => Some("continues".to_owned()),
             1 => Some("types the command".to_owned()),
             all => Some(format!("types command {} of {all}", self.command + 1)),
         }
@@ -369,7 +370,7 @@ impl Model {
             return deeds;
         }
         if self.step().commands.is_empty() {
-            let text = "How to do it is yours to find; h gives a hint.";
+            let text = "An exercise has no command to type. Press h for a hint.";
             self.note = Some((text.to_owned(), Tone::Plain));
             return Vec::new();
         }
@@ -382,7 +383,7 @@ impl Model {
         deeds.push(Deed::Type(self.at, self.command));
         self.command += 1;
         self.typed = Some(tab);
-        self.note = Some(("Enter runs the command; change it first, if you like.".to_owned(), Tone::Plain));
+        self.note = Some(("Enter runs the command. You can edit it first.".to_owned(), Tone::Plain));
         deeds
     }
 
@@ -394,7 +395,7 @@ impl Model {
         }
     }
 
-    /// Opens the shell in view anew.
+    /// Restarts the active shell.
     fn renew(&mut self) -> Vec<Deed> {
         if let Some(tab) = self.tabs.get_mut(self.tab) {
             tab.ended = None;
@@ -404,8 +405,7 @@ impl Model {
 
     fn work(&mut self, work: Work) -> Vec<Deed> {
         if self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..))) {
-            self.note =
-                Some(("One thing after the other: the last one is still in its shell.".to_owned(), Tone::Plain));
+            self.note = Some(("A solve or reset tab is still open. Finish that one first.".to_owned(), Tone::Plain));
             return Vec::new();
         }
         self.tabs.push(Tab::new(Kind::Work(work, self.at)));
@@ -414,7 +414,7 @@ impl Model {
         vec![self.look(), Deed::Open(self.tab)]
     }
 
-    /// Takes away the shell of a work that is done, and shows the step's.
+    /// Closes the tab of a finished `solve` or `reset`, and switches to the step's shell.
     fn close_work(&mut self) -> Vec<Deed> {
         let gone = self.tab;
         self.tabs.remove(gone);
@@ -426,53 +426,55 @@ impl Model {
         deeds
     }
 
-    /// Goes to a shell.
+    /// Switches to a tab and focuses its shell.
     pub fn go_to_tab(&mut self, tab: usize) -> Vec<Deed> {
         self.hands = Hands::Shell;
         self.show(tab)
     }
 
-    /// Takes in that a shell has ended.
+    /// Handles the exit of a tab's shell.
     pub fn ended(&mut self, tab: usize, code: Ended) -> Vec<Deed> {
         let Some(tab) = self.tabs.get_mut(tab) else { return Vec::new() };
         tab.ended = Some(code);
         if matches!(tab.kind, Kind::Work(..)) { vec![self.look()] } else { Vec::new() }
     }
 
-    /// Takes in how many hints are to be told.
+    /// Sets the number of hints to show for a step.
     pub fn hinted(&mut self, step: usize, told: usize) {
         if step == self.at {
             self.hint = Some(Hint { told });
         }
     }
 
-    /// Takes in what the watcher saw.
+    /// Handles an event from the watcher.
     pub fn news(&mut self, news: News) {
         match news {
             News::Progress(progress) => {
                 let before = self.state(self.at);
                 self.progress = progress;
                 if before != StepState::Open && self.state(self.at) == StepState::Open {
-                    // it was undone, and what was said of it with it
+                    // The step was reset, so its note no longer applies.
                     self.note = None;
                 }
             }
             News::Checks(step, checks, busy) if step == self.at => {
-                (self.checks, self.busy) = (checks, busy.map(|what| format!("under way: {what}")));
+                (self.checks, self.busy) = (checks, busy.map(|what| format!("in progress: {what}")));
             }
             News::Done(step) if step == self.at => {
-                let next = self.lab.steps.get(step + 1).map(|next| format!(" Ctrl-G n: on to {}.", next.title));
+                let next = self.lab.steps.get(step + 1).map(|next| format!(" Ctrl-G n goes to {}.", next.title));
                 let next = next.unwrap_or_else(|| " That was the last step.".to_owned());
                 let word = if self.step().kind == StepKind::Exercise { "Well done!" } else { "Done." };
                 (self.note, self.hint) = (Some((format!("{word}{next}"), Tone::Good)), None);
             }
             News::ForNothing(step, missing) if step == self.at => {
-                let text =
-                    format!("{} The steps before it lead there; Ctrl-G R does them for you.", for_nothing(&missing));
+                let text = format!(
+                    "{} Do the earlier steps, or press Ctrl-G R to have them run for you.",
+                    for_nothing(&missing)
+                );
                 self.note = Some((text, Tone::Alert));
             }
             News::Trouble(why) => (self.busy, self.checks) = (Some(why), Vec::new()),
-            // of a step that is no longer read
+            // These events are for a step that is no longer the current one.
             News::Checks(..) | News::Done(_) | News::ForNothing(..) => {}
         }
     }

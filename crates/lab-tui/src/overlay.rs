@@ -1,4 +1,4 @@
-//! What lies over the workbook for a moment: all keys, all steps, a question. Pure.
+//! Draws the dialogs: the key bindings, the list of steps and confirmation prompts.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
@@ -12,7 +12,7 @@ use crate::wrap::{columns, cut, wrap};
 use lab_learner::session::StepState;
 use lab_learner::terminal::tab::Work;
 
-/// Draws it, if there is anything; whether there was.
+/// Draws the open dialog. Returns whether there was one.
 pub fn draw(model: &Model, signs: &Signs, buffer: &mut Buffer) -> bool {
     let window = buffer.area;
     let room = usize::from(window.height.saturating_sub(4));
@@ -20,15 +20,15 @@ pub fn draw(model: &Model, signs: &Signs, buffer: &mut Buffer) -> bool {
     let (title, lines) = match model.over {
         None => return false,
         Some(Over::Help) => ("Keys", help()),
-        Some(Over::Steps(at)) => ("Steps: Enter goes there", steps(model, at, width, room, signs)),
-        Some(Over::Ask(work)) => ("Really?", ask(model, work, width)),
+        Some(Over::Steps(at)) => ("Steps: Enter to select", steps(model, at, width, room, signs)),
+        Some(Over::Ask(work)) => ("Are you sure?", ask(model, work, width)),
     };
     frame(title, &lines, signs, buffer);
     true
 }
 
 fn help() -> Vec<Line<'static>> {
-    let text = " brings the keys to the book; else all are the shell's.";
+    let text = " focuses the book. Then press one of these keys:";
     let mut lines = vec![Line::from(vec![Span::styled("Ctrl-G", theme::STRONG), Span::raw(text)])];
     for (group, keys) in keys::HELP {
         lines.push(Line::styled(group, theme::TITLE));
@@ -65,7 +65,7 @@ fn steps(model: &Model, chosen: usize, width: usize, room: usize, signs: &Signs)
         let style = if at == chosen { theme::ACTIVE } else { Style::new() };
         lines.push(Line::styled(format!("{text:width$}"), style));
     }
-    // the chosen one in the middle, as far as there are lines on both sides
+    // Centre the selected step, unless it is near either end of the list.
     let first = line_of_chosen.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
     lines.into_iter().skip(first).take(room).collect()
 }
@@ -75,12 +75,12 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
     let text = match work {
         Work::Solve => {
             format!(
-                "Have \"{title}\" done for you? It counts as skipped. Often trying once more teaches more. Where it \
-                 needs fresh machines, what you made besides the steps is lost."
+                "Solve \"{title}\" for you? It counts as skipped, and you may learn more by trying again. If it \
+                 needs a fresh cluster, you lose what you created outside the steps."
             )
         }
         Work::Reset => {
-            format!("Undo \"{title}\", to try it again? What you made in the lab besides the steps may be lost.")
+            format!("Reset \"{title}\" to try it again? You may lose what you created outside the steps.")
         }
     };
     let mut lines = wrap(&[(text, theme::PLAIN)], width.min(56), &Vec::new(), &Vec::new());
@@ -94,7 +94,7 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
     lines
 }
 
-/// A box in the middle, as large as what is in it.
+/// Draws a centred box that fits `lines`.
 fn frame(title: &str, lines: &[Line<'_>], signs: &Signs, buffer: &mut Buffer) {
     let window = buffer.area;
     let inner = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
@@ -120,6 +120,6 @@ fn frame(title: &str, lines: &[Line<'_>], signs: &Signs, buffer: &mut Buffer) {
         buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
     }
     if lines.len() > usize::from(height).saturating_sub(2) {
-        buffer.set_string(area.x + 2, bottom, format!(" {} more in a larger window ", signs.cut), theme::FAINT);
+        buffer.set_string(area.x + 2, bottom, format!(" {} enlarge the window for more ", signs.cut), theme::FAINT);
     }
 }

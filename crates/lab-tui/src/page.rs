@@ -1,77 +1,77 @@
-//! A chapter's Markdown as the blocks that a terminal can show. Pure; how they look is [`prose`](super::prose)'s.
+//! Parses a chapter's Markdown into blocks that a terminal can show. [`prose`](super::prose) lays them out.
 //!
-//! Of HTML it knows what chapters use: figures, of which the words are kept, and folded text: the answers of a quiz. Links keep
-//! their text only: the reader has the chapter, and no browser.
+//! Only the HTML that chapters use is supported: figures, which are reduced to their description, and `<details>` for
+//! quiz answers. Links keep only their text, because there is no browser to open them in.
 
 use lab::Lab;
 use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, TagEnd};
 
-/// A piece of a line with one look.
+/// A span of text with a single style.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Run {
     /// Its text.
     pub text: String,
-    /// How it stands out.
+    /// Its style.
     pub look: Look,
 }
 
-/// How a piece of text stands out.
+/// The inline style of a span of text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Look {
-    /// Not at all.
+    /// Regular text.
     #[default]
     Plain,
     /// `**...**`
     Strong,
     /// `*...*`
     Emphasis,
-    /// What one types or reads on a screen.
+    /// Inline code.
     Code,
 }
 
-/// One block, and where it stands.
+/// A block with its nesting context.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Item {
-    /// How many lists it is in.
+    /// The list nesting depth.
     pub depth: usize,
-    /// What stands before its first line: `-` or `1.`
+    /// The list marker before the first line, such as `-` or `1.`.
     pub marker: Option<String>,
-    /// No empty line before it.
+    /// Whether the block follows the previous one without a blank line.
     pub close: bool,
-    /// In a quotation.
+    /// Whether the block is in a block quote.
     pub quoted: bool,
-    /// Folded away: only shown to who asks for it.
+    /// Whether the block is collapsed until the reader asks for it.
     pub folded: bool,
-    /// What it is.
+    /// The content.
     pub block: Block,
 }
 
-/// What a block is.
+/// The content of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Block {
     /// A heading of level 1 to 6.
     Heading(u8, Vec<Run>),
     /// A paragraph.
     Text(Vec<Run>),
-    /// Lines to be shown as they are.
+    /// A code block.
     Code(String),
-    /// Rows of cells, the head first.
+    /// Rows of cells, starting with the header.
     Table(Vec<Vec<Vec<Run>>>),
-    /// What a picture shows, in words.
+    /// The description of a figure.
     Picture(String),
-    /// What is told of the folded blocks that follow.
+    /// The summary of the collapsed blocks that follow.
     Fold(Vec<Run>),
     /// A step of the lab, by its index.
     Step(usize),
 }
 
-/// The blocks of a chapter.
+/// Parses a chapter.
 pub fn chapter(text: &str, lab: &Lab) -> Vec<Item> {
     let step_at = |start: usize| lab.steps.iter().position(|step| step.block.start == start);
     read(text, &step_at)
 }
 
-/// The blocks of a piece of Markdown without steps.
+/// Parses a Markdown fragment that has no steps.
 pub fn piece(text: &str) -> Vec<Item> {
     read(text, &|_| None)
 }
@@ -88,20 +88,20 @@ fn read(text: &str, step_at: &dyn Fn(usize) -> Option<usize>) -> Vec<Item> {
 #[derive(Default)]
 struct Reader {
     items: Vec<Item>,
-    /// The line that is being put together.
+    /// The spans of the current block.
     runs: Vec<Run>,
     strong: usize,
     emphasis: usize,
-    /// Each list around here with its next number.
+    /// The enclosing lists, each with its next item number.
     lists: Vec<Option<u64>>,
     quotes: usize,
-    /// What stands before the next block.
+    /// The list marker for the next block.
     marker: Option<String>,
     /// Whether the next block follows the one before it without an empty line.
     close: bool,
     folded: bool,
     html: String,
-    /// The block of code that is being read, and the step that it is, if it is one.
+    /// The text of the current code block.
     code: Option<String>,
     step: Option<usize>,
     rows: Vec<Vec<Vec<Run>>>,
@@ -130,7 +130,7 @@ impl Reader {
             Tag::BlockQuote(kind) => {
                 self.quotes += 1;
                 if let Some(kind) = kind {
-                    // an aside of mdBook's: `> [!NOTE]`
+                    // This is an mdBook admonition, such as `> [!NOTE]`.
                     self.say(&format!("{kind:?}. "), Look::Strong);
                 }
             }
@@ -172,7 +172,7 @@ impl Reader {
                 self.close = false;
             }
             TagEnd::Item => {
-                // the text of a list without empty lines has no paragraph around it
+                // Items of a tight list aren't wrapped in paragraphs.
                 self.end_text();
                 self.marker = None;
             }
@@ -240,7 +240,7 @@ impl Reader {
         });
     }
 
-    /// Takes in a block of HTML: where something is folded, and the words of a figure.
+    /// Handles an HTML block: `<details>` sections and figure descriptions.
     fn html(&mut self) {
         let html = std::mem::take(&mut self.html);
         let mut rest = html.as_str();
@@ -277,7 +277,7 @@ fn between<'t>(text: &'t str, from: &str, to: &str) -> Option<&'t str> {
     after.split_once(to).map(|(inner, _)| inner)
 }
 
-/// The runs of a line of HTML that knows `<code>`.
+/// Parses inline HTML, in which only `<code>` is styled.
 fn inline(html: &str) -> Vec<Run> {
     let mut runs = Vec::new();
     for (at, part) in html.split("<code>").enumerate() {
@@ -294,7 +294,7 @@ fn inline(html: &str) -> Vec<Run> {
     runs
 }
 
-/// Text without its tags, and with the characters that its entities mean.
+/// Strips HTML tags and decodes entities.
 fn plain(html: &str) -> String {
     let mut out = String::new();
     let mut in_tag = false;

@@ -1,4 +1,4 @@
-//! The step's own part of the window: its checks, what is under way, hints, and what has happened. Pure.
+//! The step panel: the current step's checks, the swarm's activity, hints and notes.
 
 use lab::{Status, StepKind};
 use ratatui::style::Style;
@@ -12,17 +12,17 @@ use crate::wrap::{Pieces, wrap};
 use lab_learner::session::StepState;
 use lab_learner::watcher::event::{holds, is_unseen};
 
-/// Said of a step that is done, and whose checks do not hold any more.
-const MOVED_ON: &str = "This was done before; the lab has moved on since.";
+/// The note for a completed step whose checks no longer pass.
+const MOVED_ON: &str = "You completed this step; the lab has changed since.";
 
-/// `Step 5 of 36: Its tasks`
+/// Formats the panel's heading, such as `Step 5 of 36: Its tasks`.
 pub fn heading(model: &Model) -> String {
     let step = model.step();
     let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
     format!("{kind} {} of {}: {}", step.number, model.lab.steps.len(), step.title)
 }
 
-/// The one line that is left of it beside a shell in a small window.
+/// Returns the one-line summary that replaces the panel in a small window.
 pub fn short(model: &Model, signs: &Signs) -> Line<'static> {
     match (&model.note, &model.busy) {
         (Some((note, tone)), _) => Line::styled(format!(" {}", mark(note, *tone, signs)), style(*tone)),
@@ -31,7 +31,7 @@ pub fn short(model: &Model, signs: &Signs) -> Line<'static> {
     }
 }
 
-/// A sign for each check.
+/// Returns a status symbol for each check.
 pub fn marks(model: &Model, signs: &Signs) -> Line<'static> {
     let marks = model.checks.iter().flat_map(|check| {
         let (sign, style) = sign(check.status, signs);
@@ -40,7 +40,7 @@ pub fn marks(model: &Model, signs: &Signs) -> Line<'static> {
     Line::from(marks.collect::<Vec<_>>())
 }
 
-/// Its lines.
+/// Returns the lines of the panel.
 pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let step = model.step();
@@ -52,7 +52,7 @@ pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
         lines.extend(wrap(&inline(&check.words, signs), width, &vec![(format!("{sign} "), style)], &indent()));
     }
     if step.checks.is_empty() {
-        lines.push(Line::styled("This step only shows something.", theme::FAINT));
+        lines.push(Line::styled("This step has no checks.", theme::FAINT));
     }
     if let Some(busy) = &model.busy {
         lines.extend(wrap(&[(busy.clone(), theme::FAINT)], width, &indent(), &indent()));
@@ -69,7 +69,7 @@ pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     lines
 }
 
-/// First what differs right now, then the author's hints, as far as they were asked for.
+/// Returns the hint lines: the details of the first failing check, then the author's hints that were requested.
 fn hint(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     let Some(hint) = &model.hint else { return Vec::new() };
     let step = model.step();
@@ -88,8 +88,8 @@ fn hint(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     }
     let more = match step.kind {
         StepKind::Demo if step.hints.is_empty() => "Enter types the step's command into the shell.",
-        _ if hint.told < step.hints.len() => "Ctrl-G h tells more.",
-        _ => "Ctrl-G S does it for you.",
+        _ if hint.told < step.hints.len() => "Ctrl-G h shows the next hint.",
+        _ => "Ctrl-G S solves it for you.",
     };
     lines.push(Line::styled(more, theme::FAINT));
     lines
@@ -116,7 +116,7 @@ fn style(tone: Tone) -> Style {
     }
 }
 
-/// A line of Markdown.
+/// Converts a line of Markdown to styled text.
 fn inline(text: &str, signs: &Signs) -> Pieces {
     let items = page::piece(text);
     let runs = items.iter().filter_map(|item| if let Block::Text(runs) = &item.block { Some(runs) } else { None });

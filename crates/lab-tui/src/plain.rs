@@ -1,5 +1,5 @@
-//! The workbook in lines: for screen readers, and where nothing can be drawn. Says a step, then what comes true, and takes
-//! simple words.
+//! A line-based workbook for screen readers and for terminals without full-screen support. It prints a step, announces
+//! checks as they pass, and reads simple commands.
 
 use std::io::{Write, stdin, stdout};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -19,13 +19,13 @@ use lab_learner::watcher::event::{News, for_nothing, holds};
 use lab_runner::error::Failure;
 use lab_runner::steps::find_step;
 
-/// Columns of the text.
+/// The text width, in columns.
 const WIDTH: usize = 80;
 const WORDS: &str = "next, back, step NUMBER, check, hint, solve, reset, shell NODE, answers, quit";
 
 enum Event {
     News(News),
-    /// A line that was typed; none at the end of the input.
+    /// A line of input, or `None` at end of input.
     Line(Option<String>),
 }
 
@@ -35,29 +35,29 @@ struct Reader {
     at: usize,
     checks: Vec<CheckReport>,
     busy: Option<String>,
-    /// The verdict was asked for before there was one.
+    /// Whether `check` was entered before the first results arrived.
     asked: bool,
     watcher: Watcher,
 }
 
-/// Tells the chapter from a step on, until the learner leaves it.
+/// Runs the workbook from the step at index `at` until the learner quits.
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let (events, happened) = channel();
     let tell = events.clone();
     let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
     let chapter = page::chapter(chapter, &lesson.lab);
     let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
-    say(&format!("{}. Say one of: {WORDS}.", reader.lesson.lab.title));
+    say(&format!("{}. Type one of: {WORDS}.", reader.lesson.lab.title));
     reader.tell();
     reader.listen(&events, &happened)
 }
 
 fn say(text: &str) {
-    // a reader that closed its end has seen enough
+    // Ignore write errors, because the reader may have closed the pipe early.
     let _ = writeln!(stdout(), "{text}");
 }
 
-/// Reads one line, and no byte more: what follows may be for a shell.
+/// Reads one line in the background. The read is unbuffered, because the input after it may be meant for a shell.
 fn read_line(events: Sender<Event>) {
     std::thread::spawn(move || {
         let (mut line, mut byte) = (Vec::new(), [0]);
@@ -93,7 +93,7 @@ impl Reader {
         &self.lesson.lab.steps[self.at]
     }
 
-    /// `false` at the end.
+    /// Runs a command line. Returns `false` to quit.
     fn obey(&mut self, line: &str) -> Result<bool, Failure> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let id = self.step().id.clone();
@@ -117,25 +117,25 @@ impl Reader {
             "reset" => self.work(Work::Reset, &id),
             "shell" => {
                 let node = if rest.is_empty() { "manager1" } else { rest };
-                say(&format!("A shell on {node}; `exit` comes back here."));
+                say(&format!("Opening a shell on {node}. Type `exit` to return."));
                 self.lesson.cluster()?.shell(node)?;
                 say("Back in the book.");
             }
             "answers" => self.answers(),
             "quit" | "q" | "exit" => return Ok(false),
-            _ => say(&format!("Say one of: {WORDS}.")),
+            _ => say(&format!("Type one of: {WORDS}.")),
         }
         Ok(true)
     }
 
-    /// Has another command of swarmlab do it, which tells of it in its own words.
+    /// Runs a swarmlab subcommand, which prints its own output.
     fn run(&self, command: &str, step: &str) {
         if let Err(error) = host_shell::own(command, step).status() {
             say(&format!("swarmlab {command}: {error}"));
         }
     }
 
-    /// As [`run`](Self::run), and what it does is not taken for the learner's doing.
+    /// Like [`run`](Self::run), but pauses the watcher so that the result isn't credited to the learner.
     fn work(&self, work: Work, step: &str) {
         self.watcher.look_at(None);
         self.run(work.name(), step);
@@ -148,11 +148,11 @@ impl Reader {
         self.tell();
     }
 
-    /// The text that leads to the step, and the step.
+    /// Prints the current step and the text that introduces it.
     fn tell(&self) {
         let state = |_: &Step| StepState::Open;
         let how =
-            Setting { width: WIDTH, signs: &TYPED.colourless(), fold: Some("say answers"), at: None, state: &state };
+            Setting { width: WIDTH, signs: &TYPED.colourless(), fold: Some("type answers"), at: None, state: &state };
         let sheet = prose::set(&self.chapter, &self.lesson.lab, &how);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
         say("");
@@ -173,10 +173,10 @@ impl Reader {
 
     fn tell_checks(&self) {
         for check in &self.checks {
-            say(&format!("{}: {}", if holds(check) { "holds" } else { "not yet" }, check.words));
+            say(&format!("{}: {}", if holds(check) { "passed" } else { "not yet" }, check.words));
         }
         if let Some(busy) = &self.busy {
-            say(&format!("under way: {busy}"));
+            say(&format!("in progress: {busy}"));
         }
     }
 
@@ -193,7 +193,7 @@ impl Reader {
             News::Checks(at, checks, busy) if at == self.at => {
                 for (before, now) in self.checks.iter().zip(&checks) {
                     if !holds(before) && holds(now) {
-                        say(&format!("Holds now: {}", now.words));
+                        say(&format!("Passes now: {}", now.words));
                     }
                 }
                 (self.checks, self.busy) = (checks, busy);
@@ -201,7 +201,7 @@ impl Reader {
                     self.tell_checks();
                 }
             }
-            News::Done(at) if at == self.at => say(&format!("Done: {}. Say next to go on.", self.step().title)),
+            News::Done(at) if at == self.at => say(&format!("Done: {}. Type next to continue.", self.step().title)),
             News::ForNothing(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
                 say(&for_nothing(&missing));
                 self.busy = Some(missing);

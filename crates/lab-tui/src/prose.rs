@@ -1,4 +1,4 @@
-//! A chapter's blocks as lines of a width, and where its steps stand in them. Pure.
+//! Lays out a chapter's blocks as lines of a given width, and records the position of each step.
 
 use lab::{Command, Lab, Step, StepKind};
 use ratatui::style::Style;
@@ -10,46 +10,46 @@ use crate::wrap::{Pieces, columns, cut, wrap};
 use lab_learner::session::StepState;
 use lab_runner::report::count;
 
-/// Text is not set wider than this: longer lines are hard to read.
+/// The maximum text width, because longer lines are hard to read.
 const WIDEST: usize = 92;
-/// Of a recorded output so many lines are shown; the real one is in the shell.
+/// The number of lines of recorded output to show. The shell shows the real output.
 const OUTPUT_LINES: usize = 10;
 
-/// How the text is to be set.
+/// The layout options.
 pub struct Setting<'s> {
-    /// Columns.
+    /// The width, in columns.
     pub width: usize,
-    /// The signs that the terminal knows.
+    /// The symbols that the terminal supports.
     pub signs: &'s Signs,
-    /// How one gets to see folded text; none where it is shown.
+    /// The hint that says how to expand collapsed text, or `None` to show that text.
     pub fold: Option<&'s str>,
-    /// The index of the step that the reader is at.
+    /// The index of the current step.
     pub at: Option<usize>,
-    /// How far each step is.
+    /// Returns the state of a step.
     pub state: &'s dyn Fn(&Step) -> StepState,
 }
 
-/// The text, set.
+/// The laid-out text.
 #[derive(Debug, Default)]
 pub struct Sheet {
     /// Its lines.
     pub lines: Vec<Line<'static>>,
-    /// Where each step stands.
+    /// The position of each step.
     pub steps: Vec<StepLines>,
 }
 
-/// Where a step stands, in lines.
+/// The position of a step, in lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StepLines {
-    /// Where the text begins that leads to it: after the step before it.
+    /// The first line of the text that introduces the step, just after the previous step.
     pub from: usize,
-    /// Its own first line.
+    /// The step's heading line.
     pub head: usize,
-    /// The line after its last.
+    /// The line after the step's last line.
     pub end: usize,
 }
 
-/// Sets a chapter.
+/// Lays out a chapter.
 pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
     let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
     let width = how.width.min(WIDEST);
@@ -76,7 +76,7 @@ pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
     sheet
 }
 
-/// Sets a piece of Markdown, such as a hint.
+/// Lays out a Markdown fragment, such as a hint.
 pub fn piece(text: &str, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for item in page::piece(text) {
@@ -88,7 +88,7 @@ pub fn piece(text: &str, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     lines
 }
 
-/// The pieces of a line of Markdown, each with this style besides its own.
+/// Converts Markdown spans to styled text, applying `style` on top of their own.
 pub fn pieces(runs: &[Run], style: Style, signs: &Signs) -> Pieces {
     let text = |run: &Run| match run.look {
         Look::Code => format!("{0}{1}{0}", signs.code, run.text),
@@ -124,7 +124,7 @@ fn block(item: &Item, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     }
 }
 
-/// Columns as wide as their cells, or narrower, with broken cells, where all of them do not fit.
+/// Lays out a table. If it is too wide, the widest columns are narrowed and their cells wrap.
 fn table(rows: &[Vec<Vec<Run>>], width: usize, signs: &Signs) -> Vec<Line<'static>> {
     let long = |cell: &Vec<Run>| pieces(cell, theme::PLAIN, signs).iter().map(|(text, _)| columns(text)).sum::<usize>();
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
@@ -185,7 +185,7 @@ fn step(step: &Step, at: usize, width: usize, how: &Setting<'_>) -> Vec<Line<'st
     lines
 }
 
-/// `Exercise 14: Eight at once (2 points), done`
+/// Formats a step's heading, such as `Exercise 14: Eight at once (2 points) ✓ done`.
 pub fn head(step: &Step, how: &Setting<'_>) -> Pieces {
     let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
     let mut head = vec![(format!("{kind} {}: {}", step.number, step.title), theme::STRONG)];
@@ -200,7 +200,7 @@ pub fn head(step: &Step, how: &Setting<'_>) -> Pieces {
     head
 }
 
-/// A command with its prompt, as one types it.
+/// Lays out a command with its prompt.
 pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for (at, line) in command.line.lines().enumerate() {

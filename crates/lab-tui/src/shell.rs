@@ -1,4 +1,4 @@
-//! A shell that the workbook shows: a program on a [terminal](super::terminal), and what stands on its screen.
+//! A shell in the workbook: a program on a [terminal](lab_learner::terminal), and the emulator that holds its screen.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::channel;
@@ -12,13 +12,13 @@ use lab_learner::terminal::{Opened, Terminal};
 pub struct Shell {
     emulator: Arc<Mutex<Emulator>>,
     terminal: Terminal,
-    /// Something was printed since the last look.
+    /// Whether there is output that hasn't been drawn yet.
     news: Arc<AtomicBool>,
 }
 
 impl Shell {
-    /// Opens it on a terminal of (rows, columns). `news` is called when there is something to see that was not yet told,
-    /// `ended` once, when it has ended or could not be opened.
+    /// Starts a shell on a terminal of `size` (rows, columns). `news` is called when the screen first needs a redraw.
+    /// `ended` is called once, when the shell has exited or couldn't be started.
     pub fn start(
         open: impl FnOnce((u16, u16)) -> Result<Opened, String> + Send + 'static,
         size: (u16, u16),
@@ -38,18 +38,18 @@ impl Shell {
         Self { emulator, terminal: Terminal::start(open, size, (typed, keys), print, ended), news: fresh }
     }
 
-    /// The terminal, to be drawn or asked. What it shows counts as seen.
+    /// Locks the emulator and marks its output as seen.
     pub fn emulator(&self) -> MutexGuard<'_, Emulator> {
         self.news.store(false, Ordering::SeqCst);
         lock(&self.emulator)
     }
 
-    /// Types.
+    /// Sends input to the shell.
     pub fn types(&self, bytes: Vec<u8>) {
         self.terminal.types(bytes);
     }
 
-    /// Gives it this many rows and columns.
+    /// Resizes the shell to `size` (rows, columns).
     pub fn resize(&self, size: (u16, u16)) {
         if self.terminal.resize(size) {
             lock(&self.emulator).resize(size);

@@ -1,3 +1,5 @@
+//! Tests of the model and of rendering, without a real terminal.
+
 #![allow(clippy::unwrap_used)]
 
 use std::sync::Arc;
@@ -56,13 +58,13 @@ fn report(model: &Model, check: usize, status: Status) -> CheckReport {
     CheckReport::new(check, result)
 }
 
-/// All checks of the step that is read, with this status.
+/// Reports `status` for all checks of the current step.
 fn sees(model: &mut Model, status: Status) {
     let checks = (0..model.step().checks.len()).map(|at| report(model, at, status)).collect();
     model.news(News::Checks(model.at, checks, None));
 }
 
-/// What the window shows.
+/// Renders the window as text.
 fn shows(model: &mut Model, (width, height): (u16, u16), signs: &Signs) -> String {
     let window = Rect::new(0, 0, width, height);
     let state = |_: &Step| StepState::Open;
@@ -97,13 +99,13 @@ fn one_key_brings_the_others_to_the_book() {
     assert_eq!(model.key(&typed), [Deed::Key(typed)]);
     assert_eq!(presses(&mut model, "^G n"), [Deed::LookAt(Some(1))]);
     assert_eq!((model.at, model.hands), (1, Hands::Book));
-    // who types a command has the shell in mind
+    // Typing a command returns the focus to the shell.
     assert_eq!(
         presses(&mut model, "d o"),
         [Deed::Key(KeyCode::Char('d').into()), Deed::Key(KeyCode::Char('o').into())]
     );
     assert_eq!(model.hands, Hands::Shell);
-    // it brings them there from anywhere
+    // Ctrl-G focuses the book even if it already has the focus.
     presses(&mut model, "^G ^G");
     assert_eq!(model.hands, Hands::Book);
     assert_eq!(presses(&mut model, "g"), [Deed::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
@@ -114,9 +116,9 @@ fn a_command_is_typed_on_its_own_node() {
     let mut model = model();
     assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(1)), Deed::Open(1), Deed::Type(1, 0)]);
     assert_eq!((model.tabs[model.tab].name(), model.hands), ("worker1", Hands::Shell));
-    // the same keys run it, and no other command takes its place before
+    // Pressing the same keys again runs the command instead of replacing it with the next one.
     assert_eq!(presses(&mut model, "^G Enter"), [Deed::Open(1), Deed::Key(KeyCode::Enter.into())]);
-    // an exercise has nothing to type
+    // An exercise has no command to type.
     assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(2))]);
     assert!(model.note.is_some());
 }
@@ -128,7 +130,7 @@ fn a_demo_whose_checks_hold_is_behind_its_reader_who_goes_on() {
     assert_eq!(presses(&mut model, "^G n p"), [Deed::LookAt(Some(1)), Deed::LookAt(Some(0))]);
     sees(&mut model, Status::Pass);
     assert_eq!(presses(&mut model, "n"), [Deed::Passed(0), Deed::LookAt(Some(1))]);
-    assert_eq!(model.state(0), StepState::PassedBy, "it only shows something");
+    assert_eq!(model.state(0), StepState::PassedBy, "the demo is read-only");
 }
 
 #[test]
@@ -137,7 +139,7 @@ fn nothing_is_solved_or_undone_without_a_yes() {
     assert_eq!(presses(&mut model, "^G S w"), []);
     assert_eq!(presses(&mut model, "R"), []);
     assert_eq!(model.over, Some(Over::Ask(Work::Reset)));
-    // meanwhile nothing that comes true is the learner's doing
+    // The watcher pauses, so that the reset isn't credited to the learner.
     assert_eq!(presses(&mut model, "y"), [Deed::LookAt(None), Deed::Open(3)]);
     assert_eq!(model.tabs[3].name(), "reset");
     assert_eq!(presses(&mut model, "Enter ^G n"), [Deed::LookAt(None)]);
@@ -164,7 +166,7 @@ fn what_comes_true_is_told_and_moves_nothing() {
     model.news(News::Done(2));
     assert_eq!((model.at, model.top), before);
     assert!(model.note.as_ref().unwrap().0.starts_with("Well done!"), "{:?}", model.note);
-    // news of a step that is no longer read is none
+    // Events for a step other than the current one are ignored.
     presses(&mut model, "^G p");
     model.news(News::Done(2));
     assert_eq!(model.note, None);
@@ -174,7 +176,7 @@ fn what_comes_true_is_told_and_moves_nothing() {
 fn text_and_shell_stand_side_by_side_where_there_is_room() {
     let mut model = model();
     sees(&mut model, Status::Pass);
-    assert!(!shows(&mut model, (140, 30), &DRAWN).contains('✓'), "it holds in any case, and nobody has looked yet");
+    assert!(!shows(&mut model, (140, 30), &DRAWN).contains('✓'), "a read-only demo isn't ticked before it is run");
     model.progress[0].state = StepState::Done;
     let shown = shows(&mut model, (140, 30), &DRAWN);
     for part in

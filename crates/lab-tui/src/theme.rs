@@ -1,38 +1,38 @@
-//! How the workbook looks: signs and styles. Only the terminal's own sixteen colours, of those that can be read on light
-//! and dark alike; nothing is told by a colour alone.
+//! The workbook's symbols and styles. It uses only those of the terminal's 16 colours that are legible on both light
+//! and dark backgrounds, and never conveys information by colour alone.
 
 use ratatui::style::{Color, Modifier, Style};
 
 use crate::page::Look;
 
-/// The characters that are more than text.
+/// The symbols used for status marks and borders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Signs {
-    /// Before what holds, or is done.
+    /// Marks a passing check or a completed step.
     pub done: &'static str,
-    /// Before what does not hold yet.
+    /// Marks a check that doesn't pass yet.
     pub open: &'static str,
-    /// Before what was passed over.
+    /// Marks a skipped check or step.
     pub skipped: &'static str,
-    /// Beside a step.
+    /// The bar beside a step.
     pub bar: &'static str,
-    /// Beside the step that one is at.
+    /// The bar beside the current step.
     pub here: &'static str,
-    /// A line across.
+    /// A horizontal rule.
     pub across: &'static str,
-    /// A line down.
+    /// A vertical rule.
     pub down: &'static str,
-    /// Where something was cut off.
+    /// Marks truncated text.
     pub cut: &'static str,
-    /// Around what one types, where no colour tells it.
+    /// Surrounds inline code when colours are disabled.
     pub code: &'static str,
-    /// More text this way.
+    /// Indicates more text above.
     pub above: &'static str,
-    /// More text this way.
+    /// Indicates more text below.
     pub below: &'static str,
 }
 
-/// For every terminal that knows Unicode.
+/// The symbols for terminals that support Unicode.
 pub const DRAWN: Signs = Signs {
     done: "✓",
     open: "○",
@@ -47,7 +47,7 @@ pub const DRAWN: Signs = Signs {
     below: "↓",
 };
 
-/// For the others.
+/// The ASCII fallback symbols.
 pub const TYPED: Signs = Signs {
     done: "+",
     open: "o",
@@ -63,39 +63,39 @@ pub const TYPED: Signs = Signs {
 };
 
 impl Signs {
-    /// The same where there are no colours.
+    /// Adapts the symbols for output without colours.
     pub fn colourless(self) -> Self {
         Self { code: "`", ..self }
     }
 
-    /// Those that this terminal can show, by what its environment says.
+    /// Selects the symbols for this terminal from the locale and `TERM`.
     pub fn here() -> Self {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let locale = set("LC_ALL").or_else(|| set("LC_CTYPE")).or_else(|| set("LANG")).unwrap_or_default();
         let unicode = locale.to_ascii_lowercase().replace('-', "").contains("utf8");
-        // the kernel's own console has few characters
+        // The Linux console's font has few glyphs.
         if unicode && set("TERM").as_deref() != Some("linux") { DRAWN } else { TYPED }
     }
 }
 
 /// Ordinary text.
 pub const PLAIN: Style = Style::new();
-/// Headings, and what one is at.
+/// Headings and the current item.
 pub const STRONG: Style = Style::new().add_modifier(Modifier::BOLD);
-/// Titles of sections.
+/// Section titles.
 pub const TITLE: Style = STRONG.add_modifier(Modifier::UNDERLINED);
-/// What is there to be looked at, not to be read.
+/// Secondary text and borders.
 pub const FAINT: Style = Style::new().add_modifier(Modifier::DIM);
-/// What has the keyboard.
+/// The element that has the keyboard focus.
 pub const ACTIVE: Style = Style::new().add_modifier(Modifier::REVERSED);
-/// Prompts, and what one types.
+/// Prompts and code.
 pub const TYPED_TEXT: Style = Style::new().fg(Color::Cyan);
-/// What holds.
+/// Passing checks and success messages.
 pub const GOOD: Style = Style::new().fg(Color::Green);
-/// What asks for attention.
+/// Warnings.
 pub const ALERT: Style = Style::new().fg(Color::Magenta);
 
-/// The style of a piece of a chapter's text.
+/// Returns the style for a span of a chapter's text.
 pub fn of(look: Look) -> Style {
     match look {
         Look::Plain => PLAIN,

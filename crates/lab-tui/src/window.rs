@@ -1,4 +1,4 @@
-//! The learner's terminal: taken over while the workbook is shown, and given back however it ends.
+//! Puts the learner's terminal into full-screen raw mode, and restores it however the workbook exits.
 
 use std::io::{self, BufWriter, Stdout, Write, stdout};
 use std::sync::Once;
@@ -22,14 +22,14 @@ use crate::emulator;
 static TAKEN: AtomicBool = AtomicBool::new(false);
 static HOOK: Once = Once::new();
 
-/// The terminal. Dropping it gives it back.
+/// The learner's terminal, which is restored on drop.
 pub struct Window(Terminal<CrosstermBackend<BufWriter<Stdout>>>);
 
-/// A screen that changes as a whole takes some ten thousand bytes: they are written at once.
+/// The size of the output buffer. A full redraw takes tens of kilobytes, and should be a single write.
 const SCREEN: usize = 1 << 16;
 
 impl Window {
-    /// Takes the terminal over.
+    /// Switches the terminal to raw mode and the alternate screen.
     pub fn open() -> io::Result<Self> {
         HOOK.call_once(|| {
             let told = std::panic::take_hook();
@@ -39,7 +39,7 @@ impl Window {
                 }
                 give_back();
                 told(info);
-                // the window cannot go on without one of its threads
+                // The workbook can't continue after one of its threads has panicked.
                 std::process::exit(101);
             }));
         });
@@ -53,9 +53,9 @@ impl Window {
         Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(SCREEN, stdout()))).map(Self)
     }
 
-    /// Draws; what has not changed is not written again. `draw` says where the cursor belongs.
+    /// Draws a frame, writing only the cells that changed. `draw` returns the cursor position.
     pub fn draw(&mut self, draw: impl FnOnce(&mut Buffer) -> Option<Position>) -> io::Result<()> {
-        // terminals that know this show the change as a whole
+        // Terminals that support synchronized updates show the frame without tearing.
         queue!(self.0.backend_mut(), BeginSynchronizedUpdate, cursor::Hide)?;
         self.0.draw(|frame| {
             if let Some(at) = draw(frame.buffer_mut()) {
@@ -65,14 +65,14 @@ impl Window {
         execute!(self.0.backend_mut(), EndSynchronizedUpdate)
     }
 
-    /// Hands a text to the clipboard of the learner's desktop, where the terminal knows how.
+    /// Copies text to the system clipboard, if the terminal supports OSC 52.
     pub fn copy(&mut self, text: &str) -> io::Result<()> {
         let coded = base64::engine::general_purpose::STANDARD.encode(text);
         write!(self.0.backend_mut(), "\x1b]52;c;{coded}\x07")?;
         Write::flush(self.0.backend_mut())
     }
 
-    /// Its size.
+    /// Returns the window's area.
     pub fn area(&self) -> io::Result<ratatui::layout::Rect> {
         let size = self.0.size()?;
         Ok(ratatui::layout::Rect::new(0, 0, size.width, size.height))
@@ -85,15 +85,15 @@ impl Drop for Window {
     }
 }
 
-/// The signals that ask this process to end, or say that its terminal was closed. From the moment they are caught
-/// they no longer end it by themselves: a terminal is only taken over after that.
+/// Handlers for `SIGTERM`, `SIGHUP` and `SIGINT`. Install them before entering raw mode, so that a signal can't kill
+/// the process without restoring the terminal.
 pub struct Signals {
     runtime: Runtime,
     caught: [Signal; 3],
 }
 
 impl Signals {
-    /// Catches them from now on.
+    /// Installs the handlers.
     pub fn catch() -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let caught = {
@@ -103,7 +103,7 @@ impl Signals {
         Ok(Self { runtime, caught })
     }
 
-    /// Waits for the first.
+    /// Blocks until one of the signals arrives.
     pub fn wait(self) {
         let [mut terminate, mut hangup, mut interrupt] = self.caught;
         self.runtime.block_on(async {
@@ -116,7 +116,7 @@ impl Signals {
     }
 }
 
-/// Gives the terminal back, once. Whoever has closed it does not want it back.
+/// Restores the terminal, at most once. Errors are ignored, because it may have been closed.
 pub fn give_back() {
     if TAKEN.swap(false, Ordering::SeqCst) {
         let _ = disable_raw_mode();

@@ -1,6 +1,6 @@
-//! The workbook at work: takes in keys, what shells print and what the watcher sees, one after the other, and draws.
+//! The workbook's event loop. It handles keys, shell output and watcher events in order, and redraws.
 //!
-//! Nothing here waits for a node: whatever may take long is a thread's, which tells when it is done.
+//! The loop never blocks on a node. Slow work runs on other threads, which send an event when they finish.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,28 +32,28 @@ mod typing;
 
 use typing::Waiting;
 
-/// The shortest time between two pictures: what is printed in between is shown together.
+/// The minimum interval between frames. Output that arrives in between is drawn together.
 const PICTURE: Duration = Duration::from_millis(15);
 
-/// What happens.
+/// An input to the event loop.
 enum Event {
-    /// A key, the mouse, a new size.
+    /// A key press, mouse event, paste or resize.
     Input(Input),
-    /// The watcher saw something.
+    /// An event from the watcher.
     News(News),
-    /// So many hints of a step are to be told.
+    /// A step's index and the number of its hints to show.
     Hint(usize, usize),
-    /// The command that waits is to be typed so.
+    /// The final text of the pending command.
     Command(String),
     /// A shell printed something.
     Printed,
-    /// The shell of this tab has ended.
+    /// The shell of this tab has exited.
     Ended(usize, Ended),
-    /// The terminal was closed, or a signal asks for the end.
+    /// The terminal was closed, or a termination signal arrived.
     Stop,
 }
 
-/// Everything that the window shows.
+/// The state of the event loop.
 struct Workbook {
     model: Model,
     lesson: Lesson,
@@ -62,7 +62,7 @@ struct Workbook {
     events: Sender<Event>,
     chapter: Vec<Item>,
     sheet: Sheet,
-    /// What the sheet was set for.
+    /// The inputs that `sheet` was laid out for.
     set_for: Option<SetFor>,
     signs: Signs,
     colours: bool,
@@ -70,7 +70,7 @@ struct Workbook {
     areas: Areas,
     /// A command that is about to be typed.
     waiting: Option<Waiting>,
-    /// What was selected last.
+    /// The most recently selected text.
     copied: Option<String>,
 }
 
@@ -82,7 +82,7 @@ struct SetFor {
     progress: Vec<StepProgress>,
 }
 
-/// Shows the workbook until the learner leaves it.
+/// Runs the workbook until the learner quits.
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let (events, happened) = channel();
     let tell = events.clone();
@@ -91,7 +91,7 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let model = Model::new(Arc::clone(&lesson.lab), progress, at);
     let mut chapter = page::chapter(chapter, &lesson.lab);
-    // the first line of the window has it
+    // The title bar already shows the chapter's title.
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
     let mut workbook = Workbook {
         chapter,
@@ -109,21 +109,21 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
         lesson,
         model,
     };
-    let signals = Signals::catch().map_err(Failure::io("signals"))?;
-    let mut window = Window::open().map_err(Failure::io("the terminal"))?;
+    let signals = Signals::catch().map_err(Failure::io("install signal handlers"))?;
+    let mut window = Window::open().map_err(Failure::io("set up the terminal"))?;
     if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
-        // where only one side has room one begins by reading
+        // If only one pane fits, start with the book.
         workbook.model.hands = Hands::Book;
     }
     workbook.listen(signals);
     workbook.act(&mut window, vec![Deed::Open(workbook.model.tab)]);
     let ended = workbook.show(&mut window, &happened);
     drop(window);
-    ended.map_err(Failure::io("the terminal"))
+    ended.map_err(Failure::io("draw on the terminal"))
 }
 
 impl Workbook {
-    /// Lets keys and signals come in.
+    /// Spawns the threads that forward input and signals to the event loop.
     fn listen(&self, signals: Signals) {
         let keys = self.events.clone();
         std::thread::spawn(move || {
@@ -138,7 +138,7 @@ impl Workbook {
         std::thread::spawn(move || {
             signals.wait();
             let _ = events.send(Event::Stop);
-            // a terminal that takes nothing in any more keeps the drawing from ending
+            // A terminal that has stopped reading blocks drawing, so exit anyway after a grace period.
             std::thread::sleep(Duration::from_secs(1));
             window::give_back();
             std::process::exit(0);
@@ -155,7 +155,7 @@ impl Workbook {
                 if !self.take_in(window, event) {
                     return Ok(());
                 }
-                // what comes within a moment is one picture
+                // Batch the events that arrive within one frame interval.
                 next = match happened.recv_timeout(PICTURE.saturating_sub(drawn.elapsed())) {
                     Ok(event) => Some(event),
                     Err(RecvTimeoutError::Timeout) => None,
@@ -167,7 +167,7 @@ impl Workbook {
         }
     }
 
-    /// `false` at the end.
+    /// Handles an event. Returns `false` to quit.
     fn take_in(&mut self, window: &mut Window, event: Event) -> bool {
         let deeds = match event {
             Event::Input(Input::Key(key)) if key.kind != KeyEventKind::Release => self.model.key(&key),
@@ -208,7 +208,7 @@ impl Workbook {
         goes_on
     }
 
-    /// `false` at the end.
+    /// Performs the model's side effects. Returns `false` to quit.
     fn act(&mut self, window: &mut Window, deeds: Vec<Deed>) -> bool {
         for deed in deeds {
             match deed {
@@ -250,7 +250,7 @@ impl Workbook {
         self.shells.get(self.model.tab)?.as_ref()
     }
 
-    /// Does something with the lab that may take a moment, and tells what came of it.
+    /// Runs `work` on another thread and sends its result to the event loop.
     fn aside(&self, work: impl FnOnce(&mut Lesson) -> Option<Event> + Send + 'static) {
         let (mut lesson, events) = (self.lesson.clone(), self.events.clone());
         std::thread::spawn(move || {
@@ -260,7 +260,7 @@ impl Workbook {
         });
     }
 
-    /// Gives a tab a shell.
+    /// Starts the shell for a tab.
     fn open(&mut self, tab: usize, window: Rect) {
         let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
         let (lesson, tools) = (self.lesson.clone(), self.tools.clone());
@@ -315,7 +315,7 @@ impl Workbook {
         window.draw(|buffer| draw(&self.model, &self.areas, &view, buffer))
     }
 
-    /// Lays the chapter out for its area, if anything has changed that it depends on.
+    /// Lays out the chapter again if its area or any other input has changed.
     fn set(&mut self, area: Rect) {
         if area.is_empty() {
             return;
@@ -340,7 +340,7 @@ impl Workbook {
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
-        // the reader's place is a line only as long as lines are as wide
+        // A different width invalidates the scroll position, which is a line number.
         if before != Some(now.width) {
             self.model.show_step();
         }

@@ -1,19 +1,19 @@
-//! Breaks styled text into lines of a width. Pure.
+//! Wraps styled text to a given width.
 
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 use unicode_width::UnicodeWidthChar;
 
-/// Pieces of text, one after the other.
+/// A sequence of styled text spans.
 pub type Pieces = Vec<(String, Style)>;
 
-/// Columns that a text takes.
+/// Returns the display width of `text`.
 pub fn columns(text: &str) -> usize {
     text.chars().filter_map(UnicodeWidthChar::width).sum()
 }
 
-/// The text in lines of at most `width` columns, broken at blanks; a word that is longer than a line is broken anywhere.
-/// The first line begins with `first`, the others with `next`: both count.
+/// Wraps text at whitespace into lines of at most `width` columns. Longer words are split anywhere. The first line is
+/// prefixed with `first` and the others with `next`, which count towards the width.
 pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pieces) -> Vec<Line<'static>> {
     let mut out = Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: 0 };
     out.used = measure(first);
@@ -41,7 +41,7 @@ pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pie
     out.finish()
 }
 
-/// As much of a text as fits, with a sign where something is missing.
+/// Truncates `text` to `width` columns, ending it with `sign` if anything was removed.
 pub fn cut(text: &str, width: usize, sign: &str) -> String {
     if columns(text) <= width {
         return text.to_owned();
@@ -64,7 +64,7 @@ enum Word {
     Solid(Pieces),
 }
 
-/// Blanks, and what stands between them: a word may have several styles.
+/// Splits text into words and whitespace. A word may have several styles.
 fn words(pieces: &[(String, Style)]) -> Vec<Word> {
     let mut words = Vec::new();
     for (text, style) in pieces {
@@ -98,7 +98,7 @@ impl Out {
     fn push(&mut self, text: &str, style: Style) {
         for c in text.chars() {
             let wide = c.width().unwrap_or(0);
-            // a first line that is all indent must not end before anything stands on it
+            // Don't break a line that holds only its indent so far.
             if self.used + wide > self.width && self.used > measure(&self.next) {
                 self.end_line();
             }

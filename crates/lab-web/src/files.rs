@@ -1,5 +1,5 @@
-//! The built book in memory, each page with the scripts that bring it to life. What is not in it is not there: no path of a
-//! request ever reaches the disk.
+//! The built book, held in memory with the lab scripts injected into each page. Requests are served only from this map,
+//! so a request path never reaches the file system.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -7,11 +7,11 @@ use std::{fs, io};
 
 use hyper::body::Bytes;
 
-/// Pages that show no chapter: the sidebar by itself, and all chapters in one for printing.
+/// The pages that get no lab scripts: the sidebar and the print view.
 const PLAIN: [&str; 2] = ["toc.html", "print.html"];
-/// The script that reaches the lab.
+/// The script that connects a page to the lab.
 pub const WAY: &str = "live/way.js";
-/// What pages load besides; `serve/page` has the sources.
+/// The extra files that pages load. Their sources are in `src/page`.
 pub const LIVE: [(&str, &str); 11] = [
     ("live/live.css", include_str!("page/live.css")),
     ("live/live.js", include_str!("page/live.js")),
@@ -29,7 +29,7 @@ const HEAD: &str = "<link rel=\"stylesheet\" href=\"live/xterm.css\"><link rel=\
                     <script src=\"live/xterm.js\"></script><script type=\"module\" src=\"live/live.js\"></script>\
                     <script src=\"live/old.js\"></script></head>";
 
-/// Files by their path.
+/// The book's files, by path.
 pub struct Files(BTreeMap<String, Bytes>);
 
 impl Files {
@@ -43,7 +43,7 @@ impl Files {
         Ok(Self(files))
     }
 
-    /// A file and its type.
+    /// Returns a file's media type and contents.
     pub fn get(&self, path: &str) -> Option<(&'static str, Bytes)> {
         let path = if path.is_empty() { "index.html" } else { path };
         Some((kind(path), self.0.get(path)?.clone()))
@@ -66,12 +66,12 @@ fn collect(folder: &Path, stem: &str, files: &mut BTreeMap<String, Bytes>) -> io
     Ok(())
 }
 
-/// Whether the file may show a chapter.
+/// Returns whether the file is a page that may contain a chapter.
 pub fn is_page(name: &str) -> bool {
     name.ends_with(".html") && !PLAIN.contains(&name)
 }
 
-/// Has a page load the scripts.
+/// Injects the lab scripts into a page.
 pub fn bring_to_life(page: Vec<u8>) -> Vec<u8> {
     match String::from_utf8(page) {
         Ok(text) => text.replacen("</head>", HEAD, 1).into_bytes(),

@@ -1,17 +1,18 @@
-//! `swarmlab serve`: the book in a browser, with its labs in the page.
+//! The web interface of `swarmlab serve`: the book in a browser, with its labs embedded in the pages.
 //!
 //! ```text
-//!  page (page/*.js) --words--> workplace --> swarmlab's own commands, programs on nodes
-//!       ^                                          |
-//!       +---- board (parts), tapes (terminals) <---+--- keeper: looks at the lab while there are pages
+//! page (page/*.js) --messages--> state --> swarmlab subcommands, programs on nodes
+//!   ^                              |
+//!   +--- board, terminal output <--+<-- poller (runs while pages are connected)
 //! ```
 //!
-//! [`server`] speaks HTTP and WebSocket and knows nothing of labs; [`workplace`] does what pages ask for; what they are shown is
-//! decided by pure parts ([`Board`](lab_programs::Board), [`tape`], [`picture`]). Whether a step is done tells the same
-//! [watcher](lab_learner::watcher) as for `swarmlab learn`.
+//! `server` handles HTTP and WebSocket and knows nothing about labs. `state` carries out the pages' requests.
+//! [`Board`](lab_programs::Board), `scrollback` and `picture` compute what the pages show. Steps are evaluated by the
+//! same [watcher](lab_learner::watcher) as in `swarmlab learn`.
 //!
-//! A book on the web has the same pages with a machine of their own: `page/machine.js` emulates it, `book/online` makes it, and this
-//! program runs there too, at the other end of a [serial line](line).
+//! The online book has the same pages, but runs the lab in an emulated machine. `page/machine.js` is the emulator's
+//! driver, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
+//! [serial line](serve_line).
 
 mod files;
 mod message;
@@ -35,22 +36,23 @@ use server::Served;
 pub use state::Source;
 use state::Workplace;
 
-/// Where it listens unless another port is asked for.
+/// The default port.
 pub const PORT: u16 = 7789;
-/// Listens on this machine: at the port that is asked for, or at the first free one.
+/// Listens on the loopback interface, on `port` or else on the first free port.
 pub fn listen(port: Option<u16>) -> std::io::Result<TcpListener> {
     let listener = lab_runner::listener::here(port, PORT)?;
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
 }
 
-/// Serves a book and its labs below `key`, for ever. The listener's own port is part of the server's name.
+/// Serves a book and its labs under the path `/KEY/`, forever. `port` must be the listener's port, because `Host`
+/// headers are checked against it.
 pub async fn serve((listener, port): (TcpListener, u16), files: Files, source: Source, key: String) {
     let workplace = open(source);
     server::serve(listener, Arc::new(Served { files, workplace, key, port })).await;
 }
 
-/// Serves the one page at the other end of a serial line: that in which this whole machine is emulated.
+/// Serves a single page over a serial line. That page is the one that emulates this machine.
 pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
     let workplace = open(source);

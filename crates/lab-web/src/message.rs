@@ -1,30 +1,31 @@
-//! What pages and the server say to each other on their WebSocket.
+//! The WebSocket protocol between pages and the server.
 //!
-//! Text is JSON: from a page a [`Word`], to it the parts of the [`Board`](lab_programs::Board) that have changed. Binary is a
-//! terminal's: a head of its number and an offset, then bytes as they were typed or printed. Numbers have their lowest byte first.
+//! Text frames are JSON. A page sends a [`Word`], and the server sends the changed entries of the
+//! [`Board`](lab_programs::Board). Binary frames carry terminal input and output after a header with the terminal's
+//! number and, for output, an offset. Integers are little-endian.
 
 use serde::Deserialize;
 
 use lab_learner::terminal::tab::Work;
 
-/// What a page wants.
+/// A request from a page.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "do", rename_all = "lowercase")]
 pub enum Word {
-    /// Its reader looks at this chapter, and there at this step.
+    /// Reports the chapter and step that the reader is viewing.
     Look {
-        /// `chapter-3`; none on pages without a lab.
+        /// The chapter, such as `chapter-3`, or `None` on pages without a lab.
         chapter: Option<String>,
         /// The step's id.
         step: Option<String>,
     },
-    /// Let this chapter's lab run.
+    /// Starts a chapter's lab.
     Open(Open),
-    /// Switch the open lab off.
+    /// Stops the open lab.
     Close,
-    /// Run a command of a demo.
+    /// Runs a command of a demo.
     Run {
-        /// Where.
+        /// The lab to run it in.
         #[serde(flatten)]
         open: Open,
         /// The step.
@@ -32,7 +33,7 @@ pub enum Word {
         /// The command, by its position in the step.
         command: usize,
     },
-    /// End a command that runs.
+    /// Stops a running command.
     Halt {
         /// The chapter.
         chapter: String,
@@ -41,73 +42,73 @@ pub enum Word {
         /// The command, by its position in the step.
         command: usize,
     },
-    /// Do a step, or take it back, in a terminal that shows how.
+    /// Solves or resets a step in a visible terminal.
     Work {
-        /// Which.
+        /// Whether to solve or reset.
         work: Work,
         /// The step.
         step: String,
     },
-    /// A question or a trouble was read, and need not be shown again.
+    /// Dismisses a prompt or an error.
     Heard {
         /// `ask` or `trouble`.
         name: Notice,
     },
-    /// A terminal is wanted: on a node, or on the learner's own machine. One that has ended is replaced.
+    /// Opens a terminal on a node or on the host, replacing one that has exited.
     Terminal {
         /// The node, or `lab`.
         name: String,
-        /// Its height.
+        /// The height in rows.
         rows: u16,
-        /// Its width.
+        /// The width in columns.
         columns: u16,
     },
-    /// A terminal has another size now.
+    /// Resizes a terminal.
     Size {
-        /// Its number.
+        /// The terminal's number.
         terminal: u32,
-        /// Its height.
+        /// The height in rows.
         rows: u16,
-        /// Its width.
+        /// The width in columns.
         columns: u16,
     },
-    /// A terminal's output was shown up to this offset.
+    /// Acknowledges a terminal's output up to an offset.
     Seen {
-        /// Its number.
+        /// The terminal's number.
         terminal: u32,
         /// The offset.
         at: u64,
     },
 }
 
-/// Which lab is to run, and what may be lost for it.
+/// A request to start a lab, with the confirmations that the learner has given.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 pub struct Open {
-    /// `chapter-3`
+    /// The chapter, such as `chapter-3`.
     pub chapter: String,
-    /// Anew, just before this step.
+    /// The step at which to start over.
     #[serde(default)]
     pub at: Option<String>,
-    /// Another chapter's lab may be switched off for it.
+    /// Whether another chapter's lab may be stopped.
     #[serde(default)]
     pub instead: bool,
-    /// What the learner made besides the steps may be lost.
+    /// Whether objects that the learner created outside the steps may be discarded.
     #[serde(default)]
     pub yes: bool,
 }
 
-/// What a reader has to take note of.
+/// A notice that the reader has to answer or dismiss.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Notice {
-    /// Something may be lost: whether it may.
+    /// A confirmation prompt before something is discarded.
     Ask,
-    /// Something did not work.
+    /// An error.
     Trouble,
 }
 
 impl Notice {
-    /// Its name on the board.
+    /// Returns the notice's key on the board.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ask => "ask",
@@ -116,16 +117,16 @@ impl Notice {
     }
 }
 
-/// Bytes before what was typed.
+/// The size of an input frame's header, in bytes.
 const TYPED: usize = 4;
 
-/// What was typed, and into which terminal.
+/// Decodes an input frame into the terminal's number and the typed bytes.
 pub fn typed(frame: &[u8]) -> Option<(u32, &[u8])> {
     let (head, keys) = frame.split_first_chunk::<TYPED>()?;
     Some((u32::from_le_bytes(*head), keys))
 }
 
-/// What a terminal has printed, from an offset on; `old` if some page has shown it before.
+/// Encodes an output frame that starts at offset `at`. `old` marks output that a page has already shown.
 pub fn printed(terminal: u32, at: u64, old: bool, bytes: &[u8]) -> Vec<u8> {
     let mut frame = Vec::with_capacity(13 + bytes.len());
     frame.extend(terminal.to_le_bytes());

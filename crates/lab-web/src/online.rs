@@ -1,22 +1,22 @@
-//! A built book for the web: the same pages as `swarmlab serve` shows, with a machine of their own in place of a server. Any host that
-//! hands out files will do.
+//! Builds the online book. It has the same pages as `swarmlab serve`, with an emulated machine instead of a server, so
+//! any static file host can serve it.
 
 use std::path::Path;
 use std::{fs, io};
 
 use crate::files::{self, LIVE, WAY};
 
-/// The list of a machine's files.
+/// The manifest of a machine's files.
 const LIST: &str = "machine.json";
 const MACHINE: &str = include_str!("page/machine.js");
 const TURNS: &str = include_str!("page/turns.js");
 
-/// Whether there is a machine that `book/online/make` made.
+/// Returns whether `folder` contains a machine built by `book/online/make`.
 pub fn is_machine(folder: &Path) -> bool {
     folder.join(LIST).is_file()
 }
 
-/// Brings a built book's pages to life, by the machine in that folder.
+/// Adds the lab scripts and the machine's files to a built book.
 pub fn bring(book: &Path, machine: &Path) -> io::Result<()> {
     for entry in fs::read_dir(book)? {
         let path = entry?.path();

@@ -1,4 +1,4 @@
-//! The cluster as the page draws it: its nodes, and what runs on each. Pure but for [`look`], which asks.
+//! Builds the data for the page's cluster diagram: the nodes and what runs on each. Only [`look`] queries the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,17 +8,17 @@ use serde_json::{Value, json};
 use lab_cluster::engine::{Broken, Cluster, NodePlan, api};
 use lab_runner::executor::convergence::{View, list, text};
 
-/// Tasks that are drawn of one node; of more than these the page tells the number.
+/// The maximum number of tasks drawn per node. The rest are shown as a count.
 const DRAWN: usize = 60;
-/// Longest time for one node's list of containers.
+/// The timeout for listing one node's containers.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The picture as it is now.
+/// Queries the cluster and returns the current diagram.
 pub fn look(cluster: &dyn Cluster) -> Value {
     let broken = cluster.broken().unwrap_or_default();
     match View::of_any(cluster) {
         Some(view) => draw(cluster.nodes(), &view, &BTreeMap::new(), &broken),
-        // no swarm, or none that answers: each engine by itself
+        // There is no swarm or no manager responds, so ask each engine for its containers.
         None => {
             let plain = |node: &NodePlan| Some((node.name.clone(), containers(cluster, &node.name, &broken)?));
             let plain = cluster.nodes().iter().filter_map(plain).collect();
@@ -27,7 +27,7 @@ pub fn look(cluster: &dyn Cluster) -> Value {
     }
 }
 
-/// The names of a node's containers.
+/// Returns the names of a node's containers.
 fn containers(cluster: &dyn Cluster, node: &str, broken: &Broken) -> Option<Vec<String>> {
     if broken.nodes.iter().any(|down| down.name == node) {
         return None;
@@ -37,13 +37,14 @@ fn containers(cluster: &dyn Cluster, node: &str, broken: &Broken) -> Option<Vec<
     Some(list.as_array()?.iter().filter_map(name).collect())
 }
 
-/// `nodes` are the lab's, `view` what a manager says, `containers` what engines without one run.
+/// Builds the diagram from the lab's `nodes`, a manager's `view`, and the `containers` of engines that aren't in that
+/// view.
 fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<String>>, broken: &Broken) -> Value {
     let members: Vec<&Value> = list(&view.nodes).collect();
     let drawn: Vec<Value> = nodes
         .iter()
         .map(|node| {
-            // who left and came back is there twice: the one that is ready is meant, or else the last
+            // A node that left and rejoined is listed twice. Prefer the ready entry, or else the last one.
             let own = || members.iter().filter(|member| text(member, "/Description/Hostname") == node.name);
             let member = own().find(|member| text(member, "/Status/State") == "ready").or_else(|| own().next_back());
             let tasks = member.map_or_else(
@@ -60,7 +61,7 @@ fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<Strin
     json!({ "nodes": drawn, "services": services, "faults": broken.faults.iter().map(ToString::to_string).collect::<Vec<_>>() })
 }
 
-/// `leader`, `manager`, `worker`; nothing outside of a swarm.
+/// Returns `leader`, `manager` or `worker`, or an empty string outside a swarm.
 fn role(member: Option<&Value>) -> &str {
     match member {
         Some(member) if member.pointer("/ManagerStatus/Leader") == Some(&true.into()) => "leader",
@@ -69,7 +70,7 @@ fn role(member: Option<&Value>) -> &str {
     }
 }
 
-/// Why nothing new runs there, in a word; nothing where all is well.
+/// Returns a short label for why a node takes no new tasks, or an empty string if it is healthy.
 fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &Broken) -> &'v str {
     match broken.nodes.iter().find(|down| down.name == node.name) {
         Some(down) if down.paused => return "frozen",
@@ -84,7 +85,7 @@ fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &Broken) -> &'v
     }
 }
 
-/// What the managers want to run on a node, or what runs there still.
+/// Returns the tasks that should run on a node or are still running there.
 fn tasks(view: &View, node: &str) -> Vec<Value> {
     let names: BTreeMap<&str, &str> =
         list(&view.services).map(|one| (text(one, "/ID"), text(one, "/Spec/Name"))).collect();
@@ -96,7 +97,7 @@ fn tasks(view: &View, node: &str) -> Vec<Value> {
         .filter(|task| lives(&task))
         .filter_map(|task| {
             let service = names.get(text(task, "/ServiceID"))?;
-            // a global service has one on each node, and no slots
+            // A global service has one task per node and no slots.
             let slot = task["Slot"].as_u64().unwrap_or(0);
             let name = if slot == 0 { (*service).to_owned() } else { format!("{service}.{slot}") };
             let state = text(task, "/Status/State");

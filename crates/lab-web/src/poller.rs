@@ -1,5 +1,5 @@
-//! Looks at the lab while there are pages: whether it runs, how far its learner is, which checks hold, what runs where. Without
-//! pages it looks at nothing.
+//! Polls the lab while pages are connected: whether it is running, the learner's progress, the check results and task
+//! placement.
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -18,45 +18,45 @@ use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{News, for_nothing, is_unseen};
 use lab_learner::watcher::pace::{Pace, WITH_EVENTS, respite};
 
-/// What is known from the last look.
+/// The state that is carried between polls.
 #[derive(Default)]
 struct Keeper {
     /// The chapter whose progress is shown.
     chapter: Option<Arc<Lab>>,
     watcher: Option<Followed>,
-    /// The state of the lab at the last look; nothing before the first.
+    /// The state of the lab at the last poll, or an empty string before the first.
     state: &'static str,
-    /// No picture is taken before this: it is most of what a look costs, and every click is the reason for several looks.
+    /// The earliest time for the next diagram. It is most of a poll's cost, and every click triggers several polls.
     next_picture: Option<Instant>,
-    /// The last look went without one.
+    /// Whether the last poll skipped the diagram.
     owes_picture: bool,
 }
 
-/// The lab that is followed.
+/// A subscription to the open lab's watcher.
 struct Followed {
     chapter: String,
     by: Watcher,
-    /// The step, and what was done, when it was told last where to look.
+    /// The step index and the action count that the watcher was last given.
     told: (Option<usize>, usize),
 }
 
-/// Looks again and again, at once when it is woken, until the workplace is gone.
+/// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn keep(workplace: &Arc<Workplace>, woken: &Receiver<()>) {
     let (mut keeper, mut before) = (Keeper::default(), 0);
-    // The open chapter is read before anybody waits for it; the machine in a page is saved with that done.
+    // Load the open chapter before any page needs it. The online book's machine is snapshotted after this.
     drop(workplace.lesson());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
         while workplace.has_pages() {
-            // many reasons are one look
+            // Coalesce pending wake-ups into one poll.
             while woken.try_recv().is_ok() {}
             keeper.look(workplace, &mut pace);
-            // whatever else changes the board is news as well
+            // Changes that other threads made to the board also count as activity.
             let now = workplace.board().now();
             pace.rest(now != before || keeper.owes_picture, WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
             before = now;
         }
-        // ends its thread as well
+        // Dropping the watcher stops its thread.
         keeper.watcher = None;
     }
 }
@@ -92,7 +92,8 @@ impl Keeper {
             },
         );
         if !before.is_empty() && before != state && state != "preparing" {
-            // These were shells of nodes that are gone. How a step was solved can still be read.
+            // Exited shells belong to nodes that are gone. Keep the output of `solve` and `reset`, which is still worth
+            // reading.
             workplace.terminals.forget_ended(&[Work::Solve, Work::Reset].map(Work::name));
         }
         workplace.show("terminals", workplace.terminals.list());
@@ -107,7 +108,7 @@ impl Keeper {
             workplace.show("checks", Value::Null);
             return;
         };
-        // what swarmlab does by itself is not taken for the learner's doing
+        // Pause the watcher while swarmlab prepares the lab, so that its work isn't credited to the learner.
         let here = look.chapter.as_ref() == Some(&lesson.lab.id) && !prepares;
         let step = look.step.filter(|_| here).and_then(|step| lesson.lab.step(&step)).map(|step| step.number - 1);
         self.follow(workplace, lesson, (step, deeds));
@@ -130,12 +131,12 @@ impl Keeper {
         }
     }
 
-    /// How far the chapter is that a page shows, whether its lab runs or not.
+    /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
     fn progress(&mut self, workplace: &Workplace, look: &Look, session: &Session) {
         let Some(chapter) = &look.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
             let open = workplace.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);
-            // none for a page that is not ours, or a chapter that its author is just writing
+            // The lab is `None` for an unknown page, or for a chapter that doesn't parse while its author edits it.
             self.chapter = open.or_else(|| Some(workplace.source.content.lab(chapter).ok()?.1.into()));
         }
         if let Some(lab) = &self.chapter {
@@ -152,11 +153,11 @@ fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
     json!({ "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points() })
 }
 
-/// Puts on the board what the watcher sees.
+/// Publishes a watcher event on the board.
 fn hear(workplace: &Workplace, lab: &Lab, news: News) {
     let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
     match news {
-        // the keeper itself shows how far the chapter is
+        // The poller publishes progress itself.
         News::Progress(_) => workplace.wake(),
         News::Checks(at, reports, busy) => {
             let is_open = workplace.board().get("progress")["steps"][step(at)] == StepState::Open.name();

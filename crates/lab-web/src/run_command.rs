@@ -1,4 +1,4 @@
-//! A command of a chapter that the page runs: in the node that its prompt names, with its output as it comes.
+//! Runs a chapter's command for a page, on the node that its prompt names, and streams the output.
 
 use std::io::{PipeReader, Read};
 use std::os::fd::AsFd;
@@ -8,23 +8,23 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 
 use lab_cluster::engine::{Cluster, EngineError, Running};
 
-/// Bytes of output that are kept: the last ones. A page is no place for more.
+/// The maximum number of output bytes to keep. Earlier output is dropped.
 const KEPT: usize = 32 * 1024;
-/// Bytes that a pipe holds, pipe(7): one read takes all that a command has left in it.
+/// The capacity of a pipe, see pipe(7). One read of this size drains everything that an exited command has left.
 const PIPE: usize = 64 * 1024;
-/// The shortest time between two looks at what a command has printed so far.
+/// The minimum interval between updates of a running command's output.
 const MOMENT: Duration = Duration::from_millis(25);
 
-/// What a command has printed, and whether there was more before it.
+/// The tail of a command's output.
 #[derive(Debug, Default)]
 pub struct Output {
     bytes: Vec<u8>,
-    /// What came first is no longer there.
+    /// Whether earlier output was dropped.
     pub cut: bool,
 }
 
 impl Output {
-    /// That of a command that has ended.
+    /// Creates the output of a finished command.
     pub fn of(bytes: &[u8]) -> Self {
         let mut output = Self::default();
         output.take_in(bytes);
@@ -35,28 +35,28 @@ impl Output {
         self.bytes.extend(bytes);
         let over = self.bytes.len().saturating_sub(KEPT);
         if over > 0 {
-            // from the beginning of a line on
+            // Truncate at a line boundary.
             let line = self.bytes[over..].iter().position(|byte| *byte == b'\n').map_or(over, |end| over + end + 1);
             self.bytes.drain(..line);
             self.cut = true;
         }
     }
 
-    /// As the book writes it: without colours, and of a progress display the last state.
+    /// Returns the output as the book shows it: without colours, and with only the final state of progress displays.
     pub fn text(&self) -> String {
         lab::recording::tidy(&String::from_utf8_lossy(&self.bytes))
     }
 }
 
-/// Begins a command in a cluster's node, with both outputs on one pipe. Nobody types anything for it.
+/// Starts a command on a node, with no input and with stdout and stderr on one pipe.
 pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, PipeReader), EngineError> {
-    // It counts as typed there: what the history has is how demos are known to be done.
+    // Append the command to the shell history, which is how demos are detected as done.
     let wrapped = "line=$1; shift; \"$@\"; code=$?; printf '%s\\n' \"$line\" >>/root/.bash_history; exit $code";
     let recorded = lab_learner::journal::recorded(&["sh", "-c", line].map(str::to_owned));
     cluster.start(node, &[&["sh", "-c", wrapped, "sh", line].map(str::to_owned)[..], &recorded].concat())
 }
 
-/// Reads until the command has ended or closed its outputs, and tells now and then what there is.
+/// Reads until the command exits or closes its output, and periodically passes the output so far to the callback.
 pub fn follow(command: &Running, mut from: PipeReader, tell: &mut dyn FnMut(&Output)) -> Output {
     let mut output = Output::default();
     let mut bytes = vec![0u8; PIPE];
@@ -84,7 +84,7 @@ pub fn follow(command: &Running, mut from: PipeReader, tell: &mut dyn FnMut(&Out
             output.take_in(&bytes[..count]);
             fresh = true;
         }
-        // what it has left running in the background may hold the pipe for ever
+        // Don't wait for EOF, because a background process may keep the pipe open forever.
         if ended {
             return output;
         }

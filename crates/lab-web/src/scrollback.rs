@@ -1,31 +1,31 @@
-//! What a terminal has printed: its last part, for pages that come later or again, each byte with its offset since the beginning.
-//! Pure.
+//! The scrollback buffer of a terminal, for pages that connect late or reconnect. Bytes are addressed by their offset
+//! from the start of the output.
 
 use std::collections::VecDeque;
 
-/// Bytes that are kept.
+/// The capacity of the buffer, in bytes.
 const LENGTH: usize = 256 * 1024;
-/// Bytes that no page has seen yet: with more of them a program waits, as it does for a slow terminal. So one that prints without
-/// end costs nothing while nobody looks, and nothing that it prints is lost.
+/// The number of unacknowledged bytes at which a program blocks, as it would on a slow terminal. Endless output
+/// therefore costs nothing while no page is connected, and none of it is lost.
 const UNSEEN: u64 = 128 * 1024;
 
-/// The tape.
+/// A bounded buffer of a terminal's most recent output.
 #[derive(Debug, Default)]
 pub struct Tape {
     bytes: VecDeque<u8>,
     /// The offset after the last byte.
     end: u64,
-    /// Up to here some page has shown it.
+    /// The highest offset that any page has acknowledged.
     seen: u64,
 }
 
 impl Tape {
-    /// Whether more may be printed now.
+    /// Returns whether the buffer accepts more output.
     pub fn has_room(&self) -> bool {
         self.end - self.seen < UNSEEN
     }
 
-    /// Takes in what was printed.
+    /// Appends output.
     pub fn print(&mut self, bytes: &[u8]) {
         self.bytes.extend(bytes);
         self.end += bytes.len() as u64;
@@ -33,26 +33,27 @@ impl Tape {
         self.bytes.drain(..over);
     }
 
-    /// A page has shown everything up to this offset.
+    /// Records that a page has shown everything up to `offset`.
     pub fn saw(&mut self, offset: u64) {
         self.seen = self.seen.max(offset.min(self.end));
     }
 
-    /// Up to here some page has shown it: what programs asked of the terminal before was answered.
+    /// Returns the highest acknowledged offset. Terminal queries before it have already been answered.
     pub fn seen(&self) -> u64 {
         self.seen
     }
 
-    /// The offset after the last byte.
+    /// Returns the offset after the last byte.
     pub fn end(&self) -> u64 {
         self.end
     }
 
-    /// What follows an offset, at most so many bytes, and where that begins: later, if the offset is no longer kept.
+    /// Returns a start offset and up to `most` bytes from there. The start is `offset`, or later if that output was
+    /// dropped.
     pub fn after(&self, offset: u64, most: usize) -> (u64, Vec<u8>) {
         let first = self.end - self.bytes.len() as u64;
         let from = offset.clamp(first, self.end);
-        // what is kept fits into memory
+        // The difference is at most the buffer's length, so it fits in `usize`.
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
         (from, self.bytes.iter().skip(skipped).take(most).copied().collect())
     }
@@ -73,7 +74,7 @@ mod tests {
         tape.saw(64 * 1024);
         assert!(tape.has_room());
         tape.saw(u64::MAX);
-        assert_eq!(tape.seen(), tape.end(), "nobody has seen what is not there");
+        assert_eq!(tape.seen(), tape.end(), "an acknowledgement is clamped to the end");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The serial line of the machine that a page of the book emulates. The page speaks at its other end, as it does to a server.
+//! The serial line of the online book's emulated machine. The page uses the same protocol on it as with a server.
 
 use std::fs::File;
 use std::io;
@@ -10,21 +10,22 @@ use nix::sys::termios::{BaudRate, SetArg, cfmakeraw, cfsetspeed, tcgetattr, tcse
 use tokio::io::Join;
 use tokio::net::unix::pipe::{Receiver, Sender};
 
-/// Both directions.
+/// A bidirectional serial line.
 pub type Line = Join<Receiver, Sender>;
 
-/// Opens a line for bytes as they are.
+/// Opens a serial device in raw mode.
 pub fn open(device: &Path) -> io::Result<Line> {
     let line = File::options().read(true).write(true).custom_flags(O_NOCTTY | O_NONBLOCK).open(device)?;
     let mut mode = tcgetattr(&line)?;
     cfmakeraw(&mut mode);
     cfsetspeed(&mut mode, BaudRate::B115200)?;
     tcsetattr(&line, SetArg::TCSANOW, &mode)?;
-    // a terminal is waited for as a pipe is
+    // A tty can be polled like a pipe.
     Ok(tokio::io::join(Receiver::from_file_unchecked(line.try_clone()?)?, Sender::from_file_unchecked(line)?))
 }
 
-/// Waits until somebody speaks. A machine is saved in this state, and what it said before would be lost on the page.
+/// Waits until the page sends something. The machine is snapshotted in this state, so the page would miss anything sent
+/// earlier.
 pub async fn await_page(line: &Line) -> io::Result<()> {
     line.reader().readable().await
 }

@@ -1,5 +1,5 @@
-//! The book by HTTP, and for each page a WebSocket. It listens on this machine alone, and answers only below a key that is in the
-//! address: no other page and no other user finds it.
+//! Serves the book over HTTP, with one WebSocket per page. The server listens only on loopback and responds only under
+//! a secret path prefix, which keeps out other websites and other local users.
 
 use std::io;
 use std::sync::Arc;
@@ -29,34 +29,34 @@ use crate::state::Workplace;
 use crate::terminals::Sent;
 use lab_runner::listener;
 
-/// Connections at the same time: a browser opens six for a page, and keeps one for its lab.
+/// The maximum number of concurrent connections. A browser opens six per page and keeps one for the lab.
 const CONNECTIONS: usize = 100;
-/// How long a client may take to send a request's head.
+/// The timeout for reading a request's headers.
 const GREETING: Duration = Duration::from_secs(10);
-/// Bytes that a page may send at once: something long that was pasted.
+/// The maximum size of a message from a page, in bytes. It allows for a long paste.
 const WORD: usize = 1 << 20;
-/// What happens within this time is sent together.
+/// The interval within which updates are batched.
 const MOMENT: Duration = Duration::from_millis(10);
 
-/// What is served.
+/// The state shared by all connections.
 pub struct Served {
     /// The book.
     pub files: Files,
     /// The lab.
     pub workplace: Arc<Workplace>,
-    /// The first part of every path.
+    /// The secret first segment of every path.
     pub key: String,
-    /// The port, which is part of this server's name.
+    /// The port that `Host` headers must name.
     pub port: u16,
 }
 
 type Answer = Response<Full<Bytes>>;
 
-/// Answers whoever connects, for ever.
+/// Accepts and serves connections forever.
 pub async fn serve(listener: TcpListener, served: Arc<Served>) {
     let one = |stream, _| {
         let served = served.clone();
-        // whoever hangs up is told nothing, and nobody else is concerned
+        // A connection error affects only that client, so it is ignored.
         async move { drop(connection(stream, served).await) }
     };
     listener::connections(listener, CONNECTIONS, one).await;
@@ -76,7 +76,7 @@ async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
 fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     let mut answer = match is_here(served, &request) {
         true => within(served, request),
-        false => text(StatusCode::NOT_FOUND, "Nothing is here. Look whether you have all of the address.\n"),
+        false => text(StatusCode::NOT_FOUND, "Not found. Check that you copied the whole URL.\n"),
     };
     let headers = answer.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -86,7 +86,7 @@ fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     answer
 }
 
-/// Whether the request means this server and knows its key. A name that somebody else has pointed at this machine is another's.
+/// Returns whether the request has this server's `Host` and key. The `Host` check prevents DNS rebinding.
 fn is_here(served: &Served, request: &Request<Incoming>) -> bool {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let own = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
@@ -98,7 +98,7 @@ fn within(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     let path = request.uri().path().get(served.key.len() + 1..).unwrap_or_default();
     match (request.method(), path) {
         (&Method::GET, "") => {
-            // pages ask for what stands beside them
+            // Pages use relative URLs, which need the trailing slash.
             let mut answer = text(StatusCode::PERMANENT_REDIRECT, "");
             if let Ok(book) = HeaderValue::from_str(&format!("/{}/", served.key)) {
                 answer.headers_mut().insert(LOCATION, book);
@@ -114,7 +114,7 @@ fn within(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
             }
             None => text(StatusCode::NOT_FOUND, "The book has no such page.\n"),
         },
-        _ => text(StatusCode::METHOD_NOT_ALLOWED, "The book can only be read.\n"),
+        _ => text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed. The book is read-only.\n"),
     }
 }
 
@@ -125,15 +125,15 @@ fn text(status: StatusCode, words: &str) -> Answer {
     answer
 }
 
-/// Makes the connection a WebSocket (RFC 6455, section 4.2.2), for pages of this server alone.
+/// Upgrades the connection to a WebSocket (RFC 6455, section 4.2.2). Only same-origin pages are accepted.
 fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if headers.get(ORIGIN).is_none_or(|origin| origin.as_bytes() != format!("http://{host}").as_bytes()) {
-        return text(StatusCode::FORBIDDEN, "Only the book's own pages reach its labs.\n");
+        return text(StatusCode::FORBIDDEN, "Only the book's own pages can connect to its labs.\n");
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY).cloned() else {
-        return text(StatusCode::BAD_REQUEST, "This is for the book's pages, by WebSocket.\n");
+        return text(StatusCode::BAD_REQUEST, "This endpoint accepts only WebSocket connections.\n");
     };
     let upgrade = hyper::upgrade::on(&mut request);
     let workplace = served.workplace.clone();
@@ -151,23 +151,23 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     answer
 }
 
-/// Serves the page at the other end of a connection that has become a WebSocket, until it goes.
+/// Serves a page over an upgraded connection until it disconnects.
 pub async fn attend(connection: impl Connection, workplace: &Arc<Workplace>) {
     let config = WebSocketConfig::default().max_message_size(Some(WORD)).max_frame_size(Some(WORD));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     workplace.page(true);
-    // a page that goes says nothing, and what it wanted is done all the same
+    // Pages often disconnect without a close frame. Their pending requests still complete.
     let _ = talk(socket, workplace).await;
     workplace.page(false);
 }
 
-/// What a page can be at the other end of.
+/// A byte stream that connects to a page.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 
 type Broken = tokio_tungstenite::tungstenite::Error;
 
-/// Tells a page what changes, and does what it says, until it goes.
+/// Sends updates to a page and handles its requests until it disconnects.
 async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Workplace>) -> Result<(), Broken> {
     let mut changes = workplace.changes();
     changes.mark_changed();
@@ -183,9 +183,9 @@ async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Work
                         tell(&mut socket, workplace, &mut moment, &mut sent).await?;
                     }
                     Ok(word) => workplace.hear(word),
-                    // an old page after an update; it says so itself
+                    // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {
-                        let text = serde_json::json!({ "trouble": format!("load this page again: {error}") });
+                        let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request; reload the page: {error}") });
                         socket.send(Message::text(text.to_string())).await?;
                     }
                 },
@@ -206,15 +206,15 @@ async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Work
     }
 }
 
-/// Waits until something has changed, and at least until then. What is given up half-way is begun anew.
+/// Waits until something has changed and `then` has passed. This is cancel safe: the change stays pending.
 async fn change(changes: &mut watch::Receiver<()>, then: Instant) {
-    // the workplace lives as long as its connections
+    // This can't fail, because the sender outlives all connections.
     let _ = changes.changed().await;
     changes.mark_changed();
     tokio::time::sleep_until(then).await;
 }
 
-/// Sends what the page has not seen.
+/// Sends the board changes and terminal output that the page hasn't received yet.
 async fn tell(
     socket: &mut WebSocketStream<impl Connection>,
     workplace: &Workplace,

@@ -1,7 +1,8 @@
-//! What pages ask for is done here: labs are opened, commands run, terminals shown. What comes of it stands on the board.
+//! The application state. It handles the pages' requests to open labs, run commands and open terminals, and publishes
+//! the results on the board.
 //!
-//! Words are taken in without waiting for anything: what may take long is a thread's. Labs are opened, switched off, solved and
-//! reset by this program's own commands, so that a page does exactly what a terminal would.
+//! Request handling never blocks, because slow work runs on other threads. Labs are started, stopped, solved and reset
+//! by running swarmlab's own subcommands, so a page behaves exactly like the command line.
 
 use std::collections::BTreeMap;
 use std::os::unix::process::CommandExt;
@@ -30,37 +31,37 @@ use lab_runner::error::Failure;
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::steps::find_step;
 
-/// Where the book comes from.
+/// The source of the book.
 #[derive(Debug, Clone)]
 pub struct Source {
     /// The chapters and labs.
     pub content: Content,
-    /// The folder that was named with `--labs`. Whoever wrote its book may have written scripts into it: these can use the lab, as
-    /// the page can, but get no shell on the learner's own machine.
+    /// The directory given with `--labs`. Its book may contain untrusted scripts, so its pages can use the lab but get
+    /// no shell on the host.
     pub named: Option<PathBuf>,
 }
 
-/// What pages look at.
+/// The chapter and step that the reader is viewing.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Look {
     /// The chapter.
     pub chapter: Option<String>,
-    /// The step there.
+    /// The step in that chapter.
     pub step: Option<String>,
 }
 
-/// The place where the pages of one learner work.
+/// The state shared by all of a learner's pages.
 pub struct Workplace {
     /// The book.
     pub source: Source,
-    /// Their terminals.
+    /// The pages' terminals.
     pub terminals: Arc<Terminals>,
     board: Mutex<Board>,
     news: watch::Sender<()>,
     desk: Mutex<Desk>,
-    /// The lab that was open last, and how it stood in the progress file then.
+    /// The cached open lab, keyed by its entry in the progress file.
     lesson: Mutex<Option<(session::Open, Lesson)>>,
-    /// Wakes the keeper.
+    /// Wakes the poller.
     poke: Sender<()>,
 }
 
@@ -68,22 +69,22 @@ pub struct Workplace {
 struct Desk {
     pages: usize,
     look: Look,
-    /// Counts what was done that the lab should be looked at for.
+    /// Counts the actions that may have changed the lab.
     deeds: usize,
-    /// Commands that run, by their name on the board.
+    /// The running commands, by their key on the board.
     running: BTreeMap<String, Arc<Running>>,
-    /// Demos of which commands were run to a good end: those commands, by step.
+    /// The indexes of each demo's commands that exited as expected.
     ran: BTreeMap<String, Vec<usize>>,
-    /// `solve`, `reset` or `start` is at work.
+    /// The number of pending `solve`, `reset` and `start` operations.
     works: usize,
-    /// The steps that are solved and reset: each kind of work has one terminal, so the second waits for the first.
+    /// The queue of steps to solve or reset. Each of the two operations has one terminal, so its requests run in order.
     asked: Vec<(Work, String)>,
 }
 
-/// How a command has ended.
+/// The result of a command.
 struct Ended {
     code: i32,
-    /// By the page.
+    /// Whether the page stopped the command.
     stopped: bool,
     output: Output,
 }
@@ -93,7 +94,7 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Workplace {
-    /// One without pages. `poke` wakes the keeper.
+    /// Creates the state, with no pages connected. `poke` wakes the poller.
     pub fn new(source: Source, poke: Sender<()>) -> Arc<Self> {
         let news = watch::Sender::new(());
         let printed = news.clone();
@@ -108,24 +109,24 @@ impl Workplace {
         })
     }
 
-    /// Tells of every change from now on.
+    /// Subscribes to changes of the board and the terminals.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.news.subscribe()
     }
 
-    /// The board. Nothing that holds it waits for anything.
+    /// Locks the board. Callers must not block while they hold the lock.
     pub fn board(&self) -> MutexGuard<'_, Board> {
         lock(&self.board)
     }
 
-    /// Puts something on the board.
+    /// Sets an entry on the board, and notifies the pages if it changed.
     pub fn show(&self, name: &str, value: Value) {
         if self.board().set(name, value) {
             self.news.send_replace(());
         }
     }
 
-    /// A page has come or gone.
+    /// Records that a page has connected or disconnected.
     pub fn page(&self, comes: bool) {
         let mut desk = lock(&self.desk);
         desk.pages = if comes { desk.pages + 1 } else { desk.pages.saturating_sub(1) };
@@ -133,23 +134,24 @@ impl Workplace {
         self.wake();
     }
 
-    /// Whether there is any page.
+    /// Returns whether any page is connected.
     pub fn has_pages(&self) -> bool {
         lock(&self.desk).pages > 0
     }
 
-    /// What is looked at, how much was done so far, and whether swarmlab itself is at work in the lab.
+    /// Returns the reader's position, the action count, and whether swarmlab itself is modifying the lab.
     pub fn look(&self) -> (Look, usize, bool) {
         let desk = lock(&self.desk);
         (desk.look.clone(), desk.deeds, desk.works > 0)
     }
 
-    /// The open lab as [`Lesson::open`] has it, with the progress as it is now. To read a chapter takes longer than a click may.
+    /// Like [`Lesson::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
+    /// reloaded.
     pub fn lesson(&self) -> Result<Lesson, Failure> {
         self.lesson_in(Session::load()?)
     }
 
-    /// The same, where the progress was just read.
+    /// Like [`Self::lesson`], with progress that the caller has just loaded.
     pub fn lesson_in(&self, session: Session) -> Result<Lesson, Failure> {
         let open = session.open()?.clone();
         let mut known = lock(&self.lesson);
@@ -164,19 +166,19 @@ impl Workplace {
         Ok(lesson)
     }
 
-    /// Has the keeper look at once.
+    /// Makes the poller poll immediately.
     pub fn wake(&self) {
-        // without a keeper this process is ending
+        // Sending fails only while the process is exiting.
         let _ = self.poke.send(());
     }
 
-    /// Something was done that may have changed the lab.
+    /// Records an action that may have changed the lab.
     fn done(&self) {
         lock(&self.desk).deeds += 1;
         self.wake();
     }
 
-    /// Types into a terminal. What a finished line does there is looked for at once.
+    /// Sends input to a terminal. Enter triggers a poll, because the command may change the lab.
     pub fn types(&self, terminal: u32, keys: &[u8]) {
         self.terminals.types(terminal, keys);
         if keys.contains(&b'\r') {
@@ -184,7 +186,7 @@ impl Workplace {
         }
     }
 
-    /// Does what a page asks for.
+    /// Handles a request from a page.
     pub fn hear(self: &Arc<Self>, word: Word) {
         match word {
             Word::Look { chapter, step } => {
@@ -208,16 +210,16 @@ impl Workplace {
             Word::Heard { name } => self.show(name.name(), Value::Null),
             Word::Terminal { name, rows, columns } => self.terminal(name, (rows, columns)),
             Word::Size { terminal, rows, columns } => self.terminals.resize(terminal, (rows, columns)),
-            // that is between a page and its connection
+            // Acknowledgements are handled per connection.
             Word::Seen { .. } => {}
         }
     }
 
-    /// Solves or resets a step on a terminal of its own, where it also asks what may be lost.
+    /// Solves or resets a step in a separate terminal, where the command can also prompt for confirmation.
     fn work(self: &Arc<Self>, work: Work, step: String) {
         let mut desk = lock(&self.desk);
         let asked = (work, step);
-        // who clicks twice wants it done once
+        // Ignore a repeated click.
         if desk.asked.contains(&asked) {
             return;
         }
@@ -252,7 +254,7 @@ impl Workplace {
         }
     }
 
-    /// A step was worked on; the next that waits for the same terminal.
+    /// Marks an operation as finished, and returns the next one that is queued for the same terminal.
     fn worked(&self, done: &(Work, String)) -> Option<(Work, String)> {
         let mut desk = lock(&self.desk);
         desk.works -= 1;
@@ -274,8 +276,8 @@ impl Workplace {
         let node = name.clone();
         let open = move |size| match node.as_str() {
             LAB_NODE if stranger => {
-                let why = "This book comes from a folder of its own, so it gets no shell on your machine.";
-                Err(format!("{why}\nOpen a terminal there yourself."))
+                let why = "This book was loaded with `--labs`, so for safety it gets no shell on your machine.";
+                Err(format!("{why}\nUse your own terminal instead."))
             }
             LAB_NODE => {
                 let tools = Session::tools_dir().map_err(|error| error.to_string())?;
@@ -288,11 +290,11 @@ impl Workplace {
                 Opened::on_node(shell.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
             }
         };
-        let farewell = "\r\n[this shell has ended; Enter opens a new one]";
+        let farewell = "\r\n[this shell has exited; press Enter to open a new one]";
         self.terminals.open(&name, size, farewell, open, move || own.done());
     }
 
-    /// Runs this program with these words; the error is what it said.
+    /// Runs a swarmlab subcommand. If it fails, returns its error message.
     fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), String> {
         let mut command = Command::new("/proc/self/exe");
         command.arg0("swarmlab").args(words).stdin(Stdio::null());
@@ -301,13 +303,13 @@ impl Workplace {
         }
         let ended = command.output().map_err(|error| format!("swarmlab {}: {error}", words.join(" ")))?;
         let said = String::from_utf8_lossy(&ended.stderr);
-        // what it told on its way is no reason
+        // Skip the progress messages that precede the error.
         let reason = said.rfind("swarmlab: ").map_or(&*said, |at| &said[at + "swarmlab: ".len()..]);
         if ended.status.success() { Ok(()) } else { Err(reason.trim().to_owned()) }
     }
 
-    /// Lets a lab run, if it does not yet; whether it does. Where something would be lost for it the page asks first, and what it
-    /// then says, `again`, is told with the question.
+    /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
+    /// publishes a prompt with the request `again`, which the page sends back to confirm.
     fn opened(self: &Arc<Self>, open: &Open, again: &Value) -> bool {
         let now = self.lesson().ok().filter(|lesson| lesson.cluster().is_ok()).map(|lesson| lesson.lab.id.clone());
         if open.at.is_none() && now.as_ref() == Some(&open.chapter) {
@@ -324,7 +326,7 @@ impl Workplace {
         if let Some(other) = now.filter(|other| *other != open.chapter) {
             if !open.instead {
                 let text = format!(
-                    "The lab of {other} is open. It can be switched off, and goes on where it was when you come back."
+                    "The lab of {other} is open. You can switch it off now and resume it later where you left off."
                 );
                 ask(&text, &format!("Switch it off and open {}", open.chapter), "instead");
                 return false;
@@ -334,7 +336,7 @@ impl Workplace {
                 return false;
             }
         }
-        // only what the book has is handed on as words of a command
+        // Pass only chapters and steps that exist in the book as command-line arguments.
         let known = self.source.content.lab(&open.chapter).map_err(Failure::from);
         let known =
             known.and_then(|(_, lab)| open.at.as_deref().map_or(Ok(()), |step| find_step(&lab, step).map(drop)));
@@ -356,7 +358,7 @@ impl Workplace {
                 true
             }
             Err(why) if why.ends_with(MAY_GO) => {
-                ask(why.trim_end_matches(MAY_GO).trim_end(), "They may go", "yes");
+                ask(why.trim_end_matches(MAY_GO).trim_end(), "Discard them", "yes");
                 false
             }
             Err(why) => {
@@ -366,7 +368,7 @@ impl Workplace {
         }
     }
 
-    /// Runs a command of a demo, and shows what it says.
+    /// Runs a command of a demo and publishes its output.
     fn run(self: &Arc<Self>, open: &Open, step: &str, command: usize) {
         let name = name(&open.chapter, step, command);
         if self.board().get(&name)["runs"] == true {
@@ -390,7 +392,7 @@ impl Workplace {
                 return self.show(&name, json!({ "runs": false, "text": text, "code": 2, "expected": false }));
             }
         };
-        // who stops one has seen enough, as with Ctrl-C
+        // Stopping a command isn't a failure, just as with Ctrl-C.
         let expected = stopped || step.commands.get(command).is_some_and(|command| command.exit == code);
         let before = lesson.not_done_before(&step).filter(|_| !expected);
         let before = before.map(|step| json!({ "step": step.id, "title": step.title, "number": step.number }));
@@ -409,10 +411,10 @@ impl Workplace {
 
     fn command(&self, lesson: &Lesson, step: &Step, at: usize, name: &str) -> Result<Ended, Failure> {
         let Some(command) = step.commands.get(at) else {
-            return Err(Failure::usage(format!("{} has no command {}; load the page again", step.id, at + 1)));
+            return Err(Failure::usage(format!("{} has no command {}; reload the page", step.id, at + 1)));
         };
         let cluster = lesson.cluster()?;
-        // tokens and ports are this cluster's own
+        // Substitute this cluster's join tokens and ports.
         let line = lesson.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
         if command.node == LAB_NODE {
             let done = lab_cluster::host_command::parse(&line).map_err(Failure::usage)?.run(&*cluster)?;
@@ -429,8 +431,8 @@ impl Workplace {
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
-    /// Notes a command that ended as the book says. Once all of a demo's have, the demo is judged right away: a reader who clicks
-    /// quickly is ahead of the polling, and commands on the learner's own machine leave no history.
+    /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
+    /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
     fn count(&self, mut lesson: Lesson, step: &Step, command: usize) {
         let mut desk = lock(&self.desk);
         let ran = desk.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
@@ -443,13 +445,13 @@ impl Workplace {
         if lesson.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
             let mut evidence = lab::Evidence::default();
             evidence.typed = lab::Typed::Exact;
-            // the next look at the lab tells what is wrong with the progress file
+            // The next poll reports any error in the progress file.
             let _ = lesson.credit(&*cluster, step, evidence);
         }
     }
 }
 
-/// What a command of a step is called on the board.
+/// Returns the board key for a step's command.
 fn name(chapter: &str, step: &str, command: usize) -> String {
     format!("run:{chapter}/{step}/{command}")
 }

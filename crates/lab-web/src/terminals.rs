@@ -1,4 +1,4 @@
-//! The terminals that pages show: a program on each, and the tape of what it has printed.
+//! The terminals that pages show, each with a program and its scrollback.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::channel;
@@ -10,15 +10,15 @@ use crate::scrollback::Tape;
 use lab_learner::terminal::tab::Ended;
 use lab_learner::terminal::{Opened, Terminal};
 
-/// Rows and columns that a page may ask for.
+/// The maximum number of rows or columns that a page may request.
 const LARGEST: u16 = 1000;
 
-/// All of them.
+/// The set of all terminals.
 pub struct Terminals {
     all: Mutex<Shown>,
-    /// A page has seen more, or a terminal has gone.
+    /// Notified when a page acknowledges output.
     room: Condvar,
-    /// Called when something was printed, or a terminal has come or ended.
+    /// Called when a terminal prints, opens or exits.
     news: Box<dyn Fn() + Send + Sync>,
 }
 
@@ -30,31 +30,32 @@ struct Shown {
 
 struct One {
     name: String,
-    /// None for a moment, while it is started.
+    /// `None` only while the terminal is starting.
     terminal: Option<Terminal>,
     tape: Tape,
     ended: Option<Ended>,
 }
 
-/// What a page has of the terminals, by their number: the offset up to which it was sent, and up to which it has shown them.
+/// One page's position in each terminal's output, by terminal number.
 pub type Sent = BTreeMap<u32, Cursor>;
 
-/// How far a page is with a terminal.
+/// The offsets up to which a terminal's output was sent to a page and acknowledged by it.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Cursor {
     sent: u64,
     shown: u64,
-    /// What lies before it was shown by some page already.
+    /// Output before this offset had already been shown by a page when this one connected.
     old: u64,
 }
 
-/// Bytes that are on their way to a page at most: then the keys of a learner who ends a flood are soon felt.
+/// The maximum number of unacknowledged bytes per page and terminal, so that Ctrl-C takes effect quickly during a flood
+/// of output.
 const UNDER_WAY: u64 = 128 * 1024;
-/// Bytes of one frame.
+/// The maximum payload of a frame, in bytes.
 const FRAME: usize = 32 * 1024;
 
 impl Terminals {
-    /// None yet.
+    /// Creates an empty set that calls `news` on every change.
     pub fn new(news: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
         Arc::new(Self { all: Mutex::default(), room: Condvar::new(), news: Box::new(news) })
     }
@@ -63,8 +64,8 @@ impl Terminals {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets a program run on the terminal of this name, in place of one that has ended; `false` where one runs. When it has ended,
-    /// `farewell` is what the terminal shows last.
+    /// Starts a program on the terminal called `name`, replacing one that has exited. Returns `false` if a program is
+    /// still running there. `farewell` is printed when the program exits.
     pub fn open(
         self: &Arc<Self>,
         name: &str,
@@ -97,7 +98,7 @@ impl Terminals {
                 (over.news)();
             },
         );
-        // its threads wait for the lock that is held here
+        // The terminal's threads can't get ahead of this, because they need the lock that is held here.
         if let Some(one) = all.each.get_mut(&number) {
             one.terminal = Some(terminal);
         }
@@ -106,7 +107,7 @@ impl Terminals {
         true
     }
 
-    /// Takes in what a program prints, once there is room for it.
+    /// Appends a program's output, blocking until the scrollback has room.
     fn print(&self, number: u32, bytes: &[u8]) {
         let mut all = self.lock();
         loop {
@@ -123,21 +124,21 @@ impl Terminals {
         (self.news)();
     }
 
-    /// Types.
+    /// Sends input to a terminal.
     pub fn types(&self, number: u32, keys: &[u8]) {
         if let Some(terminal) = self.lock().each.get(&number).and_then(|one| one.terminal.as_ref()) {
             terminal.types(keys.to_vec());
         }
     }
 
-    /// Gives one another size.
+    /// Resizes a terminal.
     pub fn resize(&self, number: u32, size: (u16, u16)) {
         if let Some(terminal) = self.lock().each.get(&number).and_then(|one| one.terminal.as_ref()) {
             terminal.resize(bounded(size));
         }
     }
 
-    /// A page has shown one up to this offset.
+    /// Records that a page has shown a terminal's output up to offset `at`.
     pub fn saw(&self, sent: &mut Sent, number: u32, at: u64) {
         let mut all = self.lock();
         if let (Some(one), Some(cursor)) = (all.each.get_mut(&number), sent.get_mut(&number)) {
@@ -147,12 +148,12 @@ impl Terminals {
         self.room.notify_all();
     }
 
-    /// Forgets those whose program has ended, besides these.
+    /// Removes the terminals whose program has exited, except those named in `besides`.
     pub fn forget_ended(&self, besides: &[&str]) {
         self.lock().each.retain(|_, one| one.ended.is_none() || besides.contains(&one.name.as_str()));
     }
 
-    /// What pages are told of them.
+    /// Returns the list of terminals for the board.
     pub fn list(&self) -> Value {
         let all = self.lock();
         let tell = |(number, one): (&u32, &One)| {
@@ -162,7 +163,7 @@ impl Terminals {
         all.each.iter().map(tell).collect()
     }
 
-    /// The next frame for a page, if there is something that it has not got and can take in.
+    /// Returns the next output frame for a page, if there is unsent output and flow control allows it.
     pub fn next(&self, sent: &mut Sent) -> Option<Vec<u8>> {
         let all = self.lock();
         sent.retain(|number, _| all.each.contains_key(number));
@@ -172,7 +173,7 @@ impl Terminals {
                 return None;
             }
             let old = cursor.sent < cursor.old;
-            // what programs ask of a terminal is answered once: old and new never share a frame
+            // Terminal queries must be answered only once, so replayed and new output never share a frame.
             let most = if old { usize::try_from(cursor.old - cursor.sent).unwrap_or(FRAME).min(FRAME) } else { FRAME };
             let (from, bytes) = one.tape.after(cursor.sent, most);
             if from > cursor.sent {

@@ -7,19 +7,20 @@ use super::typed::Histories;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::Failure;
 
-/// What became of a step that passed.
+/// Whether a step that passed counts as the learner's work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credit {
     /// It counts as done.
     Given,
-    /// Nothing shows that the learner ran this demo.
+    /// There is no evidence that the learner ran this demo.
     NotRun,
     /// The exercise was never set up. The text is the condition of its starting state that isn't met.
     NotStarted(String),
 }
 
 impl Lesson {
-    /// Whether a step that has just passed counts. `evidence` is what the caller knows; it's returned with the rest filled in.
+    /// Decides whether a step that has just passed counts. Takes the caller's `evidence` and returns it with the rest
+    /// filled in.
     pub fn weigh(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
@@ -38,7 +39,7 @@ impl Lesson {
 
     /// Reports a step that has just passed.
     pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, Failure> {
-        // The attendant may have seen the starting state in the meantime.
+        // The lab daemon may have seen the starting state in the meantime.
         self.refresh()?;
         let (credit, evidence) = self.weigh(cluster, step, evidence);
         if credit == Credit::Given {
@@ -48,7 +49,7 @@ impl Lesson {
         Ok(credit)
     }
 
-    /// Reports what the shell histories show of the demos that the learner has passed by.
+    /// Uses the shell histories to report which of the demos that the learner moved past were actually run.
     pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), Failure> {
         let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);

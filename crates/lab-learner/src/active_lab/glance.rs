@@ -1,4 +1,4 @@
-//! The open lab at a glance: what `learn` asks again and again while its learner works.
+//! Non-blocking queries about the open lab, which the front ends repeat while the learner works.
 
 use std::time::Duration;
 
@@ -13,19 +13,20 @@ use lab_runner::error::Failure;
 use lab_runner::executor::Executor;
 use lab_runner::executor::convergence;
 
-/// A report whose hint names the ports that the lab's published ports have on this machine.
+/// Rewrites the published ports in a check's hint to the ports that they are mapped to on the host.
 pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
     CheckReport { hint: check.hint.map(|hint| as_reached(cluster, &hint)), ..check }
 }
 
 impl Lesson {
-    /// Reads the progress again: others change it too.
+    /// Reloads the progress file, which other processes may have changed.
     pub fn refresh(&mut self) -> Result<(), Failure> {
         self.session = Session::load()?;
         Ok(())
     }
 
-    /// Gives a judge one more round. Returns where the step stands, its checks, and what the swarm is working on.
+    /// Runs one round of a step's checks. Returns the step's standing, the check results and what the swarm is working
+    /// on.
     pub fn observe(
         &self,
         cluster: &dyn Cluster,
@@ -42,19 +43,19 @@ impl Lesson {
         (standing, checks.map(|check| localized(cluster, check)).collect(), activity)
     }
 
-    /// Observes a check once.
+    /// Evaluates a check once.
     pub fn look(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
         let lacks = |feature: &str| self.lacks(feature);
         let executor = Executor::for_learner(cluster, &lacks);
         localized(cluster, executor.reports(std::slice::from_ref(check), vec![executor.look(check)]).remove(0))
     }
 
-    /// What the swarm is busy with that concerns this step.
+    /// Describes the work in progress in the swarm that affects this step.
     pub fn under_way(&self, cluster: &dyn Cluster, step: &Step) -> Option<String> {
         convergence::under_way(cluster, step)
     }
 
-    /// Notes that a hint was asked for, and returns how many of the author's hints to show. Where hints cost points, the first
+    /// Records a hint request, and returns how many of the author's hints to show. If hints cost points, the first
     /// request is free and shows none, so that the student learns the price first.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, Failure> {
         let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
@@ -62,7 +63,7 @@ impl Lesson {
         Ok(self.progress().step(step).hints - 1)
     }
 
-    /// A demo's commands with this cluster's join tokens and ports in place of those of the recorded run.
+    /// Returns a demo's commands with this cluster's join tokens and ports in place of the recorded ones.
     pub fn with_tokens(&self, cluster: &dyn Cluster, step: &Step) -> Vec<String> {
         let lacks = |feature: &str| self.lacks(feature);
         let mut executor = Executor::new(cluster, &lacks);

@@ -1,5 +1,5 @@
-//! The lab that a learner is in: what `check`, `hint`, `solve`, `reset`, `status`, `shell` and `stop` act on, and what
-//! `learn` shows. How these print is theirs; this module knows the lab, its cluster and the progress.
+//! The lab that the learner has open, with its cluster and progress. `check`, `hint`, `solve`, `reset`, `status`,
+//! `shell`, `stop` and `learn` act on it, and each of them formats its own output.
 
 pub mod credit;
 mod glance;
@@ -21,11 +21,11 @@ use lab_runner::error::Failure;
 use lab_runner::executor::{Executor, Judged, Listener, convergence};
 use lab_runner::steps::find_step;
 
-/// How a join token begins.
+/// The prefix of a join token.
 const TOKEN: &str = "SWMTKN-";
-/// How a published port of the learner's own machine is asked.
+/// The prefix of an address that refers to a published port on the host.
 const OWN: &str = "localhost:";
-/// So many steps ahead of a demo an exercise belongs to it.
+/// The maximum distance, in steps, between a demo and the exercise that it leads up to.
 const NEAR: usize = 2;
 
 /// The open lab.
@@ -33,15 +33,15 @@ const NEAR: usize = 2;
 pub struct Lesson {
     /// The lab.
     pub lab: Arc<Lab>,
-    /// Where it was read from.
+    /// The source of the lab's content.
     pub content: Content,
-    /// Progress, as it was when this was opened or last changed something.
+    /// The progress file as of the last load or edit.
     pub session: Session,
     /// The engine that its cluster runs on.
     pub engine: String,
 }
 
-/// A playground by its name, or the open lab's cluster.
+/// Attaches to the named playground, or to the open lab's cluster if there is no name.
 pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn Cluster>, Failure> {
     match named {
         Some(name) => Ok(engine::attach(name)?),
@@ -50,7 +50,8 @@ pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn 
 }
 
 impl Lesson {
-    /// The open lab, with the chapters that it was started from unless others are named; the error says how to open one.
+    /// Loads the open lab from `labs`, or else from where it was started. If no lab is open, the error says how to open
+    /// one.
     pub fn open(labs: Option<&Path>) -> Result<Self, Failure> {
         let session = Session::load()?;
         let open = session.open()?.clone();
@@ -59,37 +60,37 @@ impl Lesson {
         Ok(Self { lab: Arc::new(lab), content, session, engine: open.engine })
     }
 
-    /// The assignment that it was opened for, where this step is one of its exercises.
+    /// Returns the assignment that the lab was opened for, if `step` is one of its exercises.
     pub fn homework(&self, step: &Step) -> Result<Option<homework::Homework>, Failure> {
         let homework = homework::Homework::of(&self.content)?;
         Ok(homework.filter(|homework| homework.exercise(&self.lab.id, &step.id).is_some()))
     }
 
-    /// Its cluster, if that lives.
+    /// Attaches to the lab's cluster. Fails if it isn't running.
     pub fn cluster(&self) -> Result<Box<dyn Cluster>, Failure> {
         engine::attach(&cluster_name(&self.lab)).map_err(|error| match error {
             EngineError::NoSuchCluster { .. } | EngineError::Booting { .. } if Session::is_busy() => {
-                Failure::usage("another terminal is preparing this lab; ask again in a moment")
+                Failure::usage("another terminal is preparing this lab; try again in a moment")
             }
             EngineError::NoSuchCluster { .. } => Failure::usage(format!(
-                "the cluster of {id} does not run; `swarmlab start {id}` goes on where you were",
+                "the cluster of {id} isn't running; run `swarmlab start {id}` to continue where you left off",
                 id = self.lab.id
             )),
             other => other.into(),
         })
     }
 
-    /// The step that was named, by its id or its number in the book, or the first that is open.
+    /// Finds a step by ID or by its number in the book. Without a name, returns the current step.
     pub fn step(&self, named: Option<&str>) -> Result<&Step, Failure> {
         match named {
             Some(name) => find_step(&self.lab, name),
             None => self.current().ok_or_else(|| {
-                Failure::usage(format!("every step of {} is done; name one to look at it again", self.lab.id))
+                Failure::usage(format!("every step of {} is done; name a step to revisit it", self.lab.id))
             }),
         }
     }
 
-    /// The same, and the learner is there from now on.
+    /// Finds a step like [`Self::step`], and makes it the current step.
     pub fn turn_to(&mut self, named: Option<&str>) -> Result<Step, Failure> {
         let step = self.step(named)?.clone();
         self.report(ProgressEvent::Selected(&step))?;
@@ -100,18 +101,18 @@ impl Lesson {
         Ok(step)
     }
 
-    /// The learner's progress, as of the last change or refresh.
+    /// Returns the learner's progress as of the last change or refresh.
     pub fn progress(&self) -> Progress {
         self.session.progress(&self.lab.id)
     }
 
-    /// Where the learner is, see [`Progress::current`].
+    /// Returns the learner's current step. See [`Progress::current`].
     pub fn current(&self) -> Option<&Step> {
         self.progress().current(&self.lab)
     }
 
-    /// What `reset` takes back: the step that the learner dealt with last; the exercise after it, where that was a demo, since
-    /// an exercise is what goes wrong.
+    /// Returns the step that `reset` undoes by default: the one that the learner worked on last. If that was a demo,
+    /// prefers the exercise after it, because exercises are what learners get wrong.
     pub fn last(&self) -> Option<&Step> {
         if let Some(step) = self.progress().prepared_step(&self.lab) {
             return Some(step);
@@ -124,7 +125,7 @@ impl Lesson {
         }
     }
 
-    /// What a demo has its learner type, with the prompts, and with this cluster's join tokens in place of the book's.
+    /// Returns a demo's commands with their prompts, and with this cluster's join tokens in place of the book's.
     pub fn lines(&self, step: &Step) -> Vec<String> {
         let quotes = step.commands.iter().any(|command| command.line.contains(TOKEN) || command.line.contains(OWN));
         let cluster = if quotes { self.cluster().ok() } else { None };
@@ -132,7 +133,8 @@ impl Lesson {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
-        // one that is still the book's was replaced by now, or there is no swarm to ask: it would be refused
+        // A token from the book remains if it has been rotated or there is no swarm. It would be rejected, so show a
+        // placeholder.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::have_left(&**cluster));
         let stand_in = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
@@ -143,8 +145,8 @@ impl Lesson {
         step.commands.iter().zip(now).map(line).collect()
     }
 
-    /// The exercise that was solved while its learner is still asked about a demo just before it: what that one showed
-    /// is over then, and does not come back.
+    /// Returns the exercise that the learner has already solved while the demo just before it is still open. The state
+    /// that the demo shows is gone by then, so the demo can no longer pass.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
         let next = self.lab.steps.iter().skip(step.number).take(NEAR).find(|step| step.kind == StepKind::Exercise)?;
         if self.progress().prepared_step(&self.lab).is_some() {
@@ -155,12 +157,13 @@ impl Lesson {
         (step.kind == StepKind::Demo && begun && open && self.holds(cluster, next)).then_some(next)
     }
 
-    /// How far a step is.
+    /// Returns the state of a step.
     pub fn state(&self, step: &str) -> StepState {
         self.session.step(&self.lab.id, step).state
     }
 
-    /// Whether a step was done, by whom ever. Of one that only shows something it is enough that it was passed by.
+    /// Returns whether a step was completed, by the learner or by swarmlab. For a read-only demo, moving past it is
+    /// enough.
     pub fn is_through(&self, step: &Step) -> bool {
         match self.state(&step.id) {
             StepState::Open => false,
@@ -175,7 +178,7 @@ impl Lesson {
         self.edit(|session, _| session.apply(&lab, event))
     }
 
-    /// Notes that the learner went on to the next step.
+    /// Records that the learner moved on to the next step.
     pub fn move_past(&mut self, step: &Step) -> Result<(), Failure> {
         self.report(ProgressEvent::MovedPast(step))?;
         self.cluster().map_or(Ok(()), |cluster| self.report_typed(&*cluster))
@@ -191,7 +194,7 @@ impl Lesson {
         Ok(())
     }
 
-    /// What an engine of this kind lacks.
+    /// Returns why the lab's engine doesn't support `feature`, or `None` if it does.
     pub fn lacks(&self, feature: &str) -> Option<String> {
         engine::by_name(&self.engine).ok().and_then(|e| e.lacks(feature))
     }
@@ -207,10 +210,10 @@ impl Lesson {
         })
     }
 
-    /// What of an exercise's starting situation is not there, and never was since the lab was opened: without it, what
-    /// the exercise asks for was true from the beginning, and nobody's doing.
+    /// Returns an exercise's precondition that hasn't been met since the lab was opened. Without that starting state,
+    /// the exercise's checks may pass although the learner did nothing.
     pub fn never_begun<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
-        // who came here by all the steps before it was faster than the attendant's look
+        // A learner who completed all prerequisites may have moved on before the lab daemon polled.
         let before = self.lab.prerequisites(&step.id);
         let came_here = !before.is_empty() && before.iter().all(|s| self.is_through(s));
         if came_here || self.session.step(&self.lab.id, &step.id).begun {
@@ -219,7 +222,8 @@ impl Lesson {
         self.missing(cluster, step)
     }
 
-    /// Of the steps that a demo builds on, the first that nobody has done. An exercise says by itself what it begins with.
+    /// Returns the first prerequisite of a demo that is still open. Steps that declare their own starting state are
+    /// exempt.
     pub fn not_done_before(&self, step: &Step) -> Option<&Step> {
         let before = self.lab.prerequisites(&step.id).into_iter();
         before
@@ -227,7 +231,7 @@ impl Lesson {
             .find(|before| before.tells() && self.state(&before.id) == StepState::Open)
     }
 
-    /// The nodes that do not run, where that belongs neither to the step nor to what leads to it.
+    /// Returns the nodes that are down, unless the step or one of its prerequisites injects faults.
     pub fn forgotten(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
         let breaks = |step: &Step| step.faults().next().is_some();
         if breaks(step) || self.lab.prerequisites(&step.id).into_iter().any(breaks) {
@@ -236,7 +240,7 @@ impl Lesson {
         cluster.broken().unwrap_or_default().nodes
     }
 
-    /// Whether the learner has yet to find out which node a riddle switched off.
+    /// Returns whether the learner has yet to find out which node a troubleshooting exercise switched off.
     pub fn hides_down_node(&self) -> bool {
         let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
@@ -246,33 +250,33 @@ impl Lesson {
         })
     }
 
-    /// Whether the swarm that a step builds on is gone: none of the managers is in one any more.
+    /// Returns whether the step needs a swarm but all managers have left it.
     pub fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let makes = |s: &&Step| s.way().iter().any(|command| command.line.contains("docker swarm init"));
         let made = self.lab.prerequisites(&step.id).into_iter().filter(makes).any(|s| self.is_through(s));
         (self.lab.cluster.swarm || made) && convergence::have_left(cluster)
     }
 
-    /// Whether a step passes as things are, see [`Executor::passes_now`].
+    /// Returns whether a step passes right now. See [`Executor::passes_now`].
     pub fn holds(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::new(cluster, &lacks).passes_now(step)
     }
 
-    /// What of an exercise's starting situation is not there right now.
+    /// Returns the first precondition of an exercise that isn't met right now.
     pub fn missing<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::new(cluster, &lacks).first_failing(&step.given)
     }
 
-    /// Points of the steps that the learner did, and of all.
+    /// Returns the points that the learner has earned and the lab's total.
     pub fn points(&self) -> (u32, u32) {
         let done = self.lab.steps.iter().filter(|s| self.state(&s.id) == StepState::Done);
         (done.map(|s| s.points).sum(), self.lab.points())
     }
 }
 
-/// `Exercise 14: Eight at once (scale-web)`
+/// Formats a step's heading, such as `Exercise 14: Eight at once (scale-web)`.
 pub fn heading(step: &Step) -> String {
     let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
     format!("{kind} {}: {} ({})", step.number, step.title, step.id)

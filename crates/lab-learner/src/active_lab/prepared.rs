@@ -1,5 +1,6 @@
-//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each is taken before
-//! the learner has the cluster. An empty entry stands for one that couldn't be restored. The cache can be deleted at any time.
+//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each is
+//! taken before the learner gets the cluster. An empty entry marks a snapshot that couldn't be restored. The cache can
+//! be deleted at any time.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,7 @@ impl Entry {
         Some(Self(entry))
     }
 
-    /// The snapshot to boot from, if there is a usable one.
+    /// Returns the snapshot to boot from, if there is a usable one.
     pub fn snapshot(&self) -> Option<Snapshot> {
         Snapshot::open(&self.0)
     }

@@ -1,10 +1,9 @@
-//! Brings a lab's cluster to where its learner was, or to just before a step.
+//! Restores a lab's cluster to where the learner left off, or to the start of a step.
 //!
-//! A cluster that was stopped goes on from its nodes' disks. Where those are gone, and for
-//! a step that builds on something that is not there, a fresh cluster has steps done again. Every step's checks are awaited
-//! before the next begins, as in `swarmlab run`: what follows can build on it. The first that does not work ends it, and is
-//! told. While it goes on, the progress file says that the cluster is unfinished, so that whoever interrupts it finds the
-//! lab again by the next `start`.
+//! A stopped cluster resumes from its nodes' disks. If the disks are gone, or a step's prerequisites are missing, the
+//! steps are replayed on a fresh cluster. As in `swarmlab run`, each step's checks must pass before the next one
+//! starts, and the first failure stops the replay and is reported. During a replay the progress file marks the cluster
+//! as unfinished, so that the next `start` recovers from an interruption.
 
 use std::io::IsTerminal;
 use std::net::IpAddr;
@@ -26,11 +25,12 @@ use lab_sandbox::state;
 
 /// Steps that take less time than this are simply run again, which also restores what processes had in memory.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
-/// How long a swarm may take to be as it was before a step, and the pause between two looks.
+/// How long the swarm may take to return to a step's starting state.
 const SETTLE: Duration = Duration::from_secs(5);
+/// The polling interval while waiting for that state.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Held by whoever opens, closes or prepares the lab; waits for its turn, and says so.
+/// Takes the lock for opening, closing or preparing the lab. Prints a notice if it has to wait.
 pub fn alone() -> Result<impl Drop, Failure> {
     if Session::is_busy() {
         eprintln!("Another terminal is preparing this lab; waiting until it is done ...");
@@ -38,7 +38,7 @@ pub fn alone() -> Result<impl Drop, Failure> {
     Ok(Session::alone()?)
 }
 
-/// Boots the lab's cluster from the disks of the one that was stopped.
+/// Boots a stopped lab's cluster from its disks.
 pub fn resume(lesson: &Lesson, listen: Option<IpAddr>) -> Result<(), Failure> {
     boot_cluster(lesson, &ClusterSpec { resume: true, ..spec(lesson, listen)? })?;
     convergence::await_leader(&*lesson.cluster()?);
@@ -51,7 +51,7 @@ fn spec(lesson: &Lesson, listen: Option<IpAddr>) -> Result<ClusterSpec, Failure>
     Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) })
 }
 
-/// Boots the lab's cluster, with the attendant that follows its learner.
+/// Boots the lab's cluster and starts the lab daemon.
 fn boot_cluster(lesson: &Lesson, spec: &ClusterSpec) -> Result<(), Failure> {
     eprintln!("Booting {} ...", lesson.lab.cluster.nodes().join(", "));
     boot(&*engine::by_name(&lesson.engine)?, spec, &mut |event| {
@@ -62,15 +62,14 @@ fn boot_cluster(lesson: &Lesson, spec: &ClusterSpec) -> Result<(), Failure> {
     start_attendant(&spec.name)
 }
 
-/// Starts the attendant that follows the learner in this cluster. It ends by itself with that.
+/// Starts the lab daemon for a cluster. The daemon exits when the cluster stops.
 pub fn start_attendant(cluster: &str) -> Result<(), Failure> {
     let dir = state::base_dir().map_err(engine::EngineError::from)?.join(cluster);
     let start = || background::command("attendant", &dir)?.current_dir("/").spawn();
-    start().map(drop).map_err(Failure::io("start the lab's attendant"))
+    start().map(drop).map_err(Failure::io("start the lab daemon"))
 }
 
-/// What a cluster must have had done to be where the learner is: the steps that are through, and those that they build
-/// on.
+/// Returns the steps to replay to restore the learner's position: the completed ones and their prerequisites.
 pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l Step> {
     let mut wanted: Vec<&str> = Vec::new();
     for step in lab.steps.iter().filter(|step| through(step)) {
@@ -79,9 +78,9 @@ pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l
     lab.steps.iter().filter(|step| wanted.contains(&step.id.as_str())).collect()
 }
 
-/// Gives the lab a new cluster on which these steps have been done. `next` is the step that the learner wants to do then.
+/// Creates a new cluster on which `steps` have been run. `next` is the step that the learner wants to do next.
 pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: Option<&Step>) -> Result<(), Failure> {
-    // This comes first, so that the watcher never takes the steps for the learner's work.
+    // This comes first, so that the watcher never mistakes the replayed steps for the learner's work.
     lesson.edit(|session, _| session.unfinished(true))?;
     let spec = spec(lesson, listen)?;
     let fixtures = spec.binds.first().map(|(outside, _)| outside.as_path());
@@ -156,13 +155,13 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
     let (worked, rest) = steps.split_at(started.saturating_sub(1));
     finish(lesson, worked)?;
     Err(Failure::usage(format!(
-        "{} did not work again: {why}\nThe lab is as far as that. `swarmlab start {} --fresh` begins it anew.",
+        "{} failed during the replay: {why}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
         lesson.lab.id,
     )))
 }
 
-/// Switches on what was forgotten, since nothing of a step can be done or undone there.
+/// Starts the nodes that the learner left switched off, because a step can't be run or undone on them otherwise.
 pub fn wake(lesson: &Lesson, step: &Step) -> Result<(), Failure> {
     let cluster = lesson.cluster()?;
     let forgotten = lesson.forgotten(&*cluster, step);
@@ -176,18 +175,18 @@ pub fn wake(lesson: &Lesson, step: &Step) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Makes the cluster as it is when a step begins: by the step's own `reset`, or by way of a fresh cluster.
+/// Resets the cluster to the start of a step, with the step's `reset` commands or else with a fresh cluster.
 pub fn begin_anew(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<(), Failure> {
     wake(lesson, step)?;
     if undo(lesson, step)? {
         return lesson.report(ProgressEvent::Prepared(Some(step)));
     }
-    eprintln!("{} can only begin anew on fresh machines.", super::heading(step));
+    eprintln!("{} can only be reset on a fresh cluster.", super::heading(step));
     set_back(lesson, step, consent)
 }
 
-/// Undoes the step by its own commands; `false` where it has none, or they did not lead back to where it begins: other
-/// steps were done since, or it never was.
+/// Runs the step's `reset` commands. Returns `false` if it has none or they didn't restore its starting state, for
+/// example because later steps were done or the step was never set up.
 fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
     if step.reset.is_empty() {
         return Ok(false);
@@ -199,8 +198,9 @@ fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
     Ok(worked && lesson.missing(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
-/// Whether the step is unsolved and can be solved. The author's commands undo the author's solution. After another attempt the
-/// step may still pass, or something that it must keep, such as the original service, may be gone for good.
+/// Returns whether the step is unsolved and can be solved. The `reset` commands undo the author's solution. After a
+/// different attempt the step may still pass, or something that it must keep, such as the original service, may be gone
+/// for good.
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let (kept, asked): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();
@@ -214,7 +214,8 @@ fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     true
 }
 
-/// Gives the lab a fresh cluster that is just before a step, if its learner agrees to lose what is their own in it.
+/// Replaces the cluster with a fresh one at the start of `step`, if the learner agrees to lose the objects that they
+/// created.
 pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<(), Failure> {
     consent.to_lose(&user_objects::of_lab(&lesson.lab, &lesson.session))?;
     let before: Vec<Step> = lesson.lab.prerequisites(&step.id).into_iter().cloned().collect();
@@ -226,7 +227,7 @@ pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<()
     lesson.report(ProgressEvent::Prepared(Some(step)))
 }
 
-/// How far a replay is: a line that moves on a terminal, else one for each step.
+/// The progress display of a replay: a progress bar on a terminal, and otherwise one line per step.
 struct Bar {
     bar: Option<ProgressBar>,
     steps: usize,
@@ -234,7 +235,7 @@ struct Bar {
 
 impl Bar {
     fn new(steps: usize) -> Self {
-        eprintln!("Doing again what was done: {}.", lab_runner::report::count(steps, "step"));
+        eprintln!("Replaying earlier work: {}.", lab_runner::report::count(steps, "step"));
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::with_draw_target(u64::try_from(steps).ok(), ProgressDrawTarget::stderr());
             if let Ok(style) = ProgressStyle::with_template("  {pos} of {len}  {wide_msg}") {
@@ -261,7 +262,7 @@ impl Drop for Bar {
     fn drop(&mut self) {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
-            eprintln!("  {} done again", self.steps);
+            eprintln!("  {} replayed", self.steps);
         }
     }
 }

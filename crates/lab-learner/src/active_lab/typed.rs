@@ -1,5 +1,5 @@
-//! Which commands of a demo its learner has typed: all that tells of steps which only show something. The nodes' shells
-//! write each command into their history when it has ended.
+//! Detects which of a demo's commands the learner has run, which is the only evidence for a read-only demo. The nodes'
+//! shells append each command to their history when it exits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use lab::{LAB_NODE, Lab, Progress, Step, StepState, Typed};
 use lab_cluster::engine::{Cluster, Command, ExecOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// Words by which a command is known: `docker node inspect`. What follows people put in their own way.
+/// The number of leading words that identify a command, as in `docker node inspect`. Learners vary the rest.
 const WORDS: usize = 3;
 
 /// The nodes' shell histories. Each is read once, when it's first needed.
@@ -24,7 +24,7 @@ impl<'c> Histories<'c> {
         Self { cluster, read: BTreeMap::new() }
     }
 
-    /// What they show of a demo's commands.
+    /// Returns how closely the histories match a demo's commands.
     pub fn typed(&mut self, lab: &Lab, progress: &Progress, step: &Step) -> Typed {
         told_by(lab, &|step| progress.step(step).state, step, &mut |node| {
             self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).clone()
@@ -35,22 +35,23 @@ impl<'c> Histories<'c> {
 fn history(cluster: &dyn Cluster, node: &str) -> String {
     let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
     let command = Command::Shell("cat /root/.bash_history 2>/dev/null".to_owned());
-    // a node that is off, or where nobody has typed yet, has nothing to tell
+    // A node that is off, or has no history file yet, counts as having an empty history.
     cluster
         .exec(node, &command, &options)
         .map_or_else(|_| String::new(), |done| String::from_utf8_lossy(&done.stdout).into_owned())
 }
 
-/// Has a command count as typed on a node, where it was run from outside: `swarmlab shell NODE -- COMMAND`.
+/// Adds a command that was run with `swarmlab shell NODE -- COMMAND` to the node's shell history.
 pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
     let line = crate::journal::command_line(command);
     let script = "printf '%s\\n' \"$1\" >>/root/.bash_history";
     let argv = ["sh", "-c", script, "sh", &line].map(str::to_owned).into();
-    // on a node that has just died it is lost, with all else that was typed there
+    // If the node has just died, the entry is lost along with the rest of its history.
     let _ = cluster.exec(node, &Command::Argv(argv), &ExecOptions { timeout: TIMEOUT, ..ExecOptions::default() });
 }
 
-/// A command that an earlier step has as well must have been typed once more than it was for those.
+/// Matches a step's commands against the histories. A command that also appears in completed earlier steps must have
+/// been run once more than those steps account for.
 fn told_by(
     lab: &Lab,
     state: &dyn Fn(&Step) -> StepState,
@@ -73,12 +74,12 @@ fn told_by(
     typed.min().unwrap_or_default()
 }
 
-/// The words of a text between single spaces, however its lines were broken.
+/// Normalizes whitespace and line continuations to single spaces.
 fn words(text: &str) -> String {
     format!(" {} ", text.split_whitespace().filter(|word| *word != "\\").collect::<Vec<_>>().join(" "))
 }
 
-/// The words before the first option.
+/// Returns up to `WORDS` words before the first option.
 fn gist(line: &str) -> Vec<&str> {
     line.split_whitespace().take_while(|word| !word.starts_with(['-', '\'', '"', '$', '|'])).take(WORDS).collect()
 }
@@ -105,7 +106,7 @@ mod tests {
         let typed = |history: &str| {
             told_by(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned()) > Typed::No
         };
-        assert!(!typed("docker node ls\n"), "that was for the step before");
+        assert!(!typed("docker node ls\n"), "that run counts for the earlier step");
         assert!(typed("docker node ls\ndocker ps\ndocker node ls\n"));
     }
 }

@@ -1,6 +1,6 @@
-//! What a learner made in a lab besides its steps: what would be lost with its machines.
+//! Finds the objects that a learner created outside the lab's steps, which would be lost with the cluster.
 //!
-//! Whatever the steps make has a name that stands in them. Everything else is somebody's own.
+//! Every object that a step creates is named in that step, so any other object belongs to the learner.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,13 +11,13 @@ use serde_json::Value;
 use crate::session::{Session, cluster_name};
 use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
 
-/// Longest time for one answer. A node that is silent has nothing to say; a busy machine answers late.
+/// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// Made by Docker itself.
+/// The networks that Docker creates itself.
 const DOCKER_S: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge", "ingress"];
 
-/// `the service mine`, `/root/note on worker1`: what there is now, or was when the lab was switched off; nothing where all
-/// of it comes from the steps.
+/// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
+/// list that was recorded when it stopped.
 pub fn of_lab(lab: &Lab, session: &Session) -> Vec<String> {
     let name = cluster_name(lab);
     match engine::attach(&name) {
@@ -46,7 +46,7 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         let files = String::from_utf8_lossy(&files.stdout).into_owned();
         found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{where_it_is}")));
     }
-    // one manager speaks for all; without a leader none does, and each takes its time to say so
+    // One manager can list all swarm objects. Without a leader none can, and each is slow to fail.
     let mut managers = on().filter(|node| node.role != Role::Worker);
     let Some(speaker) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();
@@ -63,21 +63,21 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
     found.into_iter().collect()
 }
 
-/// What a node lists; `None` where it gives no answer, or a refusal.
+/// Lists objects through a node's API. Returns `None` if the request fails.
 fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
     let answer = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
-    // volumes come in an object
+    // The volume list is wrapped in an object.
     answer.get("Volumes").unwrap_or(&answer).as_array().cloned()
 }
 
-/// Whether Docker made it for something else: a task's container, a volume without a name.
+/// Returns whether Docker created the object implicitly: a task's container or an anonymous volume.
 fn is_made(object: &Value) -> bool {
     let name = object["Name"].as_str().unwrap_or_default();
     let nameless = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     nameless || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
 }
 
-/// The words of a lab's steps.
+/// The set of words that appear in a lab's steps.
 struct Known(BTreeSet<String>);
 
 impl Known {
@@ -92,13 +92,13 @@ impl Known {
         Self(words.chain(DOCKER_S.map(str::to_owned)).collect())
     }
 
-    /// The names of those that no step makes.
+    /// Returns the names of the objects that no step creates.
     fn others<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
         let names = all.iter().filter(|one| !is_made(one)).filter_map(move |one| one.pointer(name)?.as_str());
         names.map(|name| name.trim_start_matches('/')).filter(|name| !self.has(name))
     }
 
-    /// Whether a step names it, or a stack and what is in it: `shop_web`.
+    /// Returns whether a step mentions `name`, or each part of a stack-qualified name such as `shop_web`.
     fn has(&self, name: &str) -> bool {
         self.0.contains(name) || name.split('_').all(|part| self.0.contains(part))
     }

@@ -1,4 +1,4 @@
-//! A student's side of the connection to a class: one short request at a time.
+//! The HTTPS client that a student uses to talk to the class server. Each request is short and has its own connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,52 +15,52 @@ use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-/// Bytes of an answer.
+/// The maximum size of a response body, in bytes.
 const ANSWER: usize = 16 << 10;
-/// Characters of the class's words that are shown.
+/// The maximum number of characters of server-supplied text to display.
 const LINE: usize = 300;
 
-/// Why a class was not told.
+/// An error from a request to the class server.
 #[derive(Debug, thiserror::Error)]
 pub enum Trouble {
-    /// Nobody answers.
-    #[error("the class at {0} does not answer ({1}); is this machine in the same network as your teacher's?")]
+    /// The server is unreachable. Holds its address and the cause.
+    #[error("can't reach the class at {0} ({1}); check that you are on the same network as your teacher")]
     Away(String, String),
-    /// Somebody else answers.
+    /// The server at this address has a certificate that doesn't match the class code.
     #[error(
-        "whoever answers at {0} is not the class of this code, and was told nothing. Look whether you typed all of it right; \
-         if so, show this to your teacher"
+        "the server at {0} doesn't match this class code, so nothing was sent to it. Check the code for typos; \
+         if it is correct, show this message to your teacher"
     )]
     Stranger(String),
-    /// The class does not want it.
-    #[error("the class refuses: {0}")]
+    /// The server rejected the request, or its response is unusable.
+    #[error("the request to the class failed: {0}")]
     Refused(String),
 }
 
-/// A class as students reach it.
+/// A client for one class server.
 pub struct Client {
     class: Invitation,
     tls: Arc<ClientConfig>,
 }
 
 impl Client {
-    /// The class of this invitation; nothing is sent yet.
+    /// Creates a client for the class in this invitation, without connecting.
     pub fn new(class: &Invitation) -> Result<Self, Trouble> {
         let tls = super::tls::client(class.code).map_err(|error| Trouble::Refused(error.to_string()))?;
         Ok(Self { class: class.clone(), tls })
     }
 
-    /// Asks what the class works on. Of the student nothing is told.
+    /// Fetches the description of the class. The request contains no information about the student.
     pub fn welcome(&self, patience: Duration) -> Result<Welcome, Trouble> {
         let mut welcome: Welcome = self.ask(Method::GET, "/class", Vec::new(), patience)?;
         welcome.title = plain(&welcome.title);
         if welcome.version > VERSION {
-            return Err(Trouble::Refused("it is held by a newer swarmlab: get the same as your teacher's".to_owned()));
+            return Err(Trouble::Refused("your teacher runs a newer swarmlab; install the same version".to_owned()));
         }
         Ok(welcome)
     }
 
-    /// Says something.
+    /// Sends a message to the server and returns its reply.
     pub fn say(&self, word: &Word, patience: Duration) -> Result<Reply, Trouble> {
         let text = serde_json::to_vec(word).map_err(|error| Trouble::Refused(error.to_string()))?;
         self.ask(Method::POST, "/student", text, patience)
@@ -77,15 +77,15 @@ impl Client {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| away(&error))?;
         let answer = runtime.block_on(async {
-            let late = || away(&format!("nothing within {} s", patience.as_secs()));
+            let late = || away(&format!("no response within {} s", patience.as_secs()));
             tokio::time::timeout(patience, self.exchange(method, path, body)).await.map_err(|_| late())?
         });
-        // a look-up of a name that hangs must not hold us
+        // Don't block on a DNS lookup that hangs.
         runtime.shutdown_background();
-        serde_json::from_slice(&answer?).map_err(|error| Trouble::Refused(format!("an answer that is none: {error}")))
+        serde_json::from_slice(&answer?).map_err(|error| Trouble::Refused(format!("invalid response: {error}")))
     }
 
-    /// One request, on a connection of its own.
+    /// Sends one request on a new connection and returns the response body.
     pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Trouble> {
         let address = &self.class.address;
         let away = |error: &dyn std::fmt::Display| Trouble::Away(address.clone(), error.to_string());
@@ -98,7 +98,7 @@ impl Client {
         })?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| away(&error))?;
-        // ends by itself when `sender` is dropped
+        // The task exits when `sender` is dropped.
         tokio::spawn(connection);
         let secret = digits(u128::from(self.class.code.secret), 8);
         let request = Request::builder().method(method).uri(path).header("Host", "class").header("Connection", "close");
@@ -114,7 +114,7 @@ impl Client {
     }
 }
 
-/// What came from outside as one line for a terminal.
+/// Sanitizes untrusted text so that it can be printed as one line on a terminal.
 fn plain(text: &str) -> String {
     text.chars().take(LINE).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

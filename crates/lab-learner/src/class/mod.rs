@@ -1,9 +1,9 @@
-//! A class in the room. The teacher's `swarmlab class open` listens ([`teacher`]) and shows a page; students who joined have their
-//! lab's attendant tell it how far they are ([`follow`]). What is said and shown is the `classroom` crate's.
+//! The student's side of a live class. The teacher runs the server with `swarmlab class open`, and each student's lab
+//! daemon reports progress to it ([`follow`]). The `classroom` crate defines the messages and the teacher's page.
 //!
-//! A learner's own work never waits for the class: the attendant speaks to it besides, with short patience, and always of how
-//! things stand now, so that nothing is lost or piled up while the teacher's laptop is away. Only `start --class`, `hand` and
-//! `class leave`, which are about the class, ask it themselves, and `stop` says goodbye when all is done.
+//! A learner's work never blocks on the class server. The daemon reports in the background, with a short timeout, and
+//! always sends the full current state, so nothing is lost or queued while the server is unreachable. Only `start
+//! --class`, `hand` and `class leave` contact the server directly, and `stop` notifies it as its last action.
 
 pub mod client;
 pub mod tls;
@@ -18,17 +18,19 @@ use crate::session::Session;
 use crate::session::student::{Student, now};
 use client::{Client, Trouble};
 
-/// The pause between two looks at the progress.
+/// The interval at which the progress file is polled.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How long the attendant waits for an answer.
+/// The timeout for the lab daemon's requests.
 const PATIENCE: Duration = Duration::from_secs(5);
-/// The pause after an answer that did not come; it doubles up to the longest.
+/// The initial delay after a failed request. It doubles with each failure, up to `MAX_BACKOFF`.
 const AGAIN: Duration = Duration::from_secs(2);
 const LONGEST: Duration = Duration::from_secs(30);
-/// How long `stop` waits, which has nothing else to do. A packet that a crowded network loses is sent again after one second.
+/// The timeout for the notification that `stop` sends. It allows for TCP to retransmit a lost packet, which takes one
+/// second.
 const GOODBYE: Duration = Duration::from_secs(3);
 
-/// Tells the class how things stand. Where it answers that the teacher has been there for the hand that is up, it goes down.
+/// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
+/// helped them.
 pub fn tell(client: &Client, word: &Word, patience: Duration) -> Result<(), Trouble> {
     let reply = client.say(word, patience)?;
     let up = |student: &Student| (1..=reply.helped).contains(&student.hand());
@@ -45,13 +47,14 @@ pub fn tell(client: &Client, word: &Word, patience: Duration) -> Result<(), Trou
     Ok(())
 }
 
-/// Tells the class whenever something has changed, and now and then that the learner is still there. The attendant's, for as
-/// long as the lab lives.
+/// Reports to the class server whenever the student's state changes, and periodically as a heartbeat. The lab daemon
+/// runs this for the lifetime of the lab.
 pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
     let mut told: Option<(Word, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
-    // The progress file's time when it was last seen to name no class. Most learners are in none.
+    // The progress file's mtime when it last had no class. Most learners aren't in a class, so this avoids rereading
+    // the file.
     let mut alone = None;
     loop {
         std::thread::sleep(PAUSE);
@@ -62,14 +65,14 @@ pub fn follow(lab: &Lab) {
         let Ok(session) = Session::load() else { continue };
         let open = session.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = session.student(now()).filter(|_| open) else {
-            // a file that is written twice within one tick of the clock keeps its time
+            // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
             (told, alone) = (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > PAUSE)));
             continue;
         };
         if client.as_ref().is_none_or(|(of, _)| of.class != student.class) {
             match Client::new(&student.class) {
                 Ok(new) => client = Some((student.clone(), new)),
-                Err(error) => return eprintln!("no class: {error}"),
+                Err(error) => return eprintln!("can't report progress to the class: {error}"),
             }
             (told, failures, not_before) = (None, 0, Instant::now());
         }
@@ -90,7 +93,8 @@ pub fn follow(lab: &Lab) {
     }
 }
 
-/// Tells the class that the lab was closed, if it hears it: who is not heard of any more is noticed too.
+/// Notifies the class server that the lab was closed. Errors are ignored, because the server also notices missing
+/// heartbeats.
 pub fn goodbye(session: &Session) {
     if let Some(student) = session.student(now())
         && let Ok(client) = Client::new(&student.class)
@@ -99,7 +103,7 @@ pub fn goodbye(session: &Session) {
     }
 }
 
-/// Asks the class of a learner who has left it to forget them.
+/// Asks the class server to remove a student who has left the class.
 pub fn forget(student: &Student, patience: Duration) -> Result<(), Trouble> {
     let word = Word::Leave { student: student.student.clone() };
     Client::new(&student.class).and_then(|client| client.say(&word, patience)).map(drop)

@@ -1,8 +1,9 @@
-//! How a class and its students know each other: TLS with a certificate that the class has made for itself, and that its code
-//! vouches for. No authority, no name and no clock are asked: a school's network has none that could be trusted.
+//! TLS between the class server and its students, with a self-signed certificate that is pinned by the class code.
+//! Verification uses no CA, host name or clock, because none of them can be trusted on a school network.
 //!
-//! The code has to be short, so what it holds of the certificate is the beginning of a digest that is slow to compute. Somebody
-//! who wants to play the teacher needs a key of their own with the same 60 bits, at 2^16 steps for each that they try.
+//! The code has to be short, so it contains only the first 60 bits of a deliberately slow digest of the certificate. To
+//! impersonate the teacher, an attacker has to find a key that matches those bits, at a cost of 2^16 hashes per
+//! attempt.
 
 use std::num::NonZeroU32;
 use std::sync::{Arc, OnceLock};
@@ -16,11 +17,11 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{CertificateError, ClientConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
-/// Rounds of the digest, of two hashes each.
+/// The number of PBKDF2 iterations. Each computes two hashes.
 const ROUNDS: NonZeroU32 = NonZeroU32::new(1 << 15).unwrap();
 const SALT: &[u8] = b"swarmlab class 1";
 
-/// A class's certificate and its key, in PEM.
+/// The class server's certificate and private key, in PEM format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Identity {
     certificate: String,
@@ -28,7 +29,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// A new one.
+    /// Generates a key and a self-signed certificate.
     pub fn create() -> Result<Self, rcgen::Error> {
         let key = KeyPair::generate()?;
         let mut params = CertificateParams::new(vec!["class.swarmlab.internal".to_owned()])?;
@@ -37,12 +38,12 @@ impl Identity {
         Ok(Self { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
-    /// What the class's code holds of it.
+    /// Returns the certificate digest from which the class code is derived.
     pub fn digest(&self) -> Result<[u8; 8], rustls::Error> {
         Ok(digest(&self.certificate()?))
     }
 
-    /// For the class's side of connections.
+    /// Returns the TLS configuration for the class server.
     pub fn server(&self) -> Result<Arc<ServerConfig>, rustls::Error> {
         let key = PrivateKeyDer::from_pem_slice(self.key.as_bytes()).map_err(unreadable)?;
         let config = ServerConfig::builder_with_provider(provider())
@@ -58,7 +59,7 @@ impl Identity {
 }
 
 fn unreadable(error: impl std::fmt::Display) -> rustls::Error {
-    rustls::Error::General(format!("the class's certificate cannot be read: {error}"))
+    rustls::Error::General(format!("can't read the class certificate: {error}"))
 }
 
 fn digest(certificate: &CertificateDer<'_>) -> [u8; 8] {
@@ -71,10 +72,10 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 
-/// For a student's side: takes the certificate that the code vouches for, and no other.
+/// Returns a client configuration that accepts only the certificate pinned by `code`.
 pub fn client(code: Code) -> Result<Arc<ClientConfig>, rustls::Error> {
     let provider = provider();
-    // the one that was found to be right: its digest need not be computed again
+    // Cache the verified certificate, because the digest is slow to compute.
     let known: OnceLock<Vec<u8>> = OnceLock::new();
     let verifier = known_server::by_certificate(provider.clone(), move |certificate| {
         if known.get().is_some_and(|known| known == certificate.as_ref()) {

@@ -1,8 +1,8 @@
-//! Where a lab's nodes ask the attendant: a socket in each node's own folder, at which `swarmlab check`, `hint`,
-//! `status` and `hand` are carried out outside and their output comes back.
+//! The lab daemon's control socket. There is one in each node's directory. It runs `swarmlab check`, `hint`, `status`
+//! and `hand` on the host and streams their output back to the node.
 //!
-//! Whoever asks may be hostile: one of four commands is run, with at most a step's name, and nothing else of what a node
-//! says is used. [`super::in_node`] is the other side.
+//! Clients are untrusted: only these four commands are run, with at most one validated argument. [`super::in_node`] is
+//! the client.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -17,35 +17,35 @@ use serde::{Deserialize, Serialize};
 
 use lab_sandbox::state;
 
-/// The socket in a node's folder.
+/// The name of the socket in a node's directory.
 pub const SOCKET: &str = "lab.sock";
-/// Bytes of a question.
+/// The maximum size of a request, in bytes.
 const LONGEST: u64 = 1024;
-/// How long a client may take to ask, and to take in what it is told.
+/// The read and write timeout for a client connection.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// Questions of one node that are answered at the same time.
+/// The maximum number of concurrent requests per node.
 const AT_ONCE: usize = 4;
 
-/// What a node asks.
+/// A request from a node.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Question {
-    /// `check`, `hint`, `status` or `hand`, and perhaps a step or a way.
+    /// The command (`check`, `hint`, `status` or `hand`), optionally followed by a step or by `up` or `down`.
     pub words: Vec<String>,
-    /// Whether colours are welcome.
+    /// Whether to use colours in the output.
     pub colours: bool,
 }
 
-/// A piece of the answer, one on a line.
+/// One part of the response, sent as a line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Answer {
-    /// Something to print.
+    /// Output to print.
     Text(String),
-    /// The exit code: the last piece.
+    /// The exit code, which ends the response.
     Exit(u8),
 }
 
-/// What a node may have done for it.
+/// Returns whether a node may run this command line.
 pub fn allowed(words: &[String]) -> bool {
     let plain = |word: &String| word.len() <= 40 && word.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-');
     let step = |word: &String| plain(word) && !word.starts_with('-');
@@ -57,17 +57,17 @@ pub fn allowed(words: &[String]) -> bool {
     }
 }
 
-/// Listens in the folder of every node.
+/// Starts listening on a socket in each node's directory.
 pub fn open(dir: &Path, nodes: &[String]) {
     for node in nodes {
         let path = state::node_dir(dir, node).join(state::INSIDE).join(SOCKET);
-        // of an earlier attendant; a link that a node has put there is only taken away, never followed
+        // Remove a stale socket. If the node has put a symlink there, this removes the link without following it.
         let _ = std::fs::remove_file(&path);
         match UnixListener::bind(&path).and_then(|listener| state::hand_over(&path).map(|()| listener)) {
             Ok(listener) => {
                 std::thread::spawn(move || serve(&listener));
             }
-            Err(error) => eprintln!("{node} cannot ask for checks: {error}"),
+            Err(error) => eprintln!("can't open the control socket for {node}: {error}"),
         }
     }
 }
@@ -82,7 +82,7 @@ fn serve(listener: &UnixListener) {
         let busy = Arc::clone(&busy);
         std::thread::spawn(move || {
             if let Err(error) = answer(&client) {
-                eprintln!("a node's question: {error}");
+                eprintln!("can't handle a request from a node: {error}");
             }
             busy.fetch_sub(1, Ordering::SeqCst);
         });
@@ -104,7 +104,7 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
     command.env("CLICOLOR_FORCE", if question.colours { "1" } else { "0" });
     command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
     let mut child = command.spawn()?;
-    // the command holds the writing ends: with them open here, reading would never end
+    // `command` holds the write ends of the pipe, so the read loop wouldn't see EOF while it exists.
     drop(command);
     let mut bytes = [0u8; 4096];
     let mut kept = Vec::new();
@@ -114,7 +114,7 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
         let whole = if count == 0 { kept.len() } else { kept.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
         let text: Vec<u8> = kept.drain(..whole).collect();
         if !text.is_empty() && tell(client, &Answer::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
-            // nobody listens any more
+            // The client has disconnected.
             let _ = child.kill();
         }
         if count == 0 {

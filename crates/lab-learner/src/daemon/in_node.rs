@@ -1,5 +1,5 @@
-//! `swarmlab` typed inside a node of a lab: `check`, `hint`, `status` and `hand` go to the attendant outside; all else belongs
-//! to the learner's own machine, and says so.
+//! Handles `swarmlab` commands that are run inside a node. `check`, `hint`, `status` and `hand` are forwarded to the
+//! lab daemon. Other commands tell the learner to run them on the host.
 
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, IsTerminal, Write};
@@ -15,8 +15,8 @@ pub fn is_node() -> bool {
     Path::new(NODE_STATE).join("docker.sock").exists()
 }
 
-/// Carries out a command line as far as a node can; `None` for what works anywhere: `--help`, and `export`, which only reads
-/// files.
+/// Runs a command line inside a node. Returns `None` for commands that work anywhere: `--help`, `--version` and
+/// `export`, which only reads files.
 pub fn main(args: &[OsString]) -> Option<ExitCode> {
     let words: Vec<String> = args.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
     let page = |word: &String| matches!(word.as_str(), "-h" | "--help" | "-V" | "--version");
@@ -26,14 +26,14 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
     let node = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     if !control_socket::allowed(&words) {
         eprintln!(
-            "swarmlab: this is {node}, a node of the lab. Here you can say `swarmlab check [STEP]`, `hint [STEP]`, \
-             `status` and `hand`;\n`swarmlab {}` belongs on your own machine: `exit` takes you back there.",
+            "swarmlab: this is {node}, a node of the lab. Here you can run `swarmlab check [STEP]`, `hint [STEP]`, \
+             `status` and `hand`.\nRun `swarmlab {}` on your own machine; `exit` takes you back there.",
             words.join(" ")
         );
         return Some(ExitCode::from(2));
     }
     Some(ask(words).unwrap_or_else(|_| {
-        eprintln!("swarmlab: {node} belongs to no chapter's lab, so there is nothing to check here");
+        eprintln!("swarmlab: {node} isn't part of a chapter's lab, so there is nothing to check here");
         ExitCode::from(2)
     }))
 }
@@ -47,13 +47,13 @@ fn ask(words: Vec<String>) -> std::io::Result<ExitCode> {
     for line in BufReader::new(&stream).lines() {
         match serde_json::from_str(&line?)? {
             Answer::Text(text) => {
-                // a reader that closed its end has seen enough
+                // Ignore write errors, because the reader may have closed the pipe early.
                 let _ = std::io::stdout().write_all(text.as_bytes());
                 let _ = std::io::stdout().flush();
             }
             Answer::Exit(code) => return Ok(ExitCode::from(code)),
         }
     }
-    eprintln!("swarmlab: the lab gave no answer; try again, or ask on your own machine");
+    eprintln!("swarmlab: the lab didn't respond; try again, or run the command on your own machine");
     Ok(ExitCode::from(2))
 }

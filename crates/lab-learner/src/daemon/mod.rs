@@ -1,13 +1,13 @@
-//! The attendant of an open lab: a process that follows its learner, and lives exactly as long as the lab's cluster.
+//! The lab daemon: a background process that tracks the learner's progress and runs exactly as long as the lab's
+//! cluster.
 //!
-//! It runs the [watcher](crate::watcher) in the background, and lets learners run `swarmlab check`, `hint` and `status` inside a
-//! node ([`desk`]), where neither the progress file nor the other nodes are within reach.
+//! It runs the [watcher](crate::watcher) and serves a control socket. The socket lets learners run `swarmlab check`,
+//! `hint` and `status` inside a node, which has no access to the progress file or to the other nodes.
 //!
-//! Where the learner has joined a class, it tells their teacher how far they are ([`room`](crate::class)).
+//! If the learner has joined a [class](crate::class), the daemon reports their progress to the teacher. If the lab
+//! belongs to an assignment, it also records their commands for `swarmlab submit`.
 //!
-//! In the lab of an assignment it also notes the commands that are typed, for `swarmlab submit`.
-//!
-//! It only reads the cluster, and writes only the progress file and these notes. A lab works without it.
+//! The daemon never modifies the cluster, and writes only the progress file and that recording. A lab works without it.
 
 mod control_socket;
 pub mod in_node;
@@ -25,10 +25,10 @@ use lab_runner::content::Content;
 use lab_runner::error::Failure;
 use lab_sandbox::Courier;
 
-/// The mode `swarmlab attendant DIR`.
+/// The entry point of the hidden mode `swarmlab attendant DIR`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let Some(dir) = args.first() else {
-        eprintln!("swarmlab attendant is started by swarmlab itself");
+        eprintln!("`swarmlab attendant` is internal and is started by swarmlab itself");
         return ExitCode::from(2);
     };
     match attend(Path::new(dir)) {
@@ -58,7 +58,7 @@ fn attend(dir: &Path) -> Result<(), Failure> {
             eprintln!("{failure}");
         }
     };
-    // No event announces a typed command.
+    // Typed commands produce no events, so they have to be polled.
     let every = homework.is_some().then_some(PAUSE);
     watcher::follow_in_background(lesson, Background { before_look, every });
     Ok(())

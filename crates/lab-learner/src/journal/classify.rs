@@ -1,4 +1,5 @@
-//! What a command line means for a replay: whether it edits, only reads, never ends, or depends on its shell or on timing.
+//! Classifies command lines for replay: whether a line edits files, only reads, never exits, or depends on its shell or
+//! on timing.
 
 use classroom::shell::{self, Call};
 
@@ -40,23 +41,24 @@ const READERS: &[&str] =
 const DOCKER_READS: &[&str] =
     &["ls", "list", "ps", "inspect", "logs", "info", "version", "images", "services", "events"];
 
-/// Whether this is the name of an editor's program, such as `vim` or Debian's `vim.basic`.
+/// Returns whether `program` is an editor, such as `vim` or Debian's `vim.basic`.
 pub fn is_editor(program: &str) -> bool {
     EDITORS.contains(&program.split('.').next().unwrap_or_default())
 }
 
-/// Whether a call writes files from what the student types. A replay gets these files instead of the call.
+/// Returns whether a call writes files from keyboard input. A replay restores those files instead of running the call.
 pub fn edits(call: &Call) -> bool {
     match call.program() {
         "cat" => !call.has_input && !call.outputs.is_empty() && call.argv().iter().skip(1).all(|word| *word == "-"),
         "tee" => !call.has_input,
-        // usually an editor that was suspended
+        // This usually resumes a suspended editor.
         "fg" => true,
         program => is_editor(program),
     }
 }
 
-/// Whether a line is left out of an answer: students look around a lot, and replaying that would only take time.
+/// Returns whether a line only displays something. Such lines are left out of answers, because replaying them would
+/// waste time.
 pub fn only_looks(line: &str) -> bool {
     let looks = |call: &Call| match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
@@ -68,7 +70,7 @@ pub fn only_looks(line: &str) -> bool {
     !line.contains("$(") && shell::calls(line).iter().all(looks)
 }
 
-/// Whether a line is known to leave the cluster and its files as they are.
+/// Returns whether a line is known not to modify the cluster or its files.
 pub fn only_reads(line: &str) -> bool {
     let reads = |call: &Call| match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
@@ -78,7 +80,7 @@ pub fn only_reads(line: &str) -> bool {
     only_looks(line) && !line.starts_with("swarmlab") || shell::calls(line).iter().all(reads)
 }
 
-/// Whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
+/// Returns whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
 pub fn never_ends(line: &str) -> bool {
     shell::calls(line).iter().any(|call| {
         let argv = call.argv();
@@ -91,7 +93,7 @@ pub fn never_ends(line: &str) -> bool {
     })
 }
 
-/// Whether a line may change its shell's directory, variables, functions or aliases.
+/// Returns whether a line may change its shell's directory, variables, functions or aliases.
 pub fn changes_shell(line: &str) -> bool {
     const BUILTINS: &[&str] = &[
         "", "cd", "pushd", "popd", "export", "unset", "source", ".", "alias", "declare", "typeset", "read", "mapfile",
@@ -100,7 +102,7 @@ pub fn changes_shell(line: &str) -> bool {
     line.contains("()") || shell::calls(line).iter().any(|call| BUILTINS.contains(&call.program()))
 }
 
-/// Whether a line can fail only because it comes too early, as `docker node rm` does before the node is down.
+/// Returns whether a line can fail just because it runs too early, as `docker node rm` does before the node is down.
 pub fn needs_time(line: &str) -> bool {
     const WORDS: &[&str] = &[
         "rm", "remove", "leave", "join", "promote", "demote", "exec", "cp", "kill", "push", "pull", "login", "curl",
@@ -112,7 +114,7 @@ pub fn needs_time(line: &str) -> bool {
     line.contains("$(docker") || shell::calls(line).iter().any(needs)
 }
 
-/// Whether a line reads the input of its shell, such as `docker secret create NAME -`.
+/// Returns whether a line reads from standard input, such as `docker secret create NAME -`.
 pub fn reads_input(line: &str) -> bool {
     shell::calls(line).iter().any(|call| match call.argv().as_slice() {
         _ if call.has_input => false,
@@ -124,7 +126,7 @@ pub fn reads_input(line: &str) -> bool {
     })
 }
 
-/// Whether a line needs a person at the keyboard, whose input isn't recorded.
+/// Returns whether a line needs interactive input, which isn't recorded.
 pub fn needs_keyboard(line: &str) -> bool {
     shell::calls(line).iter().any(|call| match call.argv().as_slice() {
         _ if call.has_input => false,

@@ -1,7 +1,9 @@
-//! The journal that a node keeps while a student works on an assignment: each command with its times and exit code, and each file
-//! that no command could write again. The hidden mode `swarmlab journal` writes and reads it inside the node.
+//! The journal that a node keeps while a student works on an assignment. It records each command with its timestamps
+//! and exit code, and each file that replaying the commands wouldn't recreate. The hidden mode `swarmlab journal`
+//! writes and reads it inside the node.
 //!
-//! A student can change the journal, so whoever reads it treats it as untrusted input. It proves nothing: answers are replayed.
+//! A student can edit the journal, so readers treat it as untrusted input. Grading doesn't rely on it, because answers
+//! are replayed.
 
 pub mod classify;
 mod restore_script;
@@ -16,18 +18,18 @@ pub use writer::main;
 pub const MODE: &str = "journal";
 /// The journal's directory, on the node's disk. Shells record only while it exists; the first `read` creates it.
 const DIR: &str = "/root/.swarmlab";
-/// The most bytes that one `read` prints. No event is larger.
+/// The maximum number of bytes that one `read` prints. No event is larger.
 pub const MAX_READ: usize = 2 << 20;
-/// The largest file that is recorded.
+/// The maximum size of a recorded file, in bytes.
 pub const MAX_FILE: usize = 256 << 10;
 
-/// The arguments that run a program in a node and record it, if the node keeps a journal.
+/// Wraps `argv` so that the command is recorded if the node has a journal.
 pub fn recorded(argv: &[String]) -> Vec<String> {
     let script = format!("[ -d {DIR} ] && exec swarmlab {MODE} run \"$@\"; exec \"$@\"");
     ["sh", "-c", &script, "sh"].into_iter().map(str::to_owned).chain(argv.iter().cloned()).collect()
 }
 
-/// The shell line that means the same as these arguments.
+/// Returns the shell command line that is equivalent to `argv`.
 pub fn command_line(argv: &[String]) -> String {
     match argv {
         [sh, flag, line] if sh.ends_with("sh") && flag == "-c" => line.clone(),
@@ -35,18 +37,19 @@ pub fn command_line(argv: &[String]) -> String {
     }
 }
 
-/// Microseconds since 1970. All nodes share their machine's clock, so these times order commands across nodes.
+/// Returns microseconds since the Unix epoch. All nodes share the host's clock, so timestamps order commands across
+/// nodes.
 pub fn now() -> u64 {
     let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     u64::try_from(since.as_micros()).unwrap_or(u64::MAX)
 }
 
-/// The first line that `swarmlab journal read OFFSET` prints. Events follow, one on each line.
+/// The first line that `swarmlab journal read OFFSET` prints. Events follow, one per line.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Header {
-    /// When the journal was created, which tells a fresh node from the one that was read before.
+    /// The journal's creation time, which distinguishes a recreated node from the one that was read before.
     pub id: u64,
-    /// Its size in bytes.
+    /// The size of the journal, in bytes.
     pub size: u64,
 }
 
@@ -54,20 +57,20 @@ pub struct Header {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Event {
-    /// A command starts.
+    /// A command started.
     Begin {
-        /// When, see [`now`].
+        /// The start time, from [`now`].
         at: u64,
         /// The terminal or one-off shell that runs it.
         shell: String,
         /// The command.
         line: String,
     },
-    /// A command has ended.
+    /// A command exited.
     End {
-        /// The time of its `Begin`.
+        /// The timestamp of the matching `Begin` event.
         began: u64,
-        /// When.
+        /// The exit time.
         at: u64,
         /// Its exit code.
         status: i32,
@@ -80,7 +83,7 @@ pub enum Event {
         at: u64,
         /// Its absolute path.
         path: String,
-        /// The commands that write it again; none if it is larger than [`MAX_FILE`].
+        /// The commands that recreate the file. Empty if it is larger than [`MAX_FILE`].
         commands: Vec<String>,
     },
 }

@@ -1,15 +1,16 @@
-//! Turns a file's content into shell commands that write it again, byte for byte.
+//! Generates shell commands that recreate a file byte for byte.
 //!
-//! Files travel inside the sheet, where each version has its place among the commands and a teacher can read it.
+//! Files are embedded in the answer sheet this way so that each version appears in order among the commands, where a
+//! teacher can read it.
 
 use std::fmt::Write as _;
 
 use classroom::shell::quote;
 
-/// Bytes of content in one command, which leaves room for escapes within [`lab::limits::ANSWER_COMMAND_BYTES`].
+/// The number of content bytes per command. This leaves room for escapes within [`lab::limits::ANSWER_COMMAND_BYTES`].
 const CHUNK: usize = 4 << 10;
 
-/// The commands that write `content` to an absolute `path`.
+/// Returns the commands that write `content` to an absolute `path`.
 pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
     let file = quote(path);
     let redirect = |at: usize| if at == 0 { ">" } else { ">>" };
@@ -40,7 +41,7 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
     commands
 }
 
-/// A command that prints these bytes.
+/// Returns a command that prints `content`.
 pub fn print(content: &[u8]) -> String {
     let mut escaped = String::new();
     for byte in content {
@@ -54,7 +55,7 @@ pub fn print(content: &[u8]) -> String {
     format!("printf %b {}", quote(&escaped))
 }
 
-/// Whether a text survives as lines of a sheet.
+/// Returns whether `text` can be embedded unchanged in the answer sheet as a here-document.
 fn fits_here_document(text: &str) -> bool {
     let plain = |c: char| matches!(c, ' ' | '\n' | '\t') || !c.is_control() && !c.is_whitespace();
     text.ends_with('\n') && text.chars().all(plain) && text.lines().all(|line| line.len() < CHUNK)

@@ -1,4 +1,4 @@
-//! Finds the files of a node that have changed since the last look.
+//! Detects which files on a node have changed since the last snapshot.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Metadata};
@@ -9,9 +9,9 @@ use serde::{Deserialize, Serialize};
 
 /// Where students put files. Each walk stays on one file system, so `/` covers only directories that they created there.
 const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
-/// The most directory entries that one walk visits.
+/// The maximum number of directory entries that one walk visits.
 const MAX_ENTRIES: usize = 5000;
-/// What shells, editors and the lab keep for themselves.
+/// Internal files and directories of shells, editors and swarmlab.
 const IGNORED: &[&str] = &[
     ".swarmlab",
     ".bash_history",
@@ -32,7 +32,7 @@ const IGNORED: &[&str] = &[
 pub struct Snapshot(BTreeMap<String, (u64, i64, i64)>);
 
 impl Snapshot {
-    /// The files below [`ROOTS`], and the `named` ones wherever they are.
+    /// Takes a snapshot of the files under [`ROOTS`] and of the `named` files, which may be anywhere.
     pub fn take(named: impl IntoIterator<Item = PathBuf>) -> Self {
         let mut snapshot = Self::default();
         for root in ROOTS {
@@ -46,17 +46,17 @@ impl Snapshot {
         snapshot
     }
 
-    /// All its files.
+    /// Returns the paths of all files in the snapshot.
     pub fn paths(&self) -> impl Iterator<Item = PathBuf> {
         self.0.keys().map(PathBuf::from)
     }
 
-    /// The files that are new or different since `before`.
+    /// Returns the files that were created or modified since `before`.
     pub fn changed_since<'s>(&'s self, before: &'s Self) -> impl Iterator<Item = &'s str> {
         self.0.iter().filter(|(path, stamp)| before.0.get(*path) != Some(stamp)).map(|(path, _)| path.as_str())
     }
 
-    /// Adds a file that isn't below [`ROOTS`] as it is now, so that only later changes count.
+    /// Adds a file outside [`ROOTS`] in its current state, so that only later changes count.
     pub fn watch(&mut self, path: &Path) {
         if let Ok(data) = fs::metadata(path)
             && !ROOTS[..3].iter().any(|root| path.starts_with(root))
@@ -66,7 +66,7 @@ impl Snapshot {
         }
     }
 
-    /// Breadth first, so that the limit cuts off deep trees rather than the files beside them.
+    /// Walks `root` breadth first, so that the entry limit cuts off deep trees rather than top-level files.
     fn walk(&mut self, root: &Path) {
         let Ok(device) = fs::metadata(root).map(|data| data.dev()) else { return };
         let (mut folders, mut left) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);

@@ -21,17 +21,17 @@ use serde::{Deserialize, Serialize};
 use super::snapshot::Snapshot;
 use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, classify, now, restore_script};
 
-/// The most bytes of a command's input that are recorded.
+/// The maximum number of bytes of a command's input that are recorded.
 const MAX_INPUT: usize = 4 << 10;
 
-/// `begin|end PID STATUS HISTORY` from a shell's hooks, `run PROGRAM...`, or `read OFFSET`.
+/// Runs `begin|end PID STATUS HISTORY` (called by the shell's hooks), `run PROGRAM...` or `read OFFSET`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let result = match args.as_slice() {
         [verb, argv @ ..] if verb == "run" => return run(argv),
         [verb, offset] if verb == "read" => read(offset.parse().unwrap_or(0)),
         [verb, pid, status, history] => Journal::open().and_then(|journal| {
-            // bash shows no prompt between the lines of a paste, so `begin` ends the command before it too
+            // Bash shows no prompt between pasted lines, so `begin` also ends the previous command.
             journal.end(pid, status.parse().unwrap_or(0), None)?;
             if verb == "begin" { journal.begin(pid, without_number(history)) } else { Ok(()) }
         }),
@@ -40,24 +40,24 @@ pub fn main(args: &[OsString]) -> ExitCode {
     if warn(result) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Reports a failure; `true` if there was none.
+/// Prints the error, if any. Returns `true` on success.
 fn warn(result: io::Result<()>) -> bool {
     result.inspect_err(|error| eprintln!("swarmlab: can't record your work in {DIR}: {error}")).is_ok()
 }
 
-/// The command in the output of `history 1`.
+/// Extracts the command from the output of `history 1`.
 fn without_number(history: &str) -> &str {
     history.trim_start().trim_start_matches(|c: char| c.is_ascii_digit()).trim_start_matches('*').trim()
 }
 
-/// Prints the header, and the events from this byte on.
+/// Prints the header, followed by the events from byte `offset` onwards.
 fn read(offset: u64) -> io::Result<()> {
     fs::create_dir_all(DIR)?;
     let journal = Journal::open()?;
     let id = match load::<u64>("id") {
         Some(id) => id,
         None => {
-            // the files that exist now belong to the exercise
+            // Files that already exist are part of the exercise, not the student's work.
             store("snapshot", &Snapshot::take([]))?;
             let id = now();
             store("id", &id).map(|()| id)?
@@ -78,7 +78,7 @@ fn read(offset: u64) -> io::Result<()> {
     out.flush()
 }
 
-/// Runs a program on this process's input and outputs, and records it.
+/// Runs a program with this process's standard streams, and records it.
 fn run(argv: &[String]) -> ExitCode {
     extern "C" fn survive(_: i32) {}
     let Some((program, args)) = argv.split_first() else { return ExitCode::from(2) };
@@ -107,7 +107,7 @@ fn run(argv: &[String]) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
-/// Passes this process's input on, and sends a copy of its start.
+/// Forwards standard input to `to`, and sends a copy of its first bytes to `copy`.
 fn relay(mut to: impl Write, copy: &mpsc::Sender<Vec<u8>>) {
     let (mut bytes, mut total) = ([0; 4096], 0);
     while let Ok(count @ 1..) = io::stdin().read(&mut bytes) {
@@ -146,7 +146,7 @@ impl Journal {
         self.append(&Event::Begin { at, shell, line: line.to_owned() })
     }
 
-    /// Ends the command that this shell has begun, if there is one.
+    /// Records the end of this shell's pending command, if there is one.
     fn end(&self, pid: &str, status: i32, input: Option<Vec<u8>>) -> io::Result<()> {
         let name = format!("pending-{}-{pid}", session());
         let Some(Pending { at: began, line, cwd }) = load(&name) else { return Ok(()) };
@@ -154,12 +154,12 @@ impl Journal {
         let calls = shell::calls(&line);
         let by_hand =
             calls.iter().any(classify::edits) || classify::only_looks(&line) || classify::needs_keyboard(&line);
-        // a shell that was given a script is replayed with it, and writes its files again
+        // A shell that read a script is replayed with that script, which recreates its files.
         let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();
         let is_output =
             |path: &str| calls.iter().flat_map(|call| &call.outputs).any(|output| Path::new(path).ends_with(output));
-        // the line may have changed the directory before it started the editor
+        // The line may have changed directory before it started the editor.
         let mut named = edited_files(&line, &cwd);
         named.extend(edited_files(&line, &std::env::current_dir().unwrap_or_default()));
         self.scan(Vec::new(), named, |path| edited && (by_hand || !is_output(path)))?;
@@ -182,7 +182,7 @@ impl Journal {
         let after = Snapshot::take(before.paths().chain(opened));
         let at = now();
         for path in after.changed_since(&before).filter(|path| wanted(path)) {
-            // an editor's temporary file may be gone already
+            // An editor's temporary file may already be gone.
             let (Ok(content), Ok(data)) = (read_start(Path::new(path), MAX_FILE), fs::metadata(path)) else { continue };
             let commands = match content.len() <= MAX_FILE {
                 true => restore_script::write_file(path, &content, data.permissions().mode() & 0o100 != 0),
@@ -199,30 +199,30 @@ impl Journal {
     }
 }
 
-/// The files that the editors in a line are given.
+/// Returns the files that a command line passes to editors.
 fn edited_files(line: &str, cwd: &Path) -> Vec<PathBuf> {
     let editors = shell::calls(line).into_iter().filter(classify::edits);
     let words = editors.flat_map(|call| call.words.into_iter().skip(1).chain(call.outputs));
     words.filter_map(|word| cwd.join(word).canonicalize().ok()).collect()
 }
 
-/// Whether an editor runs on this node, in any terminal.
+/// Returns whether an editor is running in any terminal on this node.
 fn editor_is_open() -> bool {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
     let mut names = processes.filter_map(|process| fs::read_to_string(process.path().join("comm")).ok());
     names.any(|name| classify::is_editor(name.trim_end()))
 }
 
-/// Identifies the terminal: its session's leader, with that process's start time because process ids repeat after a reboot.
+/// Returns an ID for the terminal: the session leader's PID plus its start time, because PIDs repeat after a reboot.
 fn session() -> String {
     let leader = nix::unistd::getsid(None).map_or(0, nix::unistd::Pid::as_raw);
     let stat = fs::read_to_string(format!("/proc/{leader}/stat")).unwrap_or_default();
-    // field 22 of proc_pid_stat(5); the name before it may contain blanks
+    // The start time is field 22 in proc_pid_stat(5). The process name before it may contain spaces.
     let started = stat.rsplit_once(')').and_then(|(_, fields)| fields.split_whitespace().nth(19));
     format!("{leader}.{}", started.unwrap_or_default())
 }
 
-/// A file's content, or its first `limit + 1` bytes.
+/// Reads at most `limit + 1` bytes of a file.
 fn read_start(path: &Path, limit: usize) -> io::Result<Vec<u8>> {
     let mut content = Vec::new();
     File::open(path)?.take(limit as u64 + 1).read_to_end(&mut content)?;
@@ -233,7 +233,7 @@ fn load<T: DeserializeOwned>(name: &str) -> Option<T> {
     serde_json::from_slice(&fs::read(Path::new(DIR).join(name)).ok()?).ok()
 }
 
-/// Replaces a file as a whole, because a node can lose power at any moment.
+/// Replaces a file atomically, because a node can lose power at any moment.
 fn store(name: &str, value: &impl Serialize) -> io::Result<()> {
     let next = Path::new(DIR).join("next");
     fs::write(&next, serde_json::to_vec(value)?)?;

@@ -1,4 +1,5 @@
-//! A learner as a student of a class, kept with the progress: who comes back is the same, and needs no code again.
+//! A learner's class membership. It is stored in the progress file, so a returning student keeps their identity and
+//! doesn't need the code again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -12,56 +13,59 @@ use serde::{Deserialize, Serialize};
 
 use super::{Session, StepProgress, StepState};
 
-/// A class is over after so many seconds: the next day nobody is told of somebody who only wants to practise.
+/// How long a membership lasts, in seconds. It expires so that practising on the next day isn't reported to the
+/// teacher.
 pub const LASTS: i64 = 12 * 3600;
 
-/// A learner as a student of a class.
+/// A learner's membership in a class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Student {
     /// The class.
     pub class: Invitation,
-    /// What it works on.
+    /// The title of the class.
     pub title: String,
-    /// A random word by which the class knows the learner.
+    /// The random ID that identifies the student to the class server.
     pub student: String,
     /// The name that the learner gave.
     pub name: String,
-    /// Until when, in seconds since 1970.
+    /// When the membership expires, in seconds since the Unix epoch.
     pub until: i64,
-    /// How often the hand went up.
+    /// How many times the student has raised their hand.
     #[serde(default)]
     pub raised: u32,
-    /// Whether it is up now.
+    /// Whether the student's hand is raised.
     #[serde(default)]
     pub up: bool,
 }
 
-/// Seconds since 1970.
+/// Returns the current time in seconds since the Unix epoch.
 pub fn now() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(since.as_secs()).unwrap_or(i64::MAX)
 }
 
-/// So many random bytes.
+/// Returns `N` cryptographically secure random bytes.
 pub fn random<const N: usize>() -> io::Result<[u8; N]> {
     let mut bytes = [0; N];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| io::Error::other("the system gives no random bytes"))?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| io::Error::other("can't get random bytes from the operating system"))?;
     Ok(bytes)
 }
 
 impl Student {
-    /// A new one.
+    /// Creates a membership with a random student ID.
     pub fn new(class: Invitation, title: String, name: String) -> io::Result<Self> {
         let student = digits(u128::from_be_bytes(random()?), 25);
         Ok(Self { class, title, student, name, until: now() + LASTS, raised: 0, up: false })
     }
 
-    /// Zero, or the how manieth time it is that the hand is up.
+    /// Returns the sequence number of the raised hand, or 0 if the hand is down.
     pub fn hand(&self) -> u32 {
         if self.up { self.raised } else { 0 }
     }
 
-    /// Raises the hand, unless it is up.
+    /// Raises the hand, unless it is already raised.
     pub fn raise(&mut self) {
         self.raised += u32::from(!self.up);
         self.up = true;
@@ -72,12 +76,12 @@ impl Student {
         self.up = false;
     }
 
-    /// The teacher has been there for the hand of this number. The next one has a higher number, which is how it is told from it.
+    /// Lowers the hand because the teacher has answered request number `hand`. The next request gets a higher number.
     pub fn helped(&mut self, hand: u32) {
         (self.raised, self.up) = (self.raised.max(hand), false);
     }
 
-    /// All that the class is told.
+    /// Returns the state that is reported to the class server.
     pub fn state(&self, session: &Session, lab: &Lab) -> State {
         let mark = |step: &lab::Step| {
             let mark = mark(&session.step(&lab.id, &step.id));
@@ -105,12 +109,12 @@ fn mark(progress: &StepProgress) -> Mark {
 }
 
 impl Session {
-    /// The class that the learner is in, unless it is over by now.
+    /// Returns the learner's class membership, unless it has expired.
     pub fn student(&self, now: i64) -> Option<&Student> {
         self.class.as_ref().filter(|student| student.until > now)
     }
 
-    /// The same, to be changed.
+    /// Returns the learner's class membership mutably, unless it has expired.
     pub fn student_mut(&mut self) -> Option<&mut Student> {
         self.class.as_mut().filter(|student| student.until > now())
     }
@@ -120,7 +124,7 @@ impl Session {
         self.class = Some(student);
     }
 
-    /// Leaves it.
+    /// Leaves the class. Returns the membership, unless it had expired.
     pub fn leave_class(&mut self) -> Option<Student> {
         self.class.take().filter(|student| student.until > now())
     }
@@ -143,7 +147,7 @@ mod tests {
             hands.push(student.hand());
         }
         assert_eq!(hands, [0, 1, 1, 0, 2, 0]);
-        // who has joined again under another name begins to count anew, and the class does not
+        // A student who rejoins under another name counts from zero again, but the server keeps its count.
         student.helped(7);
         student.raise();
         assert_eq!(student.hand(), 8);

@@ -1,5 +1,5 @@
-//! `lab$`: a shell on the learner's own machine, where chapters say `swarmlab fault` and `curl`. It is the learner's own,
-//! with their rights and files; a chapter's commands are put in there, and the learner runs them.
+//! The `lab$` shell on the host, where chapters run `swarmlab fault` and `curl`. It has the learner's own privileges
+//! and files, so a chapter's commands are only pasted into it, and the learner decides whether to run them.
 
 use std::ffi::OsString;
 use std::os::unix::fs::symlink;
@@ -9,14 +9,14 @@ use std::process::Command;
 
 use super::tab::Work;
 
-/// Set in shells that the workbook shows.
+/// The environment variable that is set in the workbook's shells.
 pub const INSIDE: &str = "SWARMLAB_LEARN";
 
-/// The variables of every shell that the workbook shows.
+/// Returns the environment variables for every shell in the workbook.
 pub fn environment() -> Vec<(String, String)> {
     let mut env = vec![
         ("TERM".to_owned(), "xterm-256color".to_owned()),
-        // lines of boxes as characters, not by switching the alphabet
+        // Make ncurses draw boxes with Unicode characters instead of the alternate character set.
         ("NCURSES_NO_UTF8_ACS".to_owned(), "1".to_owned()),
     ];
     for name in ["NO_COLOR", "LANG", "LC_ALL"] {
@@ -25,12 +25,13 @@ pub fn environment() -> Vec<(String, String)> {
     env
 }
 
-/// The shell. `tools` is a folder for what chapters use and this machine may not have.
+/// Returns the command that starts the host shell. `tools` is a directory for programs that chapters use and the host
+/// may lack.
 pub fn shell(tools: &Path) -> Command {
     let bash = find("bash");
     let mut command = Command::new(bash.as_deref().unwrap_or(Path::new("/bin/sh")));
     if bash.is_some() {
-        // its prompt would not be the book's
+        // The learner's `.bashrc` would replace the prompt that the book shows.
         command.arg("--norc");
     }
     command.envs(environment()).env("PS1", "lab$ ").env(INSIDE, "1");
@@ -38,17 +39,17 @@ pub fn shell(tools: &Path) -> Command {
     command
 }
 
-/// `swarmlab COMMAND STEP`, by this very program.
+/// Returns a command that runs `swarmlab COMMAND STEP` with the current executable.
 pub fn own(command: &str, step: &str) -> Command {
     let mut own = Command::new("/proc/self/exe");
     own.arg0("swarmlab").args([command, step]);
     own
 }
 
-/// The same for a terminal that the workbook shows.
+/// Returns a command that runs `swarmlab solve` or `reset` in one of the workbook's terminals.
 pub fn work(work: Work, step: &str) -> Command {
     let mut command = own(work.name(), step);
-    // the learner was asked here already, and the keys do not reach this command
+    // The learner has already confirmed, and this command gets no keyboard input.
     command.env(crate::consent::AGREED, "1");
     command.envs(environment()).env(INSIDE, "1");
     command
@@ -56,13 +57,13 @@ pub fn work(work: Work, step: &str) -> Command {
 
 fn path_with(tools: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
-    // without the folder the shell is still one
+    // The shell is still usable without these tools.
     let _ = equip(tools);
     let all = std::iter::once(tools.to_owned()).chain(std::env::split_paths(&path));
     std::env::join_paths(all).unwrap_or(path)
 }
 
-/// Links to this program: `swarmlab`, which need not be installed, and a `curl` where there is none.
+/// Creates symlinks to this executable: `swarmlab`, which may not be installed, and `curl` if the host has none.
 fn equip(tools: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(tools)?;
     let own = std::env::current_exe()?;

@@ -1,7 +1,7 @@
-//! A program on a terminal that somebody else draws: on a node, on the learner's own machine, or a command of swarmlab at work.
+//! Runs a program on a pseudo-terminal that a front end renders: a node's shell, a host shell or a swarmlab command.
 //!
-//! Each has threads of its own, that open it, read what it prints and write what is typed: a node that is frozen, or a
-//! program that prints without end, never keeps the keyboard waiting.
+//! Each terminal is opened, read and written on its own threads, so a frozen node or a program with endless output
+//! never blocks keyboard input.
 
 pub mod host_shell;
 pub mod tab;
@@ -19,38 +19,38 @@ use nix::libc;
 use lab_cluster::engine::{self, NodeShell};
 use tab::Ended;
 
-/// A program on a terminal.
+/// A running program and its pseudo-terminal.
 pub struct Opened {
     terminal: OwnedFd,
     program: Program,
 }
 
-/// Dropping it ends the program.
+/// A running program, which is killed on drop.
 enum Program {
     Node(NodeShell),
     Own(Child),
 }
 
 impl Opened {
-    /// A node's shell.
+    /// Wraps a shell that runs on a node.
     pub fn on_node(shell: NodeShell) -> std::io::Result<Self> {
         Ok(Self { terminal: shell.terminal.try_clone()?, program: Program::Node(shell) })
     }
 
-    /// A program of the learner's own machine, on a new terminal of (rows, columns).
+    /// Spawns `command` on the host, on a new pseudo-terminal of the given size.
     pub fn here(mut command: Command, (rows, columns): (u16, u16)) -> std::io::Result<Self> {
         let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
         let pty = nix::pty::openpty(&size, None)?;
         let end = || pty.slave.try_clone();
         command.stdin(end()?).stdout(end()?).stderr(end()?);
-        // no program that is started later may keep this terminal open
+        // Programs that are spawned later must not inherit this terminal and keep it open.
         nix::fcntl::fcntl(&pty.master, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC))?;
         nix::fcntl::fcntl(&pty.slave, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC))?;
         // SAFETY: both calls are async-signal-safe.
         unsafe {
             command.pre_exec(|| {
                 nix::unistd::setsid()?;
-                // the standard input becomes the terminal whose keys make signals
+                // Make standard input the controlling terminal, so that keys such as Ctrl-C send signals.
                 if libc::ioctl(0, libc::TIOCSCTTY, 0) < 0 {
                     return Err(std::io::Error::last_os_error());
                 }
@@ -80,7 +80,7 @@ impl Drop for Program {
     }
 }
 
-/// A program at work on a terminal.
+/// A handle for sending input to a terminal and resizing it.
 pub struct Terminal {
     typed: Sender<Vec<u8>>,
     shared: Arc<Mutex<Shared>>,
@@ -93,8 +93,10 @@ struct Shared {
 }
 
 impl Terminal {
-    /// Opens it with (rows, columns). What comes by `keys` is typed there. `print` is given all that the program prints;
-    /// while it does not return the program waits. `ended` is called once, when it has ended or could not be opened.
+    /// Opens a terminal of `size` (rows, columns) in the background, and writes input from `keys` to it.
+    ///
+    /// `print` receives all output, and applies backpressure to the program while it blocks. `ended` is called once,
+    /// when the program has exited or couldn't be started.
     pub fn start(
         open: impl FnOnce((u16, u16)) -> Result<Opened, String> + Send + 'static,
         size: (u16, u16),
@@ -107,7 +109,7 @@ impl Terminal {
         std::thread::spawn(move || {
             let code = match open(size).and_then(|opened| prepare(opened, &shared, keys)) {
                 Ok((mut program, output)) => {
-                    // the window may have changed meanwhile
+                    // The window may have been resized while the terminal was opening.
                     engine::resize(output.as_fd(), lock(&shared).size);
                     read(output, &print);
                     lock(&shared).file = None;
@@ -123,13 +125,13 @@ impl Terminal {
         own
     }
 
-    /// Types.
+    /// Sends input to the terminal.
     pub fn types(&self, bytes: Vec<u8>) {
-        // one that has ended takes nothing in
+        // Input is discarded once the program has exited.
         let _ = self.typed.send(bytes);
     }
 
-    /// Gives it this many rows and columns; whether it had others before.
+    /// Resizes the terminal to `size` (rows, columns). Returns whether the size changed.
     pub fn resize(&self, size: (u16, u16)) -> bool {
         let mut shared = lock(&self.shared);
         let other = shared.size != size;
@@ -145,7 +147,7 @@ fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Lets what is typed go to the terminal, and what it prints be read.
+/// Starts the thread that forwards input. Returns the program and the file to read its output from.
 fn prepare(opened: Opened, shared: &Mutex<Shared>, keys: Receiver<Vec<u8>>) -> Result<(Program, File), String> {
     let copy = || opened.terminal.try_clone().map_err(|error| format!("the shell's terminal: {error}"));
     let mut input = File::from(copy()?);
@@ -164,7 +166,7 @@ fn read(mut output: File, print: &dyn Fn(&[u8])) {
     let mut bytes = [0u8; 16 * 1024];
     loop {
         match output.read(&mut bytes) {
-            // a terminal whose last user has gone gives an error
+            // Reading a pseudo-terminal fails once its other end is closed, so an error also means end of output.
             Ok(0) => return,
             Ok(count) => print(&bytes[..count]),
             Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}

@@ -1,11 +1,11 @@
-//! The shells that one can go to. Pure.
+//! The terminal tabs that a learner can switch between. This module does no I/O.
 
 use lab::LAB_NODE;
 
-/// What a shell ended with, where that is known.
+/// A shell's exit code, if known.
 pub type Ended = Option<i32>;
 
-/// What swarmlab does for the learner, in a shell of its own.
+/// A swarmlab command that runs in its own tab.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Work {
@@ -16,7 +16,7 @@ pub enum Work {
 }
 
 impl Work {
-    /// The command's name.
+    /// Returns the name of the subcommand.
     pub fn name(self) -> &'static str {
         match self {
             Self::Solve => "solve",
@@ -25,33 +25,33 @@ impl Work {
     }
 }
 
-/// What a shell is.
+/// The kind of program that a tab runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
-    /// On this node.
+    /// A shell on the named node.
     Node(String),
-    /// On the learner's own machine.
+    /// A shell on the host.
     Own,
-    /// This work on a step.
+    /// A swarmlab command for the step with this index.
     Work(Work, usize),
 }
 
-/// A shell that can be gone to.
+/// A terminal tab.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Tab {
-    /// What it is.
+    /// The kind of program that the tab runs.
     pub kind: Kind,
-    /// It has ended.
+    /// Set once the program has exited.
     pub ended: Option<Ended>,
 }
 
 impl Tab {
-    /// One that has a shell to get.
+    /// Creates a tab whose program hasn't exited.
     pub fn new(kind: Kind) -> Self {
         Self { kind, ended: None }
     }
 
-    /// What it is called.
+    /// Returns the tab's label.
     pub fn name(&self) -> &str {
         match &self.kind {
             Kind::Node(name) => name,
@@ -60,11 +60,11 @@ impl Tab {
         }
     }
 
-    /// What its shell shows last, when it has ended.
+    /// Returns the notice to print after the program has exited.
     pub fn last_words(&self) -> &'static str {
         match self.kind {
-            Kind::Work(..) => "\r\n[done; Enter goes back to the step]",
-            _ => "\r\n[this shell has ended; Enter opens a new one]",
+            Kind::Work(..) => "\r\n[done; press Enter to return to the step]",
+            _ => "\r\n[this shell has exited; press Enter to open a new one]",
         }
     }
 }

@@ -9,7 +9,7 @@ use lab_cluster::engine::Cluster;
 use lab_runner::error::Failure;
 use lab_runner::executor::{Executor, Observer};
 
-/// Looks at those steps once. Returns their numbers, and whether the checks that it looked at pass.
+/// Checks the upcoming steps once. Returns each step's number and whether the evaluated checks pass.
 pub fn look(lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, Failure> {
     let (lab, progress, unchanged) = (lesson.lab.clone(), lesson.progress(), lesson.clone());
     let lacks = |feature: &str| unchanged.lacks(feature);

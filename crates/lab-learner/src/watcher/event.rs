@@ -1,35 +1,36 @@
-//! What the watcher sends to its subscriber.
+//! The events that the watcher sends to its subscriber.
 
 use lab::report::CheckReport;
 use lab::{Status, Step, StepKind, StepProgress, StepState};
 
-/// What was seen.
+/// An event from the watcher.
 #[derive(Debug, Clone, PartialEq)]
 pub enum News {
-    /// How far each step is, in order.
+    /// The progress of every step, in order.
     Progress(Vec<StepProgress>),
-    /// The checks of a step, by its index, and what the swarm is busy with while one does not hold.
+    /// A step's index, its check results and, while a check fails, what the swarm is still working on.
     Checks(usize, Vec<CheckReport>, Option<String>),
-    /// A step has come true.
+    /// The step with this index was completed.
     Done(usize),
-    /// An exercise's checks hold, but its starting situation, told here, never was there: nobody did anything for it.
+    /// An exercise's checks pass, but only because it was never set up. Holds the step's index and the unmet
+    /// precondition.
     ForNothing(usize, String),
-    /// Nothing can be looked at, for this reason.
+    /// The lab can't be observed. Holds the error message.
     Trouble(String),
 }
 
-/// Whether a check holds; one that cannot be made here asks for nothing.
+/// Returns whether a check passed or was skipped.
 pub fn holds(check: &CheckReport) -> bool {
     matches!(check.status, Status::Pass | Status::Skip)
 }
 
-/// Whether nobody has looked at a demo yet that only shows something: its checks hold in any case, and are ticked off when its
-/// commands were run.
+/// Returns whether `step` is a read-only demo that the learner hasn't run yet. The checks of such a demo always pass,
+/// so they are shown as passed only after its commands were run.
 pub fn is_unseen(step: &Step, state: StepState) -> bool {
     step.kind == StepKind::Demo && !step.tells() && state == StepState::Open
 }
 
-/// What is said of [`News::ForNothing`].
+/// Returns the message for [`News::ForNothing`].
 pub fn for_nothing(missing: &str) -> String {
-    format!("This holds, but nobody had to do anything for it. The exercise begins when this is so: {missing}")
+    format!("This check passes only because the exercise isn't set up yet. It needs this starting state: {missing}")
 }

@@ -1,4 +1,4 @@
-//! Judges the step that a subscriber has on screen, one round in each look.
+//! Evaluates the step that a subscriber has on screen, one round per poll.
 
 use std::time::{Duration, Instant};
 
@@ -11,14 +11,14 @@ use crate::active_lab::credit::Credit;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::Failure;
 
-/// What has been seen of one step since it came on screen.
+/// The evaluation state of a step since it came on screen.
 pub struct Focus {
     step: Step,
     judge: StepJudge,
     since: Instant,
     standing: Standing,
     saw_failing: bool,
-    /// The step passes, and the subscriber knows all there is to know about that.
+    /// Whether the step passes and there is nothing more to report about it.
     settled: bool,
 }
 
@@ -34,22 +34,22 @@ impl Focus {
         }
     }
 
-    /// The step's index in its lab.
+    /// Returns the step's index in its lab.
     pub fn index(&self) -> usize {
         self.step.number - 1
     }
 
-    /// Whether all checks pass, but not yet for long enough.
+    /// Returns whether all checks pass, but haven't done so for long enough yet.
     pub fn is_confirming(&self) -> bool {
         self.standing == Standing::Confirming
     }
 
-    /// The longest pause before the next look.
+    /// Returns the maximum delay before the next poll.
     pub fn longest_pause(&self) -> Duration {
         match self.step.kind {
             _ if self.settled => WITH_EVENTS,
             StepKind::Exercise => longest_for(&self.step.checks),
-            // A demo counts once it's in the shell history, and no event announces that.
+            // A demo counts once it's in the shell history, which produces no event.
             StepKind::Demo => WITHOUT_EVENTS,
         }
     }

@@ -1,7 +1,7 @@
-//! The watcher observes the open lab while its learner works, and reports what it sees to [`lab::Progress`].
+//! The watcher polls the open lab while the learner works, and reports the results to [`lab::Progress`].
 //!
-//! `learn` and `serve` subscribe to it and name the step that is on screen. The lab's [attendant](crate::daemon) runs it without
-//! a subscriber, to follow the demos ahead. It only reads the cluster, and only writes the progress file.
+//! `learn` and `serve` subscribe to it and name the step that is on screen. The [lab daemon](crate::daemon) runs it
+//! without a subscriber, to track the upcoming demos. It never modifies the cluster, and writes only the progress file.
 
 mod ahead;
 pub mod event;
@@ -20,8 +20,8 @@ use lab_cluster::engine::Cluster;
 use lab_runner::error::Failure;
 use pace::{PAUSE, Pace, WITH_EVENTS, longest_for, respite};
 
-/// A subscription to a watcher, which has its own thread because a look takes as long as the cluster needs to answer. Dropping
-/// the subscription ends the thread.
+/// A subscription to a watcher. The watcher has its own thread, because a poll blocks until the cluster responds.
+/// Dropping the subscription stops the thread.
 pub struct Watcher(Arc<Control>);
 
 #[derive(Default)]
@@ -36,7 +36,7 @@ struct Request {
     step: Option<usize>,
     /// Counts the requests, so that a repeated one is noticed.
     serial: usize,
-    /// After a slow look, the next one may be delayed.
+    /// Whether the next poll may be delayed after a slow one.
     may_wait: bool,
     cancelled: bool,
 }
@@ -59,7 +59,7 @@ impl Control {
 }
 
 impl Watcher {
-    /// Starts watching, and sends what is new to `subscriber`.
+    /// Starts watching, and sends changes to `subscriber`.
     pub fn subscribe(lesson: Lesson, step: Option<usize>, subscriber: impl Fn(News) + Send + 'static) -> Self {
         let control = Arc::new(Control::default());
         control.change(|request| request.step = step);
@@ -73,8 +73,8 @@ impl Watcher {
         self.request(step, false);
     }
 
-    /// The same within about a second, so that scrolling past ten steps doesn't judge each of them. [`News::Done`] isn't sent for a
-    /// demo that was done before that look.
+    /// Like [`Watcher::look_at`], but may wait about a second, so that scrolling past ten steps doesn't evaluate each
+    /// of them. [`News::Done`] isn't sent for a demo that was completed before the first poll.
     pub fn look_soon_at(&self, step: Option<usize>) {
         self.request(step, true);
     }
@@ -90,15 +90,15 @@ impl Drop for Watcher {
     }
 }
 
-/// What the attendant adds to a watcher.
+/// The lab daemon's hooks into the watcher.
 pub struct Background<'a> {
-    /// Called before each look.
+    /// Called before each poll.
     pub before_look: &'a dyn Fn(&dyn Cluster),
-    /// The longest pause between two looks, if `before_look` needs one.
+    /// The maximum interval between polls, if `before_look` needs one.
     pub every: Option<Duration>,
 }
 
-/// Follows the demos ahead of the learner and the starting states of exercises, until the process exits.
+/// Tracks the upcoming demos and the starting states of exercises until the process exits.
 pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
     let log = |news| {
         if let News::Trouble(why) = news {
@@ -115,13 +115,13 @@ struct Watch<'a> {
     background: Option<Background<'a>>,
     pace: Pace,
     focus: Option<Focus>,
-    /// The progress that the subscriber knows.
+    /// The progress that was last sent to the subscriber.
     progress: Vec<StepProgress>,
     /// The last checks or error that the subscriber was sent.
     status: Option<News>,
-    /// Whether each of the steps ahead passed in the last look.
+    /// Whether each of the upcoming steps passed in the last poll.
     ahead: Vec<(usize, bool)>,
-    /// Whether the current look has found anything new.
+    /// Whether the current poll has found any change.
     changed: bool,
 }
 
@@ -143,7 +143,7 @@ impl<'a> Watch<'a> {
                 self.focus = request.step.and_then(|at| self.lesson.lab.steps.get(at)).map(Focus::new);
             }
             if std::mem::replace(&mut serial, request.serial) != request.serial {
-                // A subscriber that asks again wants an answer, even if it's the same.
+                // A new request resets de-duplication, so the result is sent again.
                 self.status = None;
             }
             let began = Instant::now();
@@ -167,7 +167,7 @@ impl<'a> Watch<'a> {
     }
 
     fn look(&mut self) -> Result<(), Failure> {
-        // Attached anew each time, because `reset` may have replaced it.
+        // Attach on every poll, because `reset` may have replaced the cluster.
         let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.lesson.cluster());
         if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
             (background.before_look)(&**cluster);

@@ -1,7 +1,7 @@
-//! When to look at an open lab again: often while something happens in it, and seldom while its learner reads.
+//! Adaptive polling of an open lab: frequent while the lab changes, and infrequent while the learner reads.
 //!
-//! Not every state has an event (a leader that is lost, a file that is written), so the looks never stop. They get rarer the longer
-//! nothing happens and the more they cost, and an event of a node or a change of the progress file ends the rest.
+//! Some changes produce no event (a lost leader, a written file), so polling never stops. The interval grows with the
+//! idle time and with the cost of a poll. A node event or a write to the progress file triggers the next poll early.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,45 +11,46 @@ use crate::session::Session;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
 
-/// The shortest rest, and the time between two questions whether anything has happened.
+/// The minimum interval between polls, which is also how often pending events are checked.
 pub const PAUSE: Duration = Duration::from_millis(600);
-/// The longest rest of a quick machine where events tell of most changes, and where they do not.
+/// The maximum interval on a fast machine when most changes produce events.
 pub const WITH_EVENTS: Duration = Duration::from_secs(30);
-/// The longest pause when changes produce no events.
+/// The maximum interval on a fast machine when changes produce no events.
 pub const WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
-/// A rest is at least so many times as long as the look before it: a slow machine is not made slower by looking.
+/// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
 const BUSY: u32 = 10;
-/// But no longer than this: a look that takes seconds has waited, for a leader or a frozen node, and not worked.
+/// The cap on that minimum. A poll that takes seconds was waiting for a leader or a frozen node, not using the CPU.
 const BUSY_AT_MOST: Duration = Duration::from_secs(4);
-/// In a quiet lab it grows to between these two multiples.
+/// In an idle lab, the maximum interval is clamped to these multiples of the last poll's duration.
 const QUIET: (u32, u32) = (40, 500);
-/// A change without an event is noticed within this part of the time for which the lab was quiet before it.
+/// The interval is the idle time divided by this number, which bounds how late a change without an event is noticed.
 const LATE: u32 = 3;
 
-/// The rhythm of one loop that looks at a lab.
+/// The timing state of one polling loop.
 #[derive(Debug)]
 pub struct Pace {
     events: Events,
-    /// When the progress file was written, as far as is known.
+    /// The last known modification time of the progress file.
     progress: Option<SystemTime>,
     quiet_since: Instant,
     look_began: Instant,
 }
 
 impl Pace {
-    /// The first look begins now.
+    /// Creates the state for a loop whose first poll starts now.
     pub fn begin() -> Self {
         let now = Instant::now();
         Self { events: Events::default(), progress: Session::written(), quiet_since: now, look_began: now }
     }
 
-    /// This cluster's events end a rest from now on.
+    /// Subscribes to the cluster's events, so that they trigger the next poll early.
     pub fn listen_to(&mut self, cluster: &dyn Cluster) {
         self.events.listen_to(cluster.nodes().iter().filter_map(|node| cluster.socket(&node.name).ok()));
     }
 
-    /// Rests after a look. `news`: it showed something new. `wait` waits as long as it is told, or says `true` to end the rest at once.
+    /// Waits until the next poll is due. `news` is whether the last poll found a change. `wait` sleeps for the given
+    /// duration, and returns `true` to poll immediately.
     pub fn rest(&mut self, news: bool, longest: Duration, mut wait: impl FnMut(Duration) -> bool) {
         let (took, began) = (self.look_began.elapsed(), Instant::now());
         if news {
@@ -58,7 +59,7 @@ impl Pace {
         let whole = length(took, self.quiet_since.elapsed(), longest);
         let mut part = length(took, Duration::ZERO, longest);
         while !part.is_zero() {
-            // both, so that the next look takes in what happened before it
+            // Don't short-circuit: pending events must be consumed, because the next poll covers them.
             if wait(part) | self.happened() {
                 self.quiet_since = Instant::now();
                 break;
@@ -74,7 +75,8 @@ impl Pace {
     }
 }
 
-/// The longest rest of whoever waits for these checks. Of files, pages and commands' outputs events say nothing.
+/// Returns the maximum polling interval for these checks. Checks of files, pages and command output can't rely on
+/// events.
 pub fn longest_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
     if checks.into_iter().all(|check| matches!(check.kind, CheckKind::Api { .. })) {
         WITH_EVENTS
@@ -83,12 +85,12 @@ pub fn longest_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration 
     }
 }
 
-/// The time to leave to others after a look that took so long, however much happens.
+/// Returns the minimum delay after a poll that lasted `took`, however busy the lab is.
 pub fn respite(took: Duration) -> Duration {
     (took * BUSY).min(BUSY_AT_MOST)
 }
 
-/// Of the rest after a look that took so long, in a lab that has been quiet for so long.
+/// Returns the delay after a poll that lasted `took`, in a lab that has been idle for `quiet`.
 fn length(took: Duration, quiet: Duration, longest: Duration) -> Duration {
     let most = longest.clamp(took * QUIET.0, took * QUIET.1);
     (quiet / LATE).min(most).max(respite(took)).max(PAUSE)
@@ -104,8 +106,8 @@ mod tests {
             |took, quiet, longest| length(Duration::from_millis(took), Duration::from_secs(quiet), longest).as_millis();
         assert_eq!([0, 3, 3600].map(|quiet| rest(10, quiet, WITH_EVENTS)), [600, 1000, 5000]);
         assert_eq!(rest(10, 3600, WITHOUT_EVENTS), 2000);
-        assert_eq!(rest(1, 3600, WITH_EVENTS), 600, "a quick machine bears it");
-        assert_eq!([0, 3600].map(|quiet| rest(500, quiet, WITHOUT_EVENTS)), [4000, 20_000], "a slow one does not");
-        assert_eq!(rest(10_000, 0, WITH_EVENTS), 4000, "that one has waited for a frozen node");
+        assert_eq!(rest(1, 3600, WITH_EVENTS), 600, "a fast machine polls often");
+        assert_eq!([0, 3600].map(|quiet| rest(500, quiet, WITHOUT_EVENTS)), [4000, 20_000], "a slow machine backs off");
+        assert_eq!(rest(10_000, 0, WITH_EVENTS), 4000, "the poll waited for a frozen node");
     }
 }

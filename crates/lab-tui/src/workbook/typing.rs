@@ -1,4 +1,4 @@
-//! What goes into the shells: keys, commands that the book types, the mouse.
+//! Sends input to the shells: keys, commands that the book types, and mouse events.
 
 use ratatui::crossterm::event::{KeyEvent, MouseButton, MouseEvent, MouseEventKind};
 
@@ -7,13 +7,13 @@ use crate::model::{Deed, Hands, Tone};
 use crate::window::Window;
 use crate::{draw, key_bytes};
 
-/// A command on its way into a shell. Keys that are pressed meanwhile come after it.
+/// A command that is waiting to be typed into a shell. Keys pressed in the meantime are queued behind it.
 pub struct Waiting {
-    /// Whose shell.
+    /// The index of the target tab.
     pub tab: usize,
-    /// As it is to be typed, once that is known.
+    /// The text to type, once its join tokens have been resolved.
     pub line: Option<String>,
-    /// The keys.
+    /// The queued keys.
     pub keys: Vec<KeyEvent>,
 }
 
@@ -26,7 +26,7 @@ impl Workbook {
         }
     }
 
-    /// Puts a command of a step into the shell in view, as it is to be typed in this lab.
+    /// Queues a step's command for the active shell, with this lab's join tokens.
     pub(super) fn command(&mut self, step: usize, command: usize) {
         let Some(step) = self.lesson.lab.steps.get(step).cloned() else { return };
         let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
@@ -40,7 +40,7 @@ impl Workbook {
         }
     }
 
-    /// Types the command that waits, once its shell has begun.
+    /// Types the pending command once its shell has printed a prompt.
     pub(super) fn type_waiting(&mut self) {
         let Some(Waiting { tab, line: Some(line), .. }) = &self.waiting else { return };
         let Some(Some(shell)) = self.shells.get(*tab) else { return };
@@ -52,7 +52,7 @@ impl Workbook {
             return;
         }
         if asked.whole_screen {
-            let text = "A program has this shell's screen: leave it first, then the command can be typed.";
+            let text = "Can't type the command while a full-screen program is running. Quit it first.";
             self.model.note = Some((text.to_owned(), Tone::Alert));
             self.waiting = None;
             return;
@@ -102,7 +102,7 @@ impl Workbook {
         }
         drop(emulator);
         if let Some(text) = copied {
-            // a terminal that does not know this does nothing; the middle button works all the same
+            // A terminal without OSC 52 ignores this, but pasting with the middle button still works.
             let _ = window.copy(&text);
             self.copied = Some(text);
         }

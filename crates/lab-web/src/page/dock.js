@@ -32,13 +32,13 @@ function keep() {
 // Puts the dock there.
 export function dock() {
   const state = make("span", { class: "live-lab", role: "status" });
-  const toggle = button("lab", "Terminals, and a picture of the lab (Alt+L)", () => setOpen(!kept.open));
+  const toggle = button("lab", "Terminals and a diagram of the lab (Alt+L)", () => setOpen(!kept.open));
   toggle.classList.add("live-toggle");
   const power = button("", "", () => (parts.lab && parts.lab.state === "on" ? switchOff() : want({ do: "open", chapter: wanted() })));
   const tabs = make("div", { class: "live-tabs", role: "tablist", "aria-label": "Terminals" });
   const score = make("span", { class: "live-score" });
   const bar = make("div", { class: "live-bar" }, toggle, state, tabs, score, power);
-  const edge = make("div", { class: "live-edge", role: "separator", "aria-orientation": "horizontal", "aria-label": "Height of the lab", tabindex: "0" });
+  const edge = make("div", { class: "live-edge", role: "separator", "aria-orientation": "horizontal", "aria-label": "Height of the lab panel", tabindex: "0" });
   const message = make("div", { class: "live-message", role: "alert", hidden: true });
   const terminals = make("div", { class: "live-terminals" });
   const picture = make("div", { class: "live-picture", role: "region", "aria-label": "What runs where" });
@@ -267,7 +267,7 @@ function showTabs() {
     box.tabs.dataset.names = names.join(" ");
     box.tabs.replaceChildren(...names.map((name) => make("button", {
       type: "button", role: "tab", class: "live-tab", text: name, onclick: () => { kept.open || setOpen(true); choose(name); },
-      title: name === OWN_MACHINE ? "A shell on the machine that has the nodes" : null,
+      title: name === OWN_MACHINE ? "A shell on the machine that hosts the nodes" : null,
       onkeydown: turn,
     })));
   }
@@ -290,9 +290,9 @@ function turn(event) {
 function showLab() {
   const lab = parts.lab || { state: "off" };
   const words = {
-    on: `${lab.chapter} runs${isThere ? "" : " in this page"}`, preparing: `${lab.chapter || "the lab"}: swarmlab is at work …`, off: "no lab runs",
+    on: `${lab.chapter} is running${isThere ? "" : " in this page"}`, preparing: `${lab.chapter || "the lab"}: swarmlab is working …`, off: "no lab is running",
   };
-  const away = parts.away ? "swarmlab serve does not answer; it has ended, perhaps" : null;
+  const away = parts.away ? "swarmlab serve isn't responding; check that it is still running" : null;
   const text = parts.loading || away || words[lab.state];
   if (box.state.textContent !== text) {
     box.state.textContent = text;
@@ -300,8 +300,8 @@ function showLab() {
   box.element.dataset.state = away ? "away" : parts.loading ? "preparing" : lab.state;
   const goesOn = lab.state === "on";
   box.power.textContent = goesOn ? "switch off" : `open ${wanted()}`;
-  const off = isThere ? "The lab goes on where it was when you open it again" : "The lab begins anew when you open it again";
-  box.power.title = goesOn ? off : "Boots the lab of this chapter";
+  const off = isThere ? "The lab resumes where you left off when you reopen it" : "The lab starts over when you reopen it";
+  box.power.title = goesOn ? off : "Start this chapter's lab";
   box.power.disabled = lab.state === "preparing" || Boolean(away || parts.loading);
   const progress = parts.progress;
   const all = progress ? Object.values(progress.steps) : [];
@@ -314,7 +314,7 @@ function showMessage() {
   box.message.hidden = !ask && !trouble;
   if (ask) {
     const agree = button(ask.yes, "", () => { say(ask.word); dismiss("ask"); });
-    const refuse = button("leave it as it is", "", () => dismiss("ask"));
+    const refuse = button("cancel", "", () => dismiss("ask"));
     box.message.replaceChildren(make("pre", { text: ask.text }), agree, refuse);
     agree.focus();
   } else if (trouble) {
@@ -332,7 +332,7 @@ function dismiss(name) {
 function showPicture() {
   const picture = parts.picture;
   if (!picture) {
-    box.picture.replaceChildren(make("p", { text: "Nothing runs. Open the lab, or run a command of the chapter." }));
+    box.picture.replaceChildren(make("p", { text: "Nothing is running. Open the lab, or run one of the chapter's commands." }));
     return;
   }
   const colour = (service) => `--live-hue: ${(210 + picture.services.indexOf(service) * 137) % 360}`;

@@ -19,8 +19,8 @@ const CLOSE = 8;
 const chapter = (/(chapter-\d+)(\.html)?$/.exec(location.pathname) || [])[1] || "chapter-1";
 const beside = (name) => new URL(name, import.meta.url);
 
-const ELSEWHERE = "Another browser will do it, or your own machine: see “Your first lab”.";
-const BROKEN_OFF = "the connection broke off. Try again.";
+const ELSEWHERE = "Try another browser, or run the lab on your own machine: see “Your first lab”.";
+const BROKEN_OFF = "the connection was lost. Try again.";
 
 export function reach() {
   return new Machine();
@@ -40,7 +40,7 @@ async function emulator(script) {
 async function get(address, options) {
   const answer = await fetch(address, options).catch(() => { throw new Error(BROKEN_OFF); });
   if (!answer.ok) {
-    throw new Error(`${address.pathname} is not there: ${answer.status} ${answer.statusText}. Load the page again.`);
+    throw new Error(`${address.pathname} couldn't be loaded: ${answer.status} ${answer.statusText}. Reload the page.`);
   }
   return answer;
 }
@@ -60,7 +60,7 @@ class Machine {
     // What fails inside the emulator is told in no other way.
     this.stumble = ({ reason }) => {
       const isFull = reason instanceof RangeError || reason instanceof WebAssembly.RuntimeError;
-      const why = isFull ? "there is too little memory for it. Close other pages and try again" : "what was loaded is damaged. Try again, and it is loaded anew";
+      const why = isFull ? "there isn't enough memory. Close other tabs and try again" : "the download is corrupt. Try again to download a fresh copy";
       this.fail(new Error(`${why}. (${reason.message})`));
       this.shelf().then((shelf) => shelf && caches.delete(SHELF));
     };
@@ -70,14 +70,14 @@ class Machine {
 
   async begin() {
     if (typeof WebAssembly !== "object") {
-      throw new Error(`this browser has no WebAssembly, or it is switched off. ${ELSEWHERE}`);
+      throw new Error(`this browser doesn't support WebAssembly, or has it disabled. ${ELSEWHERE}`);
     }
-    this.onprogress("the lab is being loaded …");
+    this.onprogress("loading the lab …");
     const list = await (await get(beside("machine.json"), { cache: "no-cache" })).json();
     const state = list.chapters[chapter];
     if (!state) {
       const there = Object.keys(list.chapters).join(", ");
-      throw new Error(`this copy of the book has no machine for this chapter. On your own machine it runs: see “Your first lab”. In the page there are ${there}.`);
+      throw new Error(`this copy of the book has no machine for this chapter. To run it on your own machine, see “Your first lab”. Available in the browser: ${there}.`);
     }
     const script = emulator(beside(list.script)).catch(() => { throw new Error(`the emulator does not run in this browser. ${ELSEWHERE}`); });
     const wasm = get(beside(list.wasm)).then((answer) => answer.arrayBuffer()).then((bytes) => WebAssembly.compile(bytes));
@@ -86,7 +86,7 @@ class Machine {
       return;
     }
     window.addEventListener("unhandledrejection", this.stumble);
-    this.onprogress("the lab wakes up …");
+    this.onprogress("starting the lab …");
     this.emulator = new V86({
       wasm_fn: async (imports) => {
         const { exports } = await WebAssembly.instantiate(program, imports);
@@ -137,7 +137,7 @@ class Machine {
       }
       saved.set(piece.value, at);
       at += piece.value.length;
-      this.onprogress(`the lab is being loaded, once: ${Math.round(at / 1e6)} of ${size} MB`);
+      this.onprogress(`downloading the lab (first time only): ${Math.round(at / 1e6)} of ${size} MB`);
     }
     if (at !== bytes) {
       throw new Error(BROKEN_OFF);

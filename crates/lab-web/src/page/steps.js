@@ -5,7 +5,7 @@ import { button, make } from "./elements.js";
 import { onChange, parts, say, want } from "./link.js";
 import { showTerminal } from "./dock.js";
 
-const SIGNS = { done: "✓ done", skipped: "○ shown to you", "passed by": "" };
+const SIGNS = { done: "✓ done", skipped: "○ solved for you", "passed by": "" };
 // some web hosts leave out the ending
 const chapter = (/([^/]+?)(\.html)?$/.exec(location.pathname) || [])[1] || null;
 const steps = new Map();
@@ -61,27 +61,27 @@ function showCommand({ name, node, run, ran, head, text }) {
   const failed = !now.runs && !now.expected;
   ran.classList.toggle("live-failed", failed);
   const ended = now.code === 0
-    ? "In your lab this works, and in the book it did not. Perhaps it is too early; run it again"
-    : `In your lab: it ended with code ${now.code}`;
+    ? "This succeeded in your lab, but fails in the book. It may be too early; run it again"
+    : `In your lab: exited with code ${now.code}`;
   head.textContent = now.runs ? "In your lab …" : failed ? ended : now.stopped ? "In your lab, until you stopped it" : "In your lab";
   if (!now.runs && !now.text && !failed && !now.stopped) {
-    head.textContent = "In your lab: done, it says nothing";
+    head.textContent = "In your lab: done, no output";
   }
   if (failed && now.before) {
     const { step, title, number } = now.before;
-    head.append(". It builds on ", make("a", { href: `#step-${step}`, text: `step ${number}, ${title}` }), ", which is still open.");
+    head.append(". It builds on ", make("a", { href: `#step-${step}`, text: `step ${number}, ${title}` }), ", which isn't done yet.");
   }
 }
 
 function exercise(step, section) {
   const usual = section.querySelector(".lab-try");
-  const again = "The lab begins anew, just as this exercise wants it";
+  const again = "Restart the lab in this exercise's starting state";
   const row = make(
     "p",
     { class: "lab-try live-try" },
     button("begin here", again, () => { read(step); want({ do: "open", chapter, at: step }); }),
-    button("terminal", "Work on it on a node", () => { read(step); showTerminal(); }),
-    button("solve it for me", "See how it is done; it counts as skipped", () => { read(step); work("solve", step); }),
+    button("terminal", "Open a terminal on a node", () => { read(step); showTerminal(); }),
+    button("solve it for me", "Watch the solution; it counts as skipped", () => { read(step); work("solve", step); }),
   );
   usual.replaceWith(row);
 }

@@ -8,13 +8,13 @@ use super::notes::Submitted;
 use super::transcript::{self, Entry, Line};
 use lab_runner::digest::key;
 
-/// How many attempts are replayed in search of one that passes.
+/// The maximum number of attempts that are replayed to find one that passes.
 const MAX_TRIED: usize = 5;
 
 /// Where an answer comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// The recorded attempt with this number, from 1.
+    /// The recorded attempt with this 1-based number.
     Attempt(usize),
     /// The sheet, unchanged.
     Sheet,
@@ -25,7 +25,7 @@ pub enum Origin {
 /// An answer that could be handed in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// Where it comes from.
+    /// The source of the answer.
     pub origin: Origin,
     /// Its commands.
     pub commands: Vec<Typed>,
@@ -42,7 +42,8 @@ pub struct Work<'a> {
 }
 
 impl Work<'_> {
-    /// The possible answers, the preferred one first; never empty. With `anew`, recorded work replaces edits of the sheet.
+    /// Returns the possible answers, preferred first. There is always at least one. With `anew`, recorded work replaces
+    /// edits of the sheet.
     pub fn candidates(&self, anew: bool) -> Vec<Candidate> {
         let sheet = Candidate { origin: Origin::Sheet, commands: self.written.clone() };
         if anew || !self.is_edited() {
@@ -64,13 +65,13 @@ impl Work<'_> {
         vec![Candidate { origin: Origin::SheetAndNewer, commands }, sheet]
     }
 
-    /// The attempt with this number, from 1, unless it has no commands.
+    /// Returns the attempt with this 1-based number, unless it has no commands.
     pub fn attempt(&self, number: usize) -> Option<Candidate> {
         let commands = commands(self.attempts.get(number.checked_sub(1)?)?);
         (!commands.is_empty()).then_some(Candidate { origin: Origin::Attempt(number), commands })
     }
 
-    /// The recorded commands that belong to an answer of this origin.
+    /// Returns the recorded commands that belong to an answer of this origin.
     pub fn recorded(&self, origin: Origin) -> (&[Line], Vec<Entry>) {
         let lines = match origin {
             Origin::Attempt(number) => self.attempts[number - 1],
@@ -79,16 +80,16 @@ impl Work<'_> {
         (lines, transcript::answer(lines))
     }
 
-    /// Whether the sheet's own answer leaves out work that was done in the lab since the last `submit`.
+    /// Returns whether the answer in the sheet omits work that was done in the lab since the last `submit`.
     pub fn has_unused_work(&self) -> bool {
         let used = self.submitted.filter(|submitted| self.continues(submitted)).map_or(0, |submitted| submitted.lines);
         transcript::changes_something(self.latest().get(used..).unwrap_or_default())
     }
 
-    /// What to remember after handing in `chosen`. `read_back` is that answer as the new sheet has it; `None` marks it as the
-    /// student's own choice, which a later `submit` doesn't replace.
+    /// Returns the record to store after submitting `chosen`. `read_back` is that answer as parsed from the new sheet.
+    /// `None` marks it as the student's own choice, which a later `submit` doesn't replace.
     pub fn receipt(&self, chosen: Origin, read_back: Option<&[Typed]>) -> Option<Submitted> {
-        // commands that were left out stay newer than the sheet
+        // Keep the old record, so that the omitted commands still count as newer than the sheet.
         if chosen == Origin::Sheet && self.has_unused_work() {
             return self.submitted.cloned();
         }
@@ -100,7 +101,7 @@ impl Work<'_> {
         self.attempts.last().copied().unwrap_or_default()
     }
 
-    /// Whether the latest attempt is the one that the last `submit` saw.
+    /// Returns whether the latest attempt is the one that the last `submit` saw.
     fn continues(&self, submitted: &Submitted) -> bool {
         submitted.lines > 0 && submitted.attempt == self.latest().first().and_then(|line| line.at)
     }
@@ -109,7 +110,7 @@ impl Work<'_> {
         match self.submitted {
             _ if self.written.is_empty() => false,
             Some(submitted) => submitted.digest != Some(digest(&self.written)),
-            // 0.1.0 left no receipt, but what it wrote is the start of a recording
+            // Release 0.1.0 stored no receipt, but the answers that it wrote are a prefix of a recording.
             None => !self.attempts.iter().any(|lines| commands(lines).starts_with(&self.written)),
         }
     }

@@ -1,10 +1,10 @@
-//! An assignment as its student works on it: its exercises, and the way from the lab's shells to the sheet.
+//! The student's side of an assignment: its exercises, and the pipeline from the lab's shells to the answer sheet.
 //!
 //! ```text
 //! journals of the nodes --> notes --transcript--> an answer for each attempt --candidates, preview--> the answer in the sheet
 //! ```
 //!
-//! The recording is the student's own and proves nothing: the teacher replays the sheet.
+//! The student controls the recording, so grading doesn't trust it. The teacher replays the sheet instead.
 
 pub mod candidates;
 mod notes;
@@ -26,25 +26,25 @@ use lab_runner::error::Failure;
 
 /// An assignment that was handed out.
 pub struct Homework {
-    /// Its folder.
+    /// The assignment's directory.
     pub folder: PathBuf,
-    /// What it asks.
+    /// The assignment's definition.
     pub class: Class,
 }
 
 impl Homework {
-    /// The assignment that these contents belong to, if any.
+    /// Loads the assignment that `content` belongs to, if any.
     pub fn of(content: &Content) -> Result<Option<Self>, Failure> {
         let Content::Assignment(folder) = content else { return Ok(None) };
         Ok(Some(Self { folder: folder.clone(), class: Class::read(folder, &Content::Embedded)? }))
     }
 
-    /// Its exercises.
+    /// Returns the assignment's exercises.
     pub fn exercises(&self) -> &[Exercise] {
         &self.class.any.exercises
     }
 
-    /// The exercise of this name or number.
+    /// Finds an exercise by name or number.
     pub fn named(&self, name: &str) -> Result<&Exercise, Failure> {
         let all = self.exercises();
         let numbered = name.parse::<usize>().ok().and_then(|number| all.get(number.checked_sub(1)?));
@@ -53,7 +53,7 @@ impl Homework {
         numbered.or_else(|| all.iter().find(|exercise| exercise.id == name)).ok_or_else(missing)
     }
 
-    /// The exercise that this step of this lab is.
+    /// Returns the exercise that corresponds to a step of a lab.
     pub fn exercise(&self, lab: &str, step: &str) -> Option<&Exercise> {
         self.exercises().iter().find(|exercise| exercise.lab.id == lab && exercise.step == step)
     }

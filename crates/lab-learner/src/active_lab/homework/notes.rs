@@ -1,7 +1,8 @@
-//! `.typed.json` in an assignment's folder: what the student did for each exercise, collected from the nodes' journals.
+//! The `.typed.json` file in an assignment's directory. It records what the student did for each exercise, collected
+//! from the nodes' journals.
 //!
-//! Everything that was added after release 0.1.0 is optional, and the version is still 1. The attendant of a lab that 0.1.0
-//! opened may still be running, and it would erase a file with any other version.
+//! Every field added after release 0.1.0 is optional, and the version stays at 1. A lab daemon started by 0.1.0 may
+//! still be running, and it would erase a file with any other version.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -21,9 +22,9 @@ use versioned_file::replace;
 
 const FILE: &str = ".typed.json";
 const FORMAT_VERSION: u32 = 1;
-/// The largest file that is read or written.
+/// The maximum size of the file, in bytes.
 const MAX_BYTES: usize = 64 << 20;
-/// How much of one node's journal is read for one attempt.
+/// The maximum number of bytes that are read from one node's journal for one attempt.
 const MAX_JOURNAL: u64 = 8 << 20;
 /// How many earlier attempts at one exercise are kept.
 const MAX_ATTEMPTS: usize = 20;
@@ -42,7 +43,7 @@ pub struct Notes {
     /// The latest attempt at each exercise.
     #[serde(default)]
     typed: BTreeMap<String, Vec<Line>>,
-    /// The attempts before it, oldest first.
+    /// The earlier attempts at each exercise, oldest first.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     earlier: BTreeMap<String, Vec<Vec<Line>>>,
     /// How far each node's journal was read.
@@ -73,7 +74,8 @@ pub struct Submitted {
 }
 
 impl Notes {
-    /// Reads the file in this folder. One that is damaged or from a newer version is an error, and is never written to.
+    /// Reads the file in `folder`. A file that is damaged or from a newer version is an error, and is never
+    /// overwritten.
     pub fn read(folder: &Path) -> Result<Self, Failure> {
         #[derive(Deserialize)]
         struct Version {
@@ -107,7 +109,7 @@ impl Notes {
         }
     }
 
-    /// Changes the file under a lock, because the attendant changes it too.
+    /// Modifies the file under a lock, because the lab daemon writes it too.
     pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, Failure> {
         let path = folder.join(FILE);
         let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("can't write {}: {why}", path.display()));
@@ -138,7 +140,7 @@ impl Notes {
         }
     }
 
-    /// The attempts at an exercise, oldest first. The last one may be empty.
+    /// Returns the attempts at an exercise, oldest first. The last one may be empty.
     pub fn attempts(&self, exercise: &str) -> Vec<&[Line]> {
         let earlier = self.earlier.get(exercise).into_iter().flatten().map(Vec::as_slice);
         earlier.chain([self.typed.get(exercise).map_or(&[][..], Vec::as_slice)]).collect()
@@ -151,30 +153,31 @@ impl Notes {
         }
     }
 
-    /// Collects what happened on the nodes since the last call. The first call on fresh nodes switches their journals on.
+    /// Collects what happened on the nodes since the last call. The first call on fresh nodes enables their journals.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
         let Some(now) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
         let down = cluster.broken().unwrap_or_default().nodes;
-        // a node that is off or frozen keeps its journal until it runs again
+        // A node that is off or frozen keeps its journal, which is read once it runs again.
         for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
             while self.read_journal(cluster, &node.name, &now) {}
         }
     }
 
-    /// Whether the open lab belongs to this assignment and is ready. Another assignment, or the book, may use the same chapter.
+    /// Returns whether the open lab belongs to this assignment and is ready. Another assignment, or the book, may use
+    /// the same chapter.
     fn owns_open_lab(&self) -> bool {
         let folder = self.folder.canonicalize().ok();
         Session::load().is_ok_and(|session| session.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
     }
 
-    /// Reads the next part of a node's journal; `true` if there is more.
+    /// Reads the next part of a node's journal. Returns `true` if there is more.
     fn read_journal(&mut self, cluster: &dyn Cluster, node: &str, exercise: &str) -> bool {
         let cursor = self.journals.get(node).copied();
         let offset = cursor.map_or(0, |cursor| cursor.offset);
         let Some(result) = run(cluster, node, &["swarmlab", journal::MODE, "read", &offset.to_string()]) else {
             return false;
         };
-        // the program of 0.1.0 refuses the mode with exit code 2
+        // Release 0.1.0 doesn't have this mode and exits with code 2.
         if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
             self.read_history(cluster, node);
         }
@@ -183,14 +186,15 @@ impl Notes {
             return false;
         };
         if cursor.is_some_and(|cursor| cursor.id != id || cursor.offset > size) {
-            // the machines were replaced, by `swarmlab reset` for example; the next call reads them from the start
+            // The nodes were replaced, for example by `swarmlab reset`. The next call reads their journals from the
+            // start.
             self.begin(exercise);
             return false;
         }
         let mut end = offset;
         for line in lines.filter(|_| offset < MAX_JOURNAL) {
             end += line.len() as u64;
-            // a power cut can leave half an event
+            // A power cut can leave a truncated event.
             if let Ok(event) = serde_json::from_slice(line) {
                 self.apply(exercise, node, event);
             }
@@ -200,7 +204,7 @@ impl Notes {
         end > offset && end < size
     }
 
-    /// The nodes whose journals have grown beyond what is read.
+    /// Returns the nodes whose journals have exceeded the size limit.
     pub fn overflowing(&self) -> impl Iterator<Item = &str> {
         self.journals.iter().filter(|(_, cursor)| cursor.offset >= MAX_JOURNAL).map(|(node, _)| node.as_str())
     }
@@ -226,7 +230,7 @@ impl Notes {
         }
     }
 
-    /// Reads the new lines of the shell history, which is all that a node of 0.1.0 records.
+    /// Reads the new lines of the shell history, which is all that a node started by 0.1.0 records.
     fn read_history(&mut self, cluster: &dyn Cluster, node: &str) {
         let seen = *self.seen.entry(node.to_owned()).or_default();
         let result = run(cluster, node, &["tail", "-n", &format!("+{}", seen + 1), "/root/.bash_history"]);
@@ -238,7 +242,7 @@ impl Notes {
     }
 }
 
-/// `None` if the node went down meanwhile.
+/// Runs a command on a node. Returns `None` if the node has gone down.
 fn run(cluster: &dyn Cluster, node: &str, argv: &[&str]) -> Option<ExecResult> {
     let options =
         ExecOptions { timeout: READ_TIMEOUT, output_limit: journal::MAX_READ + 1024, ..ExecOptions::default() };

@@ -20,12 +20,12 @@ pub struct Choice<'a> {
     pub exercise: &'a Exercise,
     /// The answers, the preferred one first.
     pub candidates: Vec<Candidate>,
-    /// The replay of the first one, once [`replay`] has run.
+    /// The result of replaying the first candidate, once [`replay`] has run.
     pub replay: Option<Replay>,
 }
 
-/// Replays each exercise's candidates until one passes, and moves the one with the most passing checks to the front. `files` are
-/// those beside the sheet.
+/// Replays each exercise's candidates until one passes, and moves the one with the most passing checks to the front.
+/// `files` are the files next to the sheet.
 pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [Choice<'_>]) -> Result<(), Failure> {
     let has_work =
         |choice: &Choice<'_>| !choice.candidates[0].commands.is_empty() && !choice.exercise.checks.is_empty();
@@ -38,7 +38,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
-    let site = Site::new(&*engine, &Content::Embedded).map_err(Failure::io("a temporary folder"))?;
+    let site = Site::new(&*engine, &Content::Embedded).map_err(Failure::io("create a temporary directory"))?;
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
@@ -67,12 +67,12 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
     Ok(())
 }
 
-/// How many checks passed.
+/// Returns the number of checks that passed.
 pub fn passed(replay: &Replay) -> usize {
     replay.checks.iter().filter(|check| check.status == Status::Pass).count()
 }
 
-/// The commands that the teacher's parser will find in the sheet, within its limits.
+/// Returns the commands that the teacher's parser will find in the sheet, after applying its limits.
 fn as_graded(homework: &Homework, exercise: &Exercise, candidate: &Candidate) -> Vec<Command> {
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
     let answers = [(exercise.id.clone(), candidate.commands.clone())].into();

@@ -1,6 +1,6 @@
-//! Keeps the [`Notes`] of the open lab's assignment up to date when a command on the student's own machine needs that.
+//! Updates an assignment's [`Notes`] from commands that run on the host.
 //!
-//! The attendant collects the journals only now and then, and it can't see `swarmlab fault`, `backup` or `reset`.
+//! The lab daemon collects the journals only periodically, and it can't see `swarmlab fault`, `backup` or `reset`.
 
 use std::path::PathBuf;
 
@@ -14,14 +14,14 @@ use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
 use lab_runner::error::Failure;
 
-/// The open lab, if it belongs to an assignment and is running.
+/// Records work in the open lab, if it belongs to an assignment and is running.
 pub struct Recorder {
     folder: PathBuf,
     cluster: Box<dyn Cluster>,
 }
 
 impl Recorder {
-    /// `None` if there is nothing to record.
+    /// Returns a recorder for the open lab, or `None` if there is nothing to record.
     pub fn of_open_lab() -> Option<Self> {
         let open = Session::load().ok()?.open().ok()?.clone();
         let content = Content::find(Some(open.labs.as_deref()?)).ok()?;

@@ -17,11 +17,12 @@ use crate::journal::{MAX_FILE, classify};
 /// The exit codes of a command that a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z stopped.
 const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
 const NOT_FOUND: i32 = 127;
-/// How long a command is replayed whose end was never recorded, because it still runs or its terminal was closed.
+/// How long to replay a command whose exit was never recorded, because it is still running or its terminal was closed.
 const UNFINISHED: Duration = Duration::from_secs(10);
 /// A shorter pause or overlap between two commands isn't worth an annotation.
 const NOTICEABLE: Duration = Duration::from_secs(1);
-/// Stands for the key that a student types unseen. A replay replaces it, like any copied key, with the newest that was printed.
+/// Replaces an unlock whose key was typed at the hidden prompt. A replay substitutes the most recently printed key, as
+/// it does for any copied key.
 const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
 
 /// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
@@ -43,7 +44,7 @@ pub struct Line {
     /// The terminal that it was typed in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shell: Option<String>,
-    /// The file that it writes, if it stands for an editor's work.
+    /// The file that the command writes, if it replaces an editor session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
 }
@@ -59,12 +60,12 @@ pub struct Entry {
     pub succeeded: bool,
 }
 
-/// Whether an attempt did more than look around.
+/// Returns whether an attempt contains any command that isn't read-only.
 pub fn changes_something(lines: &[Line]) -> bool {
     replayed(lines).iter().any(|(_, line)| !classify::only_reads(&line.line))
 }
 
-/// What the student should know about the parts of an attempt that a replay can't repeat.
+/// Returns warnings about the parts of an attempt that a replay can't repeat.
 pub fn gaps(lines: &[Line]) -> Vec<String> {
     let gap = |line: &Line| match &line.file {
         Some(path) if line.line.is_empty() => Some(format!(
@@ -81,7 +82,7 @@ pub fn gaps(lines: &[Line]) -> Vec<String> {
     lines.iter().filter_map(gap).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// The answer that an attempt amounts to.
+/// Converts a recorded attempt into an answer.
 pub fn answer(lines: &[Line]) -> Vec<Entry> {
     let replayed = replayed(lines);
     let mut shells: BTreeMap<&str, Shells<'_>> = BTreeMap::new();
@@ -106,7 +107,7 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
     entries
 }
 
-/// A stray control character in one command would make the whole sheet unreadable.
+/// Replaces control characters, because a single one would make the whole sheet unreadable.
 fn without_control_characters(text: &str) -> String {
     text.chars().map(|c| if c.is_control() && !matches!(c, '\n' | '\t') { '?' } else { c }).collect()
 }
@@ -119,7 +120,8 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
         return Some(Annotation::Interrupted(between(began, ended)));
     }
-    // it waited for its tasks while another terminal fixed what they lacked; in a replay that fix can only come afterwards
+    // The command waited for its tasks while another terminal fixed the cause. A replay is sequential, so it has to
+    // interrupt the command to get to that fix.
     if let Some(next) =
         next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
     {
@@ -140,7 +142,7 @@ struct Shells<'a> {
 }
 
 impl<'a> Shells<'a> {
-    /// The shell that must be switched to before this line, if it isn't the current one.
+    /// Returns the shell to switch to before this line, if it isn't the current one.
     fn switch_for(&mut self, line: &'a Line) -> Option<usize> {
         let terminal = line.shell.as_deref()?;
         let wanted = self.owners.iter().position(|owner| *owner == terminal).unwrap_or(self.owners.len());
@@ -151,18 +153,18 @@ impl<'a> Shells<'a> {
     }
 }
 
-/// The lines that are replayed, in the order in which they happened, each with its index in the recording.
+/// Returns the lines to replay in chronological order, each with its index in the recording.
 fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
     let mut timed: Vec<(u64, usize, Line)> = Vec::new();
     let mut time = 0;
     for (source, line) in join_history(lines) {
-        // a line from the history has no time, and stays after the one that was recorded before it
+        // A line from the shell history has no timestamp, so it stays after the line recorded before it.
         time = line.at.unwrap_or(time);
         let parts = if line.file.is_some() || line.node == LAB_NODE { vec![line] } else { around_editors(line) };
         timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
     }
     timed.sort_by_key(|(time, ..)| *time);
-    // a version of a file matters only if a command could read it before the next version replaced it
+    // A version of a file matters only if a command could read it before the next version replaced it.
     let mut newer: BTreeMap<(String, String), u64> = BTreeMap::new();
     timed.reverse();
     timed.retain(|(time, _, line)| match &line.file {
@@ -176,21 +178,21 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
 }
 
 fn is_replayed(line: &Line) -> bool {
-    // a sheet's `sudo` is ignored, so a command that failed for lack of `sudo` would take effect in a replay
+    // A replay ignores `sudo`, so a command that failed because `sudo` is missing would take effect there.
     let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
     let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
     !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_looks(&line.line))
 }
 
-/// The parts of a line before and after its editors: `cd app && vi a.yml && docker stack deploy ...`. The edited files were
-/// recorded when the line ended, so the second part goes after that moment.
+/// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editors.
+/// The edited files were recorded when the line ended, so the second part is ordered after that time.
 fn around_editors(line: Line) -> Vec<Line> {
     let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
     let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
     let without_editors = |range: std::ops::Range<usize>| {
         let mut text = line.line[range.clone()].to_owned();
         for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
-            // the range of a call in a loop starts with the loop's keyword
+            // The range of a call in a loop starts with the loop's keyword.
             let call = &line.line[editor.range.clone()];
             let start =
                 editor.range.start + editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
@@ -205,13 +207,13 @@ fn around_editors(line: Line) -> Vec<Line> {
     let before = Line { line: without_editors(0..first.range.start), ended: line.at, status: None, ..line.clone() };
     let mut rest = after(without_editors(first.range.end..line.line.len()));
     if rest.status.is_some_and(|status| INTERRUPTED.contains(&status)) {
-        // how long the part after the editor ran isn't known
+        // The duration of the part after the editor is unknown.
         rest.ended = None;
     }
     vec![before, rest]
 }
 
-/// Joins the lines of here-documents, which the shell history has one by one.
+/// Joins the lines of here-documents, which the shell history stores separately.
 fn join_history(lines: &[Line]) -> Vec<(usize, Line)> {
     let mut joined: Vec<(usize, Line)> = Vec::new();
     let mut delimiter: Option<String> = None;
@@ -232,7 +234,7 @@ fn join_history(lines: &[Line]) -> Vec<(usize, Line)> {
     joined
 }
 
-/// The word that ends a here-document which this line begins.
+/// Returns the delimiter of the here-document that this line starts, if any.
 fn here_document(line: &str) -> Option<String> {
     let (_, after) = line.split_once("<<").filter(|(_, after)| !after.starts_with('<'))?;
     let word = after.trim_start_matches(['-', ' ', '\'', '"', '\\']);
@@ -246,13 +248,13 @@ mod tests {
 
     const SECOND: u64 = 1_000_000;
 
-    /// A command on `manager1` in a terminal, from one second to another.
+    /// Returns a command that ran on `manager1` between two times, given in seconds.
     fn ran(terminal: &str, (from, to): (u64, u64), status: i32, line: &str) -> Line {
         let (at, ended, shell) = (Some(from * SECOND), Some(to * SECOND), Some(terminal.to_owned()));
         Line { node: "manager1".into(), line: line.into(), at, ended, status: Some(status), shell, file: None }
     }
 
-    /// A version of a file that was seen just before this second.
+    /// Returns a version of a file that was recorded just before `second`.
     fn saved(second: u64, line: &str) -> Line {
         let (at, file) = (Some(second * SECOND - 1), Some("/root/a".to_owned()));
         Line { node: "manager1".into(), line: line.into(), at, file, ..Line::default() }
