@@ -43,7 +43,7 @@ mod tests {
     }
 
     #[test]
-    fn plain_text_is_its_own_message() {
+    fn plain_text_is_used_as_the_message() {
         assert_eq!(ErrorBody::parse(b"404 page not found\n").message, "404 page not found");
     }
 }

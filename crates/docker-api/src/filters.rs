@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn other_shapes_are_refused() {
+    fn malformed_filters_are_rejected() {
         for bad in ["{", "[]", "1", "null", r#"{"a":"b"}"#, r#"{"a":[1]}"#, r#"{"a":{"b":"c"}}"#] {
             assert_eq!(Filters::from_json(bad), Err(FilterError::Malformed), "{bad}");
         }
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_and_values_are_named() {
+    fn errors_name_the_invalid_key_or_value() {
         let filters = Filters::from_json(r#"{"foo":["x"],"dangling":["maybe"]}"#).unwrap();
         assert_eq!(filters.validate(&["dangling"]).unwrap_err().to_string(), "invalid filter 'foo'");
         let error = filters.boolean("dangling", false).unwrap_err();
@@ -197,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_conjunctions_and_values_alternatives() {
+    fn all_keys_and_any_value_must_match() {
         let filters = Filters::from_json(r#"{"name":["web","db"],"label":["tier=front"]}"#).unwrap();
         assert!(filters.matches_prefix("name", "web-1") && filters.matches_exactly("name", "db"));
         assert!(!filters.matches_exactly("name", "web-1") && filters.matches_exactly("id", "anything"));
@@ -207,7 +207,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in ".{0,200}") {
+        fn parsing_never_panics(text in ".{0,200}") {
             let _ = Filters::from_json(&text);
         }
 

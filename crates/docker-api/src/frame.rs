@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_headers_and_early_ends_are_errors() {
+    fn corrupt_headers_and_truncated_frames_are_errors() {
         let mut decoder = Decoder::new();
         assert_eq!(decoder.decode(b"hello world", |_| ()), Err(FrameError::UnknownStream(b'h')));
         let mut decoder = Decoder::new();
@@ -168,7 +168,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_split_of_the_stream_decodes_to_the_same(
+        fn decoding_is_independent_of_chunk_size(
             frames in proptest::collection::vec((1u8..=2, proptest::collection::vec(any::<u8>(), 0..40)), 0..8),
             step in 1usize..20,
         ) {
@@ -196,7 +196,7 @@ mod tests {
         }
 
         #[test]
-        fn any_bytes_decode_or_are_refused(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+        fn decoding_never_panics(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
             let _ = Decoder::new().decode(&bytes, |_| ());
         }
     }

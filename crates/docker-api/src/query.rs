@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn broken_escapes_and_numbers_are_named() {
+    fn invalid_escapes_and_numbers_are_reported() {
         assert!(matches!(Query::parse("a=%zz"), Err(QueryError::Escape(_))));
         assert!(matches!(Query::parse("a=%ff"), Err(QueryError::Escape(_))));
         let error = ListContainers::from_query("limit=many").unwrap_err();
@@ -252,7 +252,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in ".{0,200}") {
+        fn parsing_never_panics(text in ".{0,200}") {
             let _ = Query::parse(&text);
         }
 

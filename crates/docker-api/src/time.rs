@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn durations_read_as_go_does() {
+    fn durations_parse_like_go() {
         assert_eq!(parse_duration("1h30m").unwrap(), 5_400_000_000_000);
         assert_eq!(parse_duration("-1.5s").unwrap(), -1_500_000_000);
         assert_eq!(parse_duration("10").unwrap_err().to_string(), "time: missing unit in duration \"10\"");
@@ -297,18 +297,18 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_duration_reads_back(nanos in any::<i64>().prop_filter("i64::MIN cannot be negated", |n| *n != i64::MIN)) {
+        fn durations_round_trip(nanos in any::<i64>().prop_filter("i64::MIN cannot be negated", |n| *n != i64::MIN)) {
             prop_assert_eq!(parse_duration(&format_duration(nanos)).unwrap(), nanos);
         }
 
         #[test]
-        fn every_time_reads_back(seconds in -60_000_000_000i64..200_000_000_000, nanos in 0u32..1_000_000_000) {
+        fn times_round_trip(seconds in -60_000_000_000i64..200_000_000_000, nanos in 0u32..1_000_000_000) {
             let time = UnixTime::new(seconds, nanos);
             prop_assert_eq!(UnixTime::parse_rfc3339(&time.to_string()).unwrap(), time);
         }
 
         #[test]
-        fn any_text_is_a_time_or_refused(text in ".{0,50}") {
+        fn parsing_never_panics(text in ".{0,50}") {
             let _ = parse_since(&text, UnixTime::new(0, 0));
             let _ = parse_param(&text);
         }

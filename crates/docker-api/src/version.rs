@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_is_taken_off_and_the_version_route_is_left_alone() {
+    fn split_path_strips_only_version_prefixes() {
         let v = |minor| Some(ApiVersion { major: 1, minor });
         assert_eq!(ApiVersion::split_path("/v1.43/nodes"), (v(43), "/nodes"));
         assert_eq!(ApiVersion::split_path("/v1.43"), (v(43), "/"));
@@ -124,14 +124,14 @@ mod tests {
     }
 
     #[test]
-    fn old_and_new_clients_are_told_the_bounds() {
+    fn version_errors_state_the_supported_range() {
         let error = |text: &str| text.parse::<ApiVersion>().unwrap().check_supported().unwrap_err().to_string();
         assert!(error("1.23").contains("Minimum supported API version is 1.24"));
         assert!(error("1.99").ends_with("Maximum supported API version is 1.51"));
     }
 
     #[test]
-    fn the_older_side_decides() {
+    fn negotiation_picks_the_older_version() {
         assert_eq!(ApiVersion::negotiate("1.41".parse().ok()).to_string(), "1.41");
         assert_eq!(ApiVersion::negotiate("1.60".parse().ok()), ApiVersion::MAX);
         assert_eq!(ApiVersion::negotiate(None), ApiVersion::MIN);

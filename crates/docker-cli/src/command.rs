@@ -15,10 +15,10 @@ pub type Running<'a> = Pin<Box<dyn Future<Output = Result> + 'a>>;
 pub type Job = Box<dyn for<'a> FnOnce(&'a Context) -> Running<'a>>;
 
 /// Parses the words after a command's name. The second argument is whether flags may follow positional arguments.
-type Reader = Box<dyn Fn(&[String], bool) -> std::result::Result<Read, String>>;
+type JobParser = Box<dyn Fn(&[String], bool) -> std::result::Result<ParsedJob, String>>;
 
 /// The result of parsing the words after a command's name.
-struct Read {
+struct ParsedJob {
     job: Job,
     /// The number of positional arguments.
     count: usize,
@@ -63,7 +63,7 @@ pub struct Command {
     /// The subcommands of a group.
     pub commands: Vec<Command>,
     /// Parses the command's arguments into a job. `None` for groups.
-    reader: Option<Reader>,
+    parser: Option<JobParser>,
 }
 
 crate::flags! {
@@ -84,7 +84,7 @@ crate::flags! {
 
 impl Command {
     /// Returns the usage error for a flag value that was found to be invalid after parsing, when reading a file.
-    pub(crate) fn refuse(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
+    pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
         usage_error(EXIT_USAGE, &flags::refusal(flag, value, reason), self, path)
     }
 
@@ -94,11 +94,11 @@ impl Command {
         F: Flags,
         R: AsyncFn(&Context, F, Vec<String>) -> Result + Copy + 'static,
     {
-        let reader = move |words: &[String], interspersed| {
+        let parser = move |words: &[String], interspersed| {
             let Parsed { flags, args, help } = parse::<F>(words, interspersed)?;
             let count = args.len();
             let job: Job = Box::new(move |context| Box::pin(async move { run(context, flags, args).await }));
-            Ok(Read { job, count, help })
+            Ok(ParsedJob { job, count, help })
         };
         Self {
             usage,
@@ -106,7 +106,7 @@ impl Command {
             flags: F::declared,
             arity,
             interspersed: true,
-            reader: Some(Box::new(reader)),
+            parser: Some(Box::new(parser)),
             ..Self::group(name, about, Vec::new())
         }
     }
@@ -116,12 +116,12 @@ impl Command {
     where
         R: AsyncFn(&Context, Vec<String>) -> Result + Copy + 'static,
     {
-        let reader = move |words: &[String], _| {
+        let parser = move |words: &[String], _| {
             let words = words.to_vec();
             let job: Job = Box::new(move |context| Box::pin(async move { run(context, words).await }));
-            Ok(Read { job, count: 0, help: false })
+            Ok(ParsedJob { job, count: 0, help: false })
         };
-        Self { section: "", reader: Some(Box::new(reader)), ..Self::group(name, "", Vec::new()) }
+        Self { section: "", parser: Some(Box::new(parser)), ..Self::group(name, "", Vec::new()) }
     }
 
     /// Creates a group of subcommands.
@@ -137,13 +137,13 @@ impl Command {
             interspersed: false,
             also: &[],
             commands,
-            reader: None,
+            parser: None,
         }
     }
 
     /// Returns `true` if this is a group rather than a runnable command.
     pub fn is_group(&self) -> bool {
-        self.reader.is_none()
+        self.parser.is_none()
     }
 
     /// Sets the alternative names.
@@ -182,7 +182,7 @@ impl Command {
 }
 
 /// The action that a command line resolves to.
-pub enum Asked {
+pub enum Action {
     /// Run a command.
     Run {
         /// The command, ready to run.
@@ -196,34 +196,38 @@ pub enum Asked {
     Remind(String),
 }
 
+/// Deprecated alias of [`Action`].
+#[deprecated(since = "0.2.0", note = "renamed to `Action`")]
+pub type Asked = Action;
+
 /// Parses a full command line into the global flags and the action to perform.
-pub fn read(root: &Command, args: &[String]) -> Result<(Global, Asked)> {
+pub fn read(root: &Command, args: &[String]) -> Result<(Global, Action)> {
     let Parsed { flags: global, args: mut words, help } = parse::<Global>(args, false).map_err(|reason| {
         let usage = "Usage:  docker [OPTIONS] COMMAND [ARG...]\n\nRun 'docker --help' for more information";
         CliError::with_code(EXIT_USAGE, format!("{reason}\n\n{usage}"))
     })?;
     if global.version {
         let page = format!("Docker version {}, build swarmlab\n", env!("CARGO_PKG_VERSION"));
-        return Ok((global, Asked::Print(page)));
+        return Ok((global, Action::Print(page)));
     }
     if help {
         words.insert(0, "help".into());
     }
-    let asked = resolve(root, &words)?;
-    Ok((global, asked))
+    let action = resolve(root, &words)?;
+    Ok((global, action))
 }
 
 /// Finds the command named by `args`, which exclude the global flags, and parses its flags.
-pub fn resolve(root: &Command, args: &[String]) -> Result<Asked> {
+pub fn resolve(root: &Command, args: &[String]) -> Result<Action> {
     let mut command = root;
     let mut path = root.name.to_owned();
     let mut rest = args;
     loop {
-        if let Some(reader) = &command.reader {
-            return leaf(command, &path, reader, rest);
+        if let Some(parser) = &command.parser {
+            return leaf(command, &path, parser, rest);
         }
         let Some((word, tail)) = rest.split_first() else {
-            return Ok(Asked::Remind(help::group(command, &path)));
+            return Ok(Action::Remind(help::group(command, &path)));
         };
         if word == "help" && command.name == root.name {
             return help_topic(root, tail);
@@ -231,7 +235,7 @@ pub fn resolve(root: &Command, args: &[String]) -> Result<Asked> {
         if word.starts_with('-') {
             let is_help = matches!(word.as_str(), "--help" | "-h");
             return match is_help {
-                true => Ok(Asked::Print(help::group(command, &path))),
+                true => Ok(Action::Print(help::group(command, &path))),
                 false => {
                     let reason = parse::<()>(rest, false).err();
                     let reason = reason.unwrap_or_else(|| format!("unknown flag: {word}"));
@@ -254,17 +258,17 @@ pub fn resolve(root: &Command, args: &[String]) -> Result<Asked> {
     }
 }
 
-fn leaf(command: &Command, path: &str, reader: &Reader, words: &[String]) -> Result<Asked> {
-    let Read { job, count, help } =
-        reader(words, command.interspersed).map_err(|reason| usage_error(EXIT_USAGE, &reason, command, path))?;
+fn leaf(command: &Command, path: &str, parser: &JobParser, words: &[String]) -> Result<Action> {
+    let ParsedJob { job, count, help } =
+        parser(words, command.interspersed).map_err(|reason| usage_error(EXIT_USAGE, &reason, command, path))?;
     if help {
-        return Ok(Asked::Print(help::command(command, path)));
+        return Ok(Action::Print(help::command(command, path)));
     }
     check_arity(command, path, count)?;
-    Ok(Asked::Run { job, path: path.to_owned() })
+    Ok(Action::Run { job, path: path.to_owned() })
 }
 
-fn help_topic(root: &Command, words: &[String]) -> Result<Asked> {
+fn help_topic(root: &Command, words: &[String]) -> Result<Action> {
     let mut command = root;
     let mut path = root.name.to_owned();
     for word in words {
@@ -274,7 +278,7 @@ fn help_topic(root: &Command, words: &[String]) -> Result<Asked> {
         command = next;
         path = format!("{path} {}", command.name);
     }
-    Ok(Asked::Print(match command.is_group() {
+    Ok(Action::Print(match command.is_group() {
         false => help::command(command, &path),
         true => help::group(command, &path),
     }))
@@ -311,7 +315,7 @@ mod tests {
     /// Defaults appear on help pages and are parsed like user input, so they must be valid values. `[]` and `map[]` are
     /// how Go prints empty defaults.
     #[test]
-    fn flags_have_names_of_their_own_and_defaults_that_can_be_given() {
+    fn flags_have_unique_names_and_valid_defaults() {
         let mut commands = vec![crate::commands::root()];
         let mut seen = 0;
         while let Some(command) = commands.pop() {
@@ -321,7 +325,7 @@ mod tests {
             let given = flags.iter().filter(|flag| !matches!(flag.default, "" | "[]" | "map[]"));
             for flag in given.filter(|_| !command.is_group()) {
                 let word = format!("--{}={}", flag.name, flag.default);
-                assert_eq!(command.reader.as_ref().unwrap()(&[word], true).err(), None, "{}", command.name);
+                assert_eq!(command.parser.as_ref().unwrap()(&[word], true).err(), None, "{}", command.name);
                 seen += 1;
             }
             commands.extend(command.commands);

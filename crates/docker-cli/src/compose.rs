@@ -16,9 +16,13 @@ mod shape;
 mod template;
 mod volume;
 
-pub use config::{Wrong, read, show};
+pub use config::{LoadError, read, show};
 
 use serde_json::{Map, Value};
+
+/// Deprecated alias of [`LoadError`].
+#[deprecated(since = "0.2.0", note = "renamed to `LoadError`")]
+pub type Wrong = LoadError;
 
 /// One or more merged Compose files, with all short syntax expanded.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -151,7 +151,7 @@ pub trait Host {
 
 /// Options for attaching the local standard streams to a container.
 #[derive(Debug, Clone, Default)]
-pub struct Joined {
+pub struct AttachOptions {
     /// Whether to forward standard input.
     pub stdin: bool,
     /// Whether the container has a TTY. If so, the stream isn't multiplexed and the local terminal is put in raw mode.
@@ -164,6 +164,10 @@ pub struct Joined {
     pub signals: Option<String>,
 }
 
+/// Deprecated alias of [`AttachOptions`].
+#[deprecated(since = "0.2.0", note = "renamed to `AttachOptions`")]
+pub type Joined = AttachOptions;
+
 /// A bidirectional stream to a container.
 pub trait Conversation {
     /// Starts catching signals so that [`run`](Self::run) can forward them and they don't kill this process.
@@ -171,7 +175,7 @@ pub trait Conversation {
     /// Call this before starting the container, because a signal may arrive right after its first output.
     fn catch_signals(&mut self);
     /// Copies data until the container closes the stream. Returns `true` if the user detached instead.
-    fn run<'a>(self: Box<Self>, client: &'a Client, joined: Joined) -> Local<'a, Result<bool>>
+    fn run<'a>(self: Box<Self>, client: &'a Client, options: AttachOptions) -> Local<'a, Result<bool>>
     where
         Self: 'a;
 }

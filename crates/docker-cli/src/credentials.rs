@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_login_is_found_by_its_registry_and_leaves_the_rest_of_the_file_alone() {
+    fn credentials_are_keyed_by_registry_and_other_settings_are_kept() {
         let settings = with(json!({ "psFormat": "x" }), "reg:5000", "ann", "a:b");
         assert_eq!(settings, json!({ "psFormat": "x", "auths": { "reg:5000": { "auth": "YW5uOmE6Yg==" } } }));
         let login = json!({ "username": "ann", "password": "a:b", "serveraddress": "reg:5000" });
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_makes_no_sense_has_no_logins() {
+    fn a_malformed_config_has_no_credentials() {
         for settings in [Value::Null, json!([]), json!({ "auths": 1 }), json!({ "auths": { "r": { "auth": "%" } } })] {
             assert!(matches!(header(&settings, "q").as_str(), "e30="), "{settings}");
             assert!(with(settings, "r", "a", "b")["auths"]["r"]["auth"].is_string());

@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn short_flags_cluster_and_take_glued_values() {
+    fn short_flags_combine_and_take_attached_values() {
         let parsed = parse_line("-itp80:80 -p=81:81 --publish 82 --open 83 image -t", false).unwrap();
         assert!(parsed.flags.streams.interactive && parsed.flags.streams.tty);
         assert_eq!(parsed.flags.publish, ["80:80", "81:81", "82", "83"]);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_are_worded_as_docker_words_them() {
+    fn error_messages_match_docker() {
         let error = |line: &str| parse_line(line, true).unwrap_err();
         assert_eq!(error("--nope"), "unknown flag: --nope");
         assert_eq!(error("-tz"), "unknown shorthand flag: 'z' in -z");
@@ -316,7 +316,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_arguments_parse_or_are_refused(args in proptest::collection::vec("-{0,3}[a-z=]{0,6}.{0,3}", 0..6)) {
+        fn parsing_never_panics(args in proptest::collection::vec("-{0,3}[a-z=]{0,6}.{0,3}", 0..6)) {
             let _ = parse::<Example>(&args, true);
         }
     }

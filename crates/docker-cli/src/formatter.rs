@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_are_cut_by_display_width() {
+    fn text_is_truncated_by_display_width() {
         assert_eq!(ellipsis("abcdef", 4), "abc…");
         assert_eq!(ellipsis("abcd", 4), "abcd");
         assert_eq!(ellipsis("도커스웜", 5), "도커…");

@@ -7,13 +7,13 @@ mod terminal;
 mod transport;
 
 use crate::client::{ByteStream, Client, ClientError, Request, Response};
-use crate::command::{Asked, Global, read};
+use crate::command::{Action, Global, read};
 use crate::commands;
 use crate::context::{Context, Conversation, FileKind, Host, Local, Packing, Renamed};
 use crate::error::{CliError, Result};
 use docker_api::ApiVersion;
 use docker_api::time::UnixTime;
-use docker_endpoint::{Address, Endpoint, Wanted};
+use docker_endpoint::{Address, ConnectOptions, Endpoint};
 use std::cell::RefCell;
 use std::ffi::OsString;
 use std::io::{IsTerminal, Read};
@@ -37,17 +37,17 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 fn run(args: &[String]) -> Result {
-    let (global, asked) = read(&commands::root(), args)?;
-    let (job, path) = match asked {
-        Asked::Print(page) => {
+    let (global, action) = read(&commands::root(), args)?;
+    let (job, path) = match action {
+        Action::Print(page) => {
             stdio::out(page.as_bytes());
             return Ok(());
         }
-        Asked::Remind(page) => {
+        Action::Remind(page) => {
             stdio::err(page.as_bytes());
             return Ok(());
         }
-        Asked::Run { job, path } => (job, path),
+        Action::Run { job, path } => (job, path),
     };
     let endpoint = match engine(&global) {
         // The context commands must work even if the current context is broken, because they are used to fix it.
@@ -80,7 +80,7 @@ fn engine(global: &Global) -> Result<Endpoint> {
     if !global.host.is_empty() && !global.context.is_empty() {
         return Err(CliError::new("conflicting options: cannot specify both --host and --context"));
     }
-    let wanted = Wanted {
+    let options = ConnectOptions {
         hosts: &global.host,
         context: &global.context,
         settings: &global.config,
@@ -90,7 +90,7 @@ fn engine(global: &Global) -> Result<Endpoint> {
         certificate: &global.tlscert,
         key: &global.tlskey,
     };
-    docker_endpoint::find(&wanted, &|name| std::env::var(name).ok())
+    docker_endpoint::find(&options, &|name| std::env::var(name).ok())
         .map_err(|why| CliError::new(format!("Failed to initialize: {why}")))
 }
 

@@ -258,43 +258,43 @@ mod tests {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 2}}}});
         let active = BTreeSet::from(["n1".to_owned()]);
         let mut watch = Watch::new(&service).unwrap();
-        let (said, done) = watch.update(&service, &[], &active, false);
+        let (messages, done) = watch.update(&service, &[], &active, false);
         assert_eq!(
-            texts(&said),
+            texts(&messages),
             ["overall progress: 0 out of 2 tasks", "1/2:", "2/2:", "overall progress: 0 out of 2 tasks"]
         );
         assert!(!done);
-        let (said, done) = watch.update(&service, &[task(1, "running"), task(2, "preparing")], &active, false);
-        assert_eq!(texts(&said), ["1/2: running", "2/2: preparing", "overall progress: 1 out of 2 tasks"]);
+        let (messages, done) = watch.update(&service, &[task(1, "running"), task(2, "preparing")], &active, false);
+        assert_eq!(texts(&messages), ["1/2: running", "2/2: preparing", "overall progress: 1 out of 2 tasks"]);
         assert!(!done);
         let (_, done) = watch.update(&service, &[task(1, "running"), task(2, "running")], &active, false);
         assert!(done);
     }
 
     #[test]
-    fn errors_and_dead_nodes_show() {
+    fn task_errors_are_shown_and_down_nodes_are_not_counted() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
         let mut watch = Watch::new(&service).unwrap();
         let mut failing = task(1, "ready");
         failing["Status"]["Err"] = json!("no\nsuch image");
-        let (said, _) = watch.update(&service, &[failing], &BTreeSet::from(["n1".to_owned()]), false);
-        assert!(texts(&said).contains(&"1/1: no such image".to_owned()));
-        let (said, done) = watch.update(&service, &[task(1, "running")], &BTreeSet::new(), false);
-        assert_eq!((texts(&said), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
+        let (messages, _) = watch.update(&service, &[failing], &BTreeSet::from(["n1".to_owned()]), false);
+        assert!(texts(&messages).contains(&"1/1: no such image".to_owned()));
+        let (messages, done) = watch.update(&service, &[task(1, "running")], &BTreeSet::new(), false);
+        assert_eq!((texts(&messages), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
     }
 
     /// The Docker 28.2 CLI also waits forever if a service's tasks exit and aren't restarted (`--restart-condition
     /// none`). One-off work should run as a job.
     #[test]
-    fn a_task_that_has_done_its_work_is_no_running_one() {
+    fn a_completed_task_does_not_count_as_running() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
         let active = BTreeSet::from(["n1".to_owned()]);
         let mut watch = Watch::new(&service).unwrap();
         let mut ended = task(1, "complete");
         ended["DesiredState"] = json!("shutdown");
         for _ in 0..3 {
-            let (said, done) = watch.update(&service, std::slice::from_ref(&ended), &active, false);
-            assert_eq!(texts(&said).last().unwrap(), "overall progress: 0 out of 1 tasks");
+            let (messages, done) = watch.update(&service, std::slice::from_ref(&ended), &active, false);
+            assert_eq!(texts(&messages).last().unwrap(), "overall progress: 0 out of 1 tasks");
             assert!(!done);
         }
     }
@@ -304,24 +304,24 @@ mod tests {
         let service = json!({"Spec": {"Mode": {"Global": {}}}});
         let active = BTreeSet::from(["n1".to_owned()]);
         let mut watch = Watch::new(&service).unwrap();
-        let (said, done) = watch.update(&service, &[], &active, false);
-        assert_eq!((texts(&said), done), (vec!["overall progress: waiting for new tasks".to_owned()], false));
-        let (said, done) = watch.update(&service, &[task(0, "running")], &active, false);
+        let (messages, done) = watch.update(&service, &[], &active, false);
+        assert_eq!((texts(&messages), done), (vec!["overall progress: waiting for new tasks".to_owned()], false));
+        let (messages, done) = watch.update(&service, &[task(0, "running")], &active, false);
         assert_eq!(
-            texts(&said),
+            texts(&messages),
             ["overall progress: 0 out of 1 tasks", "n1: running", "overall progress: 1 out of 1 tasks"]
         );
         assert!(done);
     }
 
     #[test]
-    fn a_job_counts_what_is_complete() {
+    fn a_job_counts_completed_tasks() {
         let service = json!({"Spec": {"Mode": {"ReplicatedJob": {"TotalCompletions": 2, "MaxConcurrent": 1}}}, "JobStatus": {"JobIteration": {"Index": 7}}});
         let mut watch = Watch::new(&service).unwrap();
         let mut done_task = task(0, "complete");
         done_task["JobIteration"] = json!({"Index": 7});
-        let (said, done) = watch.update(&service, &[done_task], &BTreeSet::new(), false);
-        assert!(texts(&said).contains(&"job progress: 1 out of 2 complete".to_owned()), "{said:?}");
+        let (messages, done) = watch.update(&service, &[done_task], &BTreeSet::new(), false);
+        assert!(texts(&messages).contains(&"job progress: 1 out of 2 complete".to_owned()), "{messages:?}");
         assert!(!done);
     }
 }

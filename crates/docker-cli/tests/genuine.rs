@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 type Result<T = ()> = std::result::Result<T, String>;
 
 fn main() -> ExitCode {
-    let asked = |flag: &str| std::env::args().any(|arg| arg == flag);
-    if asked("--list") {
+    let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
+    if has_flag("--list") {
         // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
-        if !asked("--ignored") {
+        if !has_flag("--ignored") {
             println!("genuine: test");
         }
         return ExitCode::SUCCESS;

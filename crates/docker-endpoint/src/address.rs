@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use crate::USUAL;
+use crate::DEFAULT_HOST;
 
 /// The address of an engine.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Address {
         let invalid = || format!("unable to resolve docker endpoint: invalid bind address format: {text}");
         let text = text.trim();
         match text.split_once("://") {
-            Some(("unix", "")) => Self::parse(USUAL),
+            Some(("unix", "")) => Self::parse(DEFAULT_HOST),
             Some(("unix", path)) => Ok(Self::Unix(path.into())),
             Some(("tcp", address)) => {
                 let address = address.trim_end_matches('/');
@@ -53,7 +53,7 @@ impl Address {
                 .map(Self::Ssh)
                 .map_err(|why| format!("ssh host connection is not valid: invalid SSH URL: {why}")),
             Some(_) => Err(invalid()),
-            None if text.is_empty() => Self::parse(USUAL),
+            None if text.is_empty() => Self::parse(DEFAULT_HOST),
             None if text.starts_with('/') => Err(invalid()),
             None => Self::parse(&format!("tcp://{text}")),
         }
@@ -109,10 +109,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_read_as_docker_reads_it() {
+    fn addresses_parse_like_docker() {
         for (text, read) in [
-            ("", USUAL),
-            ("unix://", USUAL),
+            ("", DEFAULT_HOST),
+            ("unix://", DEFAULT_HOST),
             ("tcp://shop", "tcp://shop:2375"),
             ("10.0.0.1:99/", "tcp://10.0.0.1:99"),
             (":1", "tcp://localhost:1"),
@@ -126,8 +126,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_named() {
-        for (text, says) in [
+    fn invalid_addresses_report_the_reason() {
+        for (text, expected) in [
             ("foo://x", "invalid bind address format: foo://x"),
             ("https://x", "invalid bind address format: https://x"),
             ("tcp://a:x", "invalid bind address format: tcp://a:x"),
@@ -137,7 +137,7 @@ mod tests {
             ("ssh://a?x", "invalid SSH URL: query parameters are not allowed: \"x\""),
         ] {
             let why = Address::parse(text).unwrap_err();
-            assert!(why.ends_with(says), "{text}: {why}");
+            assert!(why.ends_with(expected), "{text}: {why}");
         }
     }
 }

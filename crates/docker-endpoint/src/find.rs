@@ -13,13 +13,13 @@ use crate::tls::{self, Files};
 use crate::{Address, Endpoint};
 
 /// The maximum number of bytes read from a client configuration file.
-const LONGEST: u64 = 1 << 20;
+const MAX_FILE_SIZE: u64 = 1 << 20;
 /// The default address when TLS is enabled and no host is given.
-const WITH_CERTIFICATES: &str = "tcp://localhost:2376";
+const DEFAULT_TLS_HOST: &str = "tcp://localhost:2376";
 
 /// The connection flags from the command line. An empty value means that the flag wasn't given.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Wanted<'a> {
+pub struct ConnectOptions<'a> {
     /// The `--host` values. More than one is an error.
     pub hosts: &'a [String],
     /// The context name (`--context`).
@@ -42,71 +42,71 @@ pub struct Wanted<'a> {
 ///
 /// # Errors
 /// Returns Docker's error message if the address is invalid, or if a context or certificate is missing.
-pub fn find(wanted: &Wanted<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Endpoint, String> {
+pub fn find(options: &ConnectOptions<'_>, variable: &dyn Fn(&str) -> Option<String>) -> Result<Endpoint, String> {
     let set = |name: &str| variable(name).filter(|value| !value.is_empty());
-    let folder = Some(wanted.settings.to_owned()).filter(|folder| !folder.is_empty()).or_else(|| set("DOCKER_CONFIG"));
+    let folder = Some(options.settings.to_owned()).filter(|folder| !folder.is_empty()).or_else(|| set("DOCKER_CONFIG"));
     let folder = folder.map(PathBuf::from);
     let folder = folder.unwrap_or_else(|| PathBuf::from(set("HOME").unwrap_or_default()).join(".docker"));
-    let host = match wanted.hosts {
+    let host = match options.hosts {
         [] => set("DOCKER_HOST"),
         [host] => Some(host.clone()),
         _ => return Err("unable to resolve docker endpoint: Specify only one -H".into()),
     };
     let named = |name: &str| Some(name.to_owned()).filter(|name| !name.is_empty());
-    let context = named(wanted.context).or_else(|| match host {
+    let context = named(options.context).or_else(|| match host {
         Some(_) => None,
         None => {
             set("DOCKER_CONTEXT").or_else(|| named(json(&folder.join("config.json")).ok()?["currentContext"].as_str()?))
         }
     });
     match context {
-        Some(name) if name != "default" => of_context(&folder, &name)
+        Some(name) if name != "default" => from_context(&folder, &name)
             .map_err(|why| format!("unable to resolve docker endpoint: context {name:?}: {why}")),
-        _ => of_host(wanted, host, &folder, &set),
+        _ => from_host(options, host, &folder, &set),
     }
 }
 
-fn of_host(
-    wanted: &Wanted<'_>,
+fn from_host(
+    options: &ConnectOptions<'_>,
     host: Option<String>,
     folder: &Path,
     set: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Endpoint, String> {
-    let verify = wanted.verify || set("DOCKER_TLS_VERIFY").is_some();
-    if !(verify || wanted.tls || set("DOCKER_TLS").is_some()) {
+    let verify = options.verify || set("DOCKER_TLS_VERIFY").is_some();
+    if !(verify || options.tls || set("DOCKER_TLS").is_some()) {
         return Ok(Endpoint::open(Address::parse(&host.unwrap_or_default())?));
     }
     let folder = set("DOCKER_CERT_PATH").map_or_else(|| folder.to_owned(), PathBuf::from);
-    let file = |named: &str, usual: &str| match named {
-        "" => read(&folder.join(usual)),
+    let file = |named: &str, default_name: &str| match named {
+        "" => read(&folder.join(default_name)),
         named => read(Path::new(named)),
     };
-    let optional = |named: &str, usual: &str| match file(named, usual) {
+    let optional = |named: &str, default_name: &str| match file(named, default_name) {
         Err((ErrorKind::NotFound, _)) if named.is_empty() => Ok(None),
         read => read.map(Some),
     };
     let files = || {
-        let authority = Some(file(wanted.authority, "ca.pem")?);
-        let (certificate, key) = (optional(wanted.certificate, "cert.pem")?, optional(wanted.key, "key.pem")?);
+        let authority = Some(file(options.authority, "ca.pem")?);
+        let (certificate, key) = (optional(options.certificate, "cert.pem")?, optional(options.key, "key.pem")?);
         Ok(Files { authority, certificate, key })
     };
-    let files = files().map_err(|(_, why): Unread| format!("unable to resolve docker endpoint: {why}"))?;
-    let address = Address::parse(&host.unwrap_or_else(|| WITH_CERTIFICATES.into()))?;
+    let files = files().map_err(|(_, why): ReadError| format!("unable to resolve docker endpoint: {why}"))?;
+    let address = Address::parse(&host.unwrap_or_else(|| DEFAULT_TLS_HOST.into()))?;
     Ok(Endpoint { address, tls: Some(tls::config(&files, verify)?) })
 }
 
 /// Loads a context. Docker stores it in directories named after the SHA-256 digest of the context name.
-fn of_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
-    let sum = format!("{:x}", Sha256::digest(name));
+fn from_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
+    let digest = format!("{:x}", Sha256::digest(name));
     let folder = folder.join("contexts");
-    let about = json(&folder.join("meta").join(&sum).join("meta.json"));
-    let about = about.map_err(|(kind, why)| match kind {
+    let metadata = json(&folder.join("meta").join(&digest).join("meta.json"));
+    let metadata = metadata.map_err(|(kind, why)| match kind {
         ErrorKind::NotFound => format!("context not found: {why}"),
         _ => why,
     })?;
-    let engine = &about["Endpoints"]["docker"];
+    let engine = &metadata["Endpoints"]["docker"];
     let address = Address::parse(engine["Host"].as_str().unwrap_or_default())?;
-    let files = folder.join("tls").join(sum).join("docker");
+    let files = folder.join("tls").join(digest).join("docker");
     let file = |name: &str| match read(&files.join(name)) {
         Err((ErrorKind::NotFound, _)) => Ok(None),
         read => read.map(Some).map_err(|(_, why)| why),
@@ -118,17 +118,17 @@ fn of_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
 }
 
 /// The kind and message of an error from reading a file.
-type Unread = (ErrorKind, String);
+type ReadError = (ErrorKind, String);
 
-fn json(path: &Path) -> Result<Value, Unread> {
+fn json(path: &Path) -> Result<Value, ReadError> {
     let text = read(path)?;
     serde_json::from_slice(&text)
         .map_err(|error| (ErrorKind::InvalidData, format!("parsing {}: {error}", path.display())))
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, Unread> {
+fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     let mut text = Vec::new();
-    let read = File::open(path).and_then(|file| file.take(LONGEST).read_to_end(&mut text));
+    let read = File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_end(&mut text));
     read.map_err(|error| {
         let why = error.to_string().to_lowercase();
         let why = why.split(" (os error").next().unwrap_or_default();
@@ -141,32 +141,33 @@ fn read(path: &Path) -> Result<Vec<u8>, Unread> {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
-    use crate::USUAL;
+    use crate::DEFAULT_HOST;
 
     /// The metadata directory of the `mine` context, named after the SHA-256 digest of `mine`.
     const MINE: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
 
     #[test]
-    fn an_engine_is_found_in_dockers_order() {
+    fn endpoint_precedence_matches_docker() {
         let home = tempfile::tempdir().unwrap();
         let docker = home.path().join(".docker");
         std::fs::create_dir_all(docker.join(MINE)).unwrap();
-        let about = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
-        std::fs::write(docker.join(MINE).join("meta.json"), about).unwrap();
+        let metadata = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
+        std::fs::write(docker.join(MINE).join("meta.json"), metadata).unwrap();
         let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| {
             let hosts: Vec<String> = hosts.iter().map(|&host| host.to_owned()).collect();
             let all = [set, &[("HOME", home.path().to_str().unwrap())]].concat();
             let variable =
                 |name: &str| all.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
-            find(&Wanted { hosts: &hosts, context, ..Wanted::default() }, &variable).map(|found| found.to_string())
+            find(&ConnectOptions { hosts: &hosts, context, ..ConnectOptions::default() }, &variable)
+                .map(|found| found.to_string())
         };
         let (host, mine) = (("DOCKER_HOST", "tcp://a:1"), ("DOCKER_CONTEXT", "mine"));
         let is = |text: &str| Ok(text.to_owned());
-        assert_eq!(with(&[], "", &[]), is(USUAL));
+        assert_eq!(with(&[], "", &[]), is(DEFAULT_HOST));
         assert_eq!(with(&[], "", &[mine]), is("unix:///mine.sock"));
         std::fs::write(docker.join("config.json"), r#"{"currentContext":"mine"}"#).unwrap();
         assert_eq!(with(&[], "", &[]), is("unix:///mine.sock"));
-        assert_eq!(with(&[], "default", &[]), is(USUAL));
+        assert_eq!(with(&[], "default", &[]), is(DEFAULT_HOST));
         assert_eq!(with(&[], "", &[host, mine]), is("tcp://a:1"));
         assert_eq!(with(&[], "default", &[host]), is("tcp://a:1"));
         assert_eq!(with(&[], "mine", &[host]), is("unix:///mine.sock"));

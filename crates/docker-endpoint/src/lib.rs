@@ -15,11 +15,19 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 pub use address::{Address, Login};
-pub use find::{Wanted, find};
+pub use find::{ConnectOptions, find};
 pub use tls::reason;
 
+/// Deprecated alias of [`ConnectOptions`].
+#[deprecated(since = "0.2.0", note = "renamed to `ConnectOptions`")]
+pub type Wanted<'a> = ConnectOptions<'a>;
+
 /// The default engine address.
-pub const USUAL: &str = "unix:///var/run/docker.sock";
+pub const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
+
+/// Deprecated alias of [`DEFAULT_HOST`].
+#[deprecated(since = "0.2.0", note = "renamed to `DEFAULT_HOST`")]
+pub const USUAL: &str = DEFAULT_HOST;
 
 /// An engine's address and TLS configuration.
 #[derive(Debug, Clone)]
@@ -36,12 +44,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// An error from connecting to an engine.
 #[derive(Debug)]
-pub enum Trouble {
+pub enum ConnectError {
     /// The socket could not be opened, because nothing is listening or permission was denied.
     Unreached(io::Error),
     /// The TLS handshake failed or ssh could not be started. Contains the error message.
     Refused(String),
 }
+
+/// Deprecated alias of [`ConnectError`].
+#[deprecated(since = "0.2.0", note = "renamed to `ConnectError`")]
+pub type Trouble = ConnectError;
 
 impl Endpoint {
     /// Creates an endpoint without TLS.
@@ -52,16 +64,18 @@ impl Endpoint {
     /// Connects to the engine. Over SSH, an unreachable engine is only detected on the first read.
     ///
     /// # Errors
-    /// See [`Trouble`].
-    pub async fn connect(&self) -> Result<Box<dyn Stream>, Trouble> {
+    /// See [`ConnectError`].
+    pub async fn connect(&self) -> Result<Box<dyn Stream>, ConnectError> {
         match (&self.address, &self.tls) {
-            (Address::Unix(path), _) => Ok(Box::new(UnixStream::connect(path).await.map_err(Trouble::Unreached)?)),
-            (Address::Ssh(login), _) => Ok(Box::new(ssh::Session::begin(login).map_err(Trouble::Refused)?)),
+            (Address::Unix(path), _) => Ok(Box::new(UnixStream::connect(path).await.map_err(ConnectError::Unreached)?)),
+            (Address::Ssh(login), _) => Ok(Box::new(ssh::Session::spawn(login).map_err(ConnectError::Refused)?)),
             (Address::Tcp(address), tls) => {
-                let socket = TcpStream::connect(address).await.map_err(Trouble::Unreached)?;
+                let socket = TcpStream::connect(address).await.map_err(ConnectError::Unreached)?;
                 match tls {
                     None => Ok(Box::new(socket)),
-                    Some(tls) => Ok(Box::new(tls::over(socket, address, tls).await.map_err(Trouble::Refused)?)),
+                    Some(tls) => {
+                        Ok(Box::new(tls::handshake(socket, address, tls).await.map_err(ConnectError::Refused)?))
+                    }
                 }
             }
         }
@@ -74,7 +88,7 @@ impl fmt::Display for Endpoint {
     }
 }
 
-impl fmt::Display for Trouble {
+impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreached(error) => error.fmt(f),

@@ -13,7 +13,7 @@ use tokio::process::{ChildStdin, ChildStdout, Command};
 use crate::Login;
 
 /// The maximum number of bytes of ssh's stderr to include in an error.
-const COMPLAINT: usize = 4096;
+const MAX_STDERR: usize = 4096;
 
 /// A connection through an ssh child process.
 pub(crate) struct Session {
@@ -21,7 +21,7 @@ pub(crate) struct Session {
     /// Owns the ssh process and resolves to an error message when it exits.
     end: Pin<Box<dyn Future<Output = String> + Send>>,
     /// Whether any data has arrived or the exit error has been returned.
-    heard: bool,
+    received: bool,
 }
 
 /// Returns the command-line arguments for ssh.
@@ -38,7 +38,7 @@ fn arguments(login: &Login) -> Vec<String> {
 }
 
 impl Session {
-    pub fn begin(login: &Login) -> Result<Self, String> {
+    pub fn spawn(login: &Login) -> Result<Self, String> {
         let arguments = arguments(login);
         let mut command = Command::new("ssh");
         command.args(&arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -50,38 +50,38 @@ impl Session {
             return Err("cannot start ssh: its standard streams are not available".into());
         };
         // Keep draining stderr, because ssh would block on a full pipe.
-        let complaint = tokio::spawn(async move {
-            let (mut said, mut piece) = (Vec::new(), [0; 1024]);
+        let stderr_task = tokio::spawn(async move {
+            let (mut stderr_output, mut piece) = (Vec::new(), [0; 1024]);
             while let Ok(count @ 1..) = stderr.read(&mut piece).await {
-                said.extend(piece.iter().take(count.min(COMPLAINT - said.len())));
+                stderr_output.extend(piece.iter().take(count.min(MAX_STDERR - stderr_output.len())));
             }
-            String::from_utf8_lossy(&said).trim().to_owned()
+            String::from_utf8_lossy(&stderr_output).trim().to_owned()
         });
         let end = async move {
             let ended = child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string());
-            let said = complaint.await.unwrap_or_default();
+            let stderr_output = stderr_task.await.unwrap_or_default();
             format!(
                 "command [ssh {}] has ended with {ended}: make sure that the address is right and that docker is installed \
-                 there: stderr={said}",
+                 there: stderr={stderr_output}",
                 arguments.join(" ")
             )
         };
-        Ok(Self { stream: tokio::io::join(stdout, stdin), end: Box::pin(end), heard: false })
+        Ok(Self { stream: tokio::io::join(stdout, stdin), end: Box::pin(end), received: false })
     }
 }
 
 impl AsyncRead for Session {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if !self.heard {
+        if !self.received {
             let before = buf.filled().len();
             ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
             if buf.filled().len() > before {
-                self.heard = true;
+                self.received = true;
                 return Poll::Ready(Ok(()));
             }
             // EOF before any data means that the connection failed, so report why ssh exited.
             let why = ready!(self.end.as_mut().poll(cx));
-            self.heard = true;
+            self.received = true;
             return Poll::Ready(Err(io::Error::other(why)));
         }
         Pin::new(&mut self.stream).poll_read(cx, buf)
@@ -113,7 +113,7 @@ mod tests {
     use crate::Address;
 
     #[test]
-    fn ssh_is_started_as_docker_starts_it() {
+    fn ssh_arguments_match_docker() {
         for (address, line) in [
             ("ssh://far", "-o ConnectTimeout=30 -T -- far docker system dial-stdio"),
             ("ssh://me@far:2200", "-o ConnectTimeout=30 -T -l me -p 2200 -- far docker system dial-stdio"),

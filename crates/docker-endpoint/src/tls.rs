@@ -60,7 +60,7 @@ pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, S
 }
 
 /// Performs the TLS handshake with the server at `address` (`HOST:PORT`).
-pub(crate) async fn over(
+pub(crate) async fn handshake(
     socket: TcpStream,
     address: &str,
     config: &Arc<ClientConfig>,
@@ -75,7 +75,7 @@ pub(crate) async fn over(
 /// An engine that rejects the client certificate reports this only after the first request.
 pub fn reason(error: &(dyn Error + 'static)) -> String {
     let unverified = "tls: failed to verify certificate: x509:";
-    match of_tls(error) {
+    match find_tls_error(error) {
         Some(rustls::Error::InvalidMessage(_)) => "tls: first record does not look like a TLS handshake".into(),
         // `BadSignature` occurs when the trusted CA has the issuer's name but a different key.
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
@@ -91,12 +91,12 @@ pub fn reason(error: &(dyn Error + 'static)) -> String {
     }
 }
 
-fn of_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+fn find_tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     if let Some(found) = error.downcast_ref() {
         return Some(found);
     }
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
-        Some(inner) => of_tls(inner),
-        None => of_tls(error.source()?),
+        Some(inner) => find_tls_error(inner),
+        None => find_tls_error(error.source()?),
     }
 }

@@ -23,13 +23,13 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
             // Comments and blank lines are skipped even inside a continued line.
             continue;
         }
-        let (part, goes_on) = match line.trim_end().strip_suffix(escape) {
+        let (part, continues) = match line.trim_end().strip_suffix(escape) {
             Some(part) => (part, true),
             None => (line.trim_end(), false),
         };
         let open_line = open.get_or_insert_with(|| Line { number: at + 1, text: String::new() });
         open_line.text.push_str(if open_line.text.is_empty() { part.trim_start() } else { part });
-        if !goes_on {
+        if !continues {
             lines.extend(open.take());
         }
     }
@@ -67,13 +67,13 @@ mod tests {
     }
 
     #[test]
-    fn continued_lines_are_one_and_comments_in_them_none() {
+    fn continuation_lines_are_joined_and_comments_skipped() {
         let text = "# note\nRUN a \\\n  # in between\n\n  b \\ \n c\n\nRUN d\\\n";
         assert_eq!(texts(text), [(2, "RUN a   b  c".into()), (8, "RUN d".into())]);
     }
 
     #[test]
-    fn the_escape_character_is_chosen_at_the_top_alone() {
+    fn escape_directive_applies_only_at_the_top() {
         assert_eq!(
             texts("# syntax=x\n# escape=`\nRUN a `\n b\\\nRUN c"),
             [(3, "RUN a  b\\".into()), (5, "RUN c".into())]

@@ -414,14 +414,14 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn refused(text: &str) -> String {
+    fn parse_error(text: &str) -> String {
         parse(text, "Dockerfile").unwrap_err().to_string()
     }
 
     #[test]
-    fn a_whole_file_is_read_by_its_steps() {
+    fn a_file_parses_into_steps() {
         let text = "ARG V=1\nFROM a:$V AS Base\nRUN --x\nCOPY --from=Base --chown=1:2 a b /c/\nADD [\"a b\", \"/c\"]\nCMD [\"x\"]\nENV A b  c\n";
-        let refused_flag = refused(text);
+        let refused_flag = parse_error(text);
         assert_eq!(refused_flag, "dockerfile parse error on line 3: unknown flag: x");
         let file = parse(&text.replace("RUN --x", "run echo"), "Dockerfile").unwrap();
         assert_eq!(file.steps[1].command, Command::From { image: "a:$V".into(), name: Some("base".into()) });
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_told_in_dockers_words_with_the_line() {
+    fn errors_match_docker_and_include_the_line() {
         for (text, message) in [
             ("FROM a\n\nFOO x", "dockerfile parse error on line 3: unknown instruction: FOO"),
             ("FROM a\nCOYP x y", "unknown instruction: COYP (did you mean COPY?)"),
@@ -455,13 +455,13 @@ mod tests {
             ("FROM a\nRUN <<EOF\nx\nEOF", "line 2: here-documents require BuildKit"),
             ("FROM a\nRUN --mount=type=cache x", "the --mount option requires BuildKit"),
         ] {
-            assert!(refused(text).contains(message), "{text:?}: {}", refused(text));
+            assert!(parse_error(text).contains(message), "{text:?}: {}", parse_error(text));
         }
     }
 
     proptest! {
         #[test]
-        fn any_text_is_read_or_refused(text in "(FROM a\n)?[A-Z=\"'\\[\\]$\\\\\n <-]{0,60}") {
+        fn parsing_never_panics(text in "(FROM a\n)?[A-Z=\"'\\[\\]$\\\\\n <-]{0,60}") {
             let _ = parse(&text, "Dockerfile");
         }
     }

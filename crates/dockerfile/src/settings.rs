@@ -96,11 +96,11 @@ impl Settings {
         let before = self.clone();
         let value = |name: &str| before.variable(name).or_else(|| arguments(name));
         let fill = |text: &str| expand(text, escape, &value);
-        let told = match command {
+        let history = match command {
             Command::From { .. } | Command::Arg(_) | Command::Copy(_) | Command::Run(_) => return Ok(None),
             Command::Env(pairs) => {
                 let mut env = self.texts("Env");
-                let mut told = Vec::new();
+                let mut history = Vec::new();
                 for (name, text) in pairs {
                     let (name, text) = (fill(name)?, fill(text)?);
                     let entry = format!("{name}={text}");
@@ -108,36 +108,36 @@ impl Settings {
                         Some(known) => known.clone_from(&entry),
                         None => env.push(entry.clone()),
                     }
-                    told.push(entry);
+                    history.push(entry);
                 }
                 self.config.insert("Env".into(), json!(env));
-                format!("ENV {}", told.join(" "))
+                format!("ENV {}", history.join(" "))
             }
             Command::Label(pairs) => {
-                let mut told = Vec::new();
+                let mut history = Vec::new();
                 for (name, text) in pairs {
                     let (name, text) = (fill(name)?, fill(text)?);
-                    told.push(format!("{name}={text}"));
+                    history.push(format!("{name}={text}"));
                     self.object("Labels").insert(name, json!(text));
                 }
-                format!("LABEL {}", told.join(" "))
+                format!("LABEL {}", history.join(" "))
             }
             Command::Cmd(call) => {
                 self.has_command = true;
                 let words = self.program(call);
-                let told = format!("CMD {}", quoted(&words));
+                let history = format!("CMD {}", quoted(&words));
                 self.config.insert("Cmd".into(), json!(words));
-                told
+                history
             }
             Command::Entrypoint(call) => {
                 let words = self.program(call);
-                let told = format!("ENTRYPOINT {}", quoted(&words));
+                let history = format!("ENTRYPOINT {}", quoted(&words));
                 self.config.insert("Entrypoint".into(), json!(words));
                 if !self.has_command {
                     // The inherited `Cmd` was meant for the base image's entrypoint.
                     self.config.remove("Cmd");
                 }
-                told
+                history
             }
             Command::Workdir(folder) => {
                 let folder = joined(self.folder(), &fill(folder)?);
@@ -189,7 +189,7 @@ impl Settings {
                 format!("ONBUILD {text}")
             }
         };
-        Ok(Some(told))
+        Ok(Some(history))
     }
 
     /// Applies an instruction given to `docker commit --change`.
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_change_what_the_base_says() {
+    fn instructions_override_the_base_config() {
         let base = json!({"Env": ["PATH=/bin", "A=old"], "Cmd": ["a"], "WorkingDir": "/app", "Own": 1, "User": ""});
         let text = "ENV A=new B=$A C=${V}\nWORKDIR ../srv/$B\nEXPOSE 80 90-91/udp\nLABEL a=\"b c\" d=e\nUSER me\nVOLUME /v\n\
                     HEALTHCHECK --interval=1m30s --retries=2 CMD curl x\nENTRYPOINT [\"/run\", \"$A\"]\n";
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_changes_the_configuration_alone() {
+    fn commit_accepts_only_config_instructions() {
         let mut settings = Settings::default();
         settings.change("CMD [\"a\", \"b\"]").unwrap();
         assert_eq!(settings.config(), json!({"Cmd": ["a", "b"]}));

@@ -5,7 +5,7 @@ use std::str::Chars;
 
 /// The maximum length of an expanded string. Without a limit, each variable could double the length of the previous
 /// one.
-const LONGEST: usize = 1 << 20;
+const MAX_EXPANSION: usize = 1 << 20;
 
 /// Expands variables like a shell (`$A`, `${A}`, `${A:-default}`, `${A:+alternative}`) and removes quotes. `value`
 /// looks up a variable.
@@ -52,8 +52,8 @@ impl Expansion<'_> {
                 },
                 char => out.push(char),
             }
-            if out.len() > LONGEST {
-                return Err(format!("the expanded text is longer than {LONGEST} bytes"));
+            if out.len() > MAX_EXPANSION {
+                return Err(format!("the expanded text is longer than {MAX_EXPANSION} bytes"));
             }
         }
         match end {
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_and_quotes_are_a_shells() {
+    fn variables_and_quotes_follow_shell_rules() {
         for (word, expected) in [
             ("$A-${A}x", "a b-a bx"),
             ("'$A' \"$A\"", "$A a b"),
@@ -176,7 +176,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_expanded_or_refused(text in "[$A{}:\\-+\"'\\\\ ]{0,40}") {
+        fn expansion_never_panics(text in "[$A{}:\\-+\"'\\\\ ]{0,40}") {
             let _ = filled(&text);
             let _ = split(&text, '\\');
         }

@@ -203,7 +203,7 @@ impl State<'_> {
             args.push(self.arg(arg, dot)?);
         }
         if let Some(arity) = self.language.arity(name) {
-            return self.own(name, arity, command, &args, piped);
+            return self.call_custom(name, arity, command, &args, piped);
         }
         args.extend(piped);
         let result = match functions::call(name, &args, self.header) {
@@ -217,7 +217,7 @@ impl State<'_> {
     }
 
     /// Calls one of the custom functions in [`Language::functions`].
-    fn own(
+    fn call_custom(
         &self,
         name: &str,
         arity: Option<usize>,

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_say_where() {
+    fn errors_include_the_position() {
         for (template, expected) in [
             ("{{.Foo", "template: :1: unclosed action"),
             ("{{foo}}", "template: :1: function \"foo\" not defined"),
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn hostile_templates_end() {
+    fn hostile_templates_terminate() {
         assert!(run(&"{{if .Yes}}".repeat(500), data()).is_err());
         assert!(run(&format!("{{{{{}1{}}}}}", "(".repeat(300), ")".repeat(300)), data()).is_err());
         let nested =
@@ -219,12 +219,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in ".{0,80}") {
+        fn parsing_never_panics(text in ".{0,80}") {
             let _ = run(&text, data());
         }
 
         #[test]
-        fn anything_like_a_template_ends_without_panic(
+        fn token_sequences_never_panic(
             parts in proptest::collection::vec(proptest::sample::select(vec![
                 "{{", "}}", ".Name", ".", "$", "$x", ":=", "=", "|", "(", ")", " ", "range", "if", "else", "end", "with", "json", "index",
                 ".List", "1", "-", "\"a\"", "printf", "\"%d%s\"", ",", "break", "len", "eq", "slice", "{{-", "-}}", "/*", "*/", "9223372036854775807",

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_references_are_named() {
+    fn malformed_references_report_the_reason() {
         let bad = "|:x|a:|a//b|-a|a..b|a:b:c|a@sha256:12|a b|/a|a/|a___b|a:.x|re_g.io:5000/x|reg.io:/x";
         for bad in bad.split('|') {
             assert_eq!(parse(bad), Err(ReferenceError::Format), "{bad}");
@@ -259,7 +259,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_parses_reads_back(text in "[a-zA-Z0-9:/@._ -]{0,40}|\\PC{0,20}") {
+        fn parsed_references_round_trip(text in "[a-zA-Z0-9:/@._ -]{0,40}|\\PC{0,20}") {
             if let Ok(reference) = parse(&text) {
                 prop_assert_eq!(parse(&reference.to_string()).unwrap(), reference.clone());
                 prop_assert_eq!(parse(&reference.familiar()).unwrap(), reference);

@@ -11,7 +11,7 @@ use crate::context::Context;
 use crate::error::Result;
 
 /// The directive that tells the shell not to complete file names.
-const NO_FILES: &str = ":4";
+const NO_FILE_COMPLETION: &str = ":4";
 
 /// The completion candidates for a word.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,7 +80,7 @@ async fn run(context: &Context, typed: Vec<String>) -> Result {
     for (word, about) in words.iter().filter(|(word, _)| word.starts_with(partial)) {
         context.print(&if about.is_empty() { format!("{word}\n") } else { format!("{word}\t{about}\n") });
     }
-    context.print(&format!("{NO_FILES}\n"));
+    context.print(&format!("{NO_FILE_COMPLETION}\n"));
     Ok(())
 }
 
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tree_of_commands_says_what_may_follow() {
+    fn completions_follow_the_command_tree() {
         assert!(words("ser").contains(&"service".to_owned()));
         assert!(words("service ").contains(&"rollback".to_owned()));
         assert!(words("service update --repl").contains(&"--replicas".to_owned()));

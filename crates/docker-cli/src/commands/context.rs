@@ -4,7 +4,7 @@
 //! implemented.
 
 use crate::command::{Arity, Command};
-use crate::commands::settings::{self, LIMIT, write_file};
+use crate::commands::settings::{self, MAX_FILE_SIZE, write_file};
 use crate::commands::{FORMAT_HELP, InspectFlags, inspect};
 use crate::context::Context;
 use crate::error::{CliError, Result};
@@ -16,10 +16,10 @@ use sha2::{Digest, Sha256};
 
 /// The built-in context, whose endpoint comes from flags, the environment or the default socket.
 const DEFAULT: &str = "default";
-const ABOUT_DEFAULT: &str = "Current DOCKER_HOST based configuration";
-const USUAL: &str = "unix:///var/run/docker.sock";
+const DEFAULT_DESCRIPTION: &str = "Current DOCKER_HOST based configuration";
+const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
 /// The `--docker` keys for TLS material, and the file name under which each is stored.
-const MATERIAL: [(&str, &str); 3] = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
+const TLS_FILES: [(&str, &str); 3] = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
 
 crate::flags! { struct LsFlags;
     format: String, FORMAT_HELP;
@@ -50,12 +50,12 @@ pub fn group() -> Command {
         Command::new("rm", "CONTEXT [CONTEXT...]", "Forget contexts", Arity::AtLeast(1), rm).aliases(&["remove"]),
         Command::new("show", "", "Print the current context's name", Arity::None, name),
         Command::new("update", "[OPTIONS] CONTEXT", "Change a context", Arity::Exactly(1), update),
-        Command::new("use", "CONTEXT", "Choose the current context", Arity::Exactly(1), choose),
+        Command::new("use", "CONTEXT", "Choose the current context", Arity::Exactly(1), use_context),
     ];
     Command::group("context", "Engines to talk to", commands)
 }
 
-fn refuse<T>(why: impl Into<String>) -> Result<T> {
+fn fail<T>(why: impl Into<String>) -> Result<T> {
     Err(CliError::new(why.into()))
 }
 
@@ -88,11 +88,11 @@ fn find(context: &Context, name: &str) -> Result<Value> {
     if name == DEFAULT {
         let (_, host) = context.host().named();
         let host = Some(host.to_owned()).filter(|host| !host.is_empty()).or_else(|| host_variable(context));
-        let engine = json!({ "Host": host.unwrap_or_else(|| USUAL.into()), "SkipTLSVerify": false });
+        let engine = json!({ "Host": host.unwrap_or_else(|| DEFAULT_HOST.into()), "SkipTLSVerify": false });
         return Ok(json!({ "Name": name, "Metadata": {}, "Endpoints": { "docker": engine } }));
     }
     let path = format!("{}/meta.json", folders(context, name).0);
-    let read = context.host().read_file(&path, LIMIT).map_err(|why| {
+    let read = context.host().read_file(&path, MAX_FILE_SIZE).map_err(|why| {
         let what = if why == "no such file or directory" { "context not found: " } else { "" };
         CliError::new(format!("context {name:?}: {what}open {path}: {why}"))
     })?;
@@ -103,7 +103,7 @@ fn find(context: &Context, name: &str) -> Result<Value> {
 fn find_described(context: &Context, name: &str) -> Result<Value> {
     let mut found = find(context, name)?;
     if name == DEFAULT {
-        found["Metadata"]["Description"] = ABOUT_DEFAULT.into();
+        found["Metadata"]["Description"] = DEFAULT_DESCRIPTION.into();
     }
     Ok(found)
 }
@@ -111,48 +111,48 @@ fn find_described(context: &Context, name: &str) -> Result<Value> {
 fn check_name(name: &str) -> Result {
     let is_known = |c: char| c.is_ascii_alphanumeric() || "_.+-".contains(c);
     match name {
-        DEFAULT => refuse(format!("{name:?} is a reserved context name")),
+        DEFAULT => fail(format!("{name:?} is a reserved context name")),
         _ if name.len() > 1 && name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_known) => {
             Ok(())
         }
-        _ => refuse(format!(
+        _ => fail(format!(
             "context name {name:?} is invalid, names are validated against regexp \"^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$\""
         )),
     }
 }
 
 /// A context's endpoint settings and its TLS files by file name.
-struct Reached {
+struct EndpointConfig {
     engine: Value,
     files: Vec<(&'static str, Vec<u8>)>,
 }
 
-fn copied(context: &Context, from: &str) -> Result<Reached> {
+fn copy_endpoint(context: &Context, from: &str) -> Result<EndpointConfig> {
     let folder = folders(context, from).1;
     let read = |(_, file): (&str, &'static str)| {
-        context.host().read_file(&format!("{folder}/docker/{file}"), LIMIT).ok().map(|content| (file, content))
+        context.host().read_file(&format!("{folder}/docker/{file}"), MAX_FILE_SIZE).ok().map(|content| (file, content))
     };
-    Ok(Reached {
+    Ok(EndpointConfig {
         engine: find(context, from)?["Endpoints"]["docker"].clone(),
-        files: MATERIAL.into_iter().filter_map(read).collect(),
+        files: TLS_FILES.into_iter().filter_map(read).collect(),
     })
 }
 
-fn reached(context: &Context, wanted: &Pairs) -> Result<Reached> {
+fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> {
     let known = |key: &&String| {
-        ["from", "host", "skip-tls-verify"].contains(&key.as_str()) || MATERIAL.iter().any(|(name, _)| name == key)
+        ["from", "host", "skip-tls-verify"].contains(&key.as_str()) || TLS_FILES.iter().any(|(name, _)| name == key)
     };
     if let Some(other) = wanted.keys().find(|key| !known(key)) {
-        return refuse(format!("unrecognized config key: {other}"));
+        return fail(format!("unrecognized config key: {other}"));
     }
     let value = |key: &str| wanted.get(key).and_then(Value::as_str).filter(|value| !value.is_empty());
     if let Some(from) = value("from") {
-        return copied(context, from);
+        return copy_endpoint(context, from);
     }
     let mut engine = json!({});
     if let Some(host) = value("host") {
         if host.split_once("://").is_none_or(|(_, address)| address.is_empty()) {
-            return refuse(format!("unable to apply docker endpoint options: unable to parse docker host `{host}`"));
+            return fail(format!("unable to apply docker endpoint options: unable to parse docker host `{host}`"));
         }
         engine["Host"] = host.into();
     }
@@ -164,32 +164,32 @@ fn reached(context: &Context, wanted: &Pairs) -> Result<Reached> {
         Some(
             context
                 .host()
-                .read_file(path, LIMIT)
+                .read_file(path, MAX_FILE_SIZE)
                 .map(|read| (file, read))
                 .map_err(|why| CliError::new(format!("open {path}: {why}"))),
         )
     };
-    Ok(Reached { engine, files: MATERIAL.into_iter().filter_map(read).collect::<Result<_>>()? })
+    Ok(EndpointConfig { engine, files: TLS_FILES.into_iter().filter_map(read).collect::<Result<_>>()? })
 }
 
 /// Saves a context. The TLS files are written first so that the context is never visible without them.
-async fn store(context: &Context, about: &Value, files: Option<&[(&str, Vec<u8>)]>) -> Result {
-    let (folder, material) = folders(context, text(about, "Name"));
+async fn store(context: &Context, metadata: &Value, files: Option<&[(&str, Vec<u8>)]>) -> Result {
+    let (folder, tls_dir) = folders(context, text(metadata, "Name"));
     let store = async {
         if let Some(files) = files {
-            context.host().remove_folder(&material)?;
+            context.host().remove_folder(&tls_dir)?;
             for (file, content) in files {
-                context.host().make_folder(&format!("{material}/docker"))?;
-                write_file(context, &format!("{material}/docker/{file}"), content.clone()).await?;
+                context.host().make_folder(&format!("{tls_dir}/docker"))?;
+                write_file(context, &format!("{tls_dir}/docker/{file}"), content.clone()).await?;
             }
         }
         context.host().make_folder(&folder)?;
-        write_file(context, &format!("{folder}/meta.json"), about.to_string().into_bytes()).await
+        write_file(context, &format!("{folder}/meta.json"), metadata.to_string().into_bytes()).await
     };
     store.await.map_err(|why: String| CliError::new(why))
 }
 
-fn not_made(why: CliError) -> CliError {
+fn endpoint_error(why: CliError) -> CliError {
     CliError::new(format!("unable to create docker endpoint config: {why}"))
 }
 
@@ -197,21 +197,21 @@ async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Res
     let name = args.first().map_or("", String::as_str);
     check_name(name)?;
     if find(context, name).is_ok() {
-        return refuse(format!("context {name:?} already exists"));
+        return fail(format!("context {name:?} already exists"));
     }
-    let (mut about, reached) = match (flags.from.as_str(), flags.docker.is_empty()) {
-        ("", false) => (json!({}), reached(context, &flags.docker).map_err(not_made)?),
-        (_, false) => return refuse("cannot use --docker flag when --from is set"),
+    let (mut metadata, endpoint_config) = match (flags.from.as_str(), flags.docker.is_empty()) {
+        ("", false) => (json!({}), endpoint_config(context, &flags.docker).map_err(endpoint_error)?),
+        (_, false) => return fail("cannot use --docker flag when --from is set"),
         (from, true) => {
             let from = if from.is_empty() { DEFAULT } else { from };
-            (find_described(context, from)?["Metadata"].clone(), copied(context, from)?)
+            (find_described(context, from)?["Metadata"].clone(), copy_endpoint(context, from)?)
         }
     };
     if !flags.description.is_empty() {
-        about["Description"] = flags.description.into();
+        metadata["Description"] = flags.description.into();
     }
-    let about = json!({ "Name": name, "Metadata": about, "Endpoints": { "docker": reached.engine } });
-    store(context, &about, Some(&reached.files)).await?;
+    let metadata = json!({ "Name": name, "Metadata": metadata, "Endpoints": { "docker": endpoint_config.engine } });
+    store(context, &metadata, Some(&endpoint_config.files)).await?;
     context.line(name);
     context.warn(format_args!("Successfully created context {name:?}"));
     Ok(())
@@ -220,18 +220,18 @@ async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Res
 async fn update(context: &Context, flags: UpdateFlags, args: Vec<String>) -> Result {
     let name = args.first().map_or("", String::as_str);
     check_name(name)?;
-    let mut about = find(context, name)?;
+    let mut metadata = find(context, name)?;
     if let Some(description) = flags.description {
-        about["Metadata"]["Description"] = description.into();
+        metadata["Metadata"]["Description"] = description.into();
     }
-    let reached = match flags.docker.is_empty() {
+    let endpoint_config = match flags.docker.is_empty() {
         true => None,
-        false => Some(reached(context, &flags.docker).map_err(not_made)?),
+        false => Some(endpoint_config(context, &flags.docker).map_err(endpoint_error)?),
     };
-    if let Some(reached) = &reached {
-        about["Endpoints"]["docker"] = reached.engine.clone();
+    if let Some(endpoint_config) = &endpoint_config {
+        metadata["Endpoints"]["docker"] = endpoint_config.engine.clone();
     }
-    store(context, &about, reached.as_ref().map(|reached| reached.files.as_slice())).await?;
+    store(context, &metadata, endpoint_config.as_ref().map(|endpoint_config| endpoint_config.files.as_slice())).await?;
     context.line(name);
     context.warn(format_args!("Successfully updated context {name:?}"));
     Ok(())
@@ -242,9 +242,10 @@ async fn ls(context: &Context, flags: LsFlags, _: Vec<String>) -> Result {
     let folder = format!("{}/contexts/meta", context.host().settings());
     let mut names = vec![DEFAULT.to_owned(), current.clone()];
     for known in context.host().list_folder(&folder).unwrap_or_default() {
-        let about = context.host().read_file(&format!("{folder}/{known}/meta.json"), LIMIT).unwrap_or_default();
-        let about: Value = serde_json::from_slice(&about).unwrap_or_default();
-        names.extend(Some(text(&about, "Name").to_owned()).filter(|name| !name.is_empty()));
+        let metadata =
+            context.host().read_file(&format!("{folder}/{known}/meta.json"), MAX_FILE_SIZE).unwrap_or_default();
+        let metadata: Value = serde_json::from_slice(&metadata).unwrap_or_default();
+        names.extend(Some(text(&metadata, "Name").to_owned()).filter(|name| !name.is_empty()));
     }
     names.sort_by(|a, b| natural_order(a, b));
     names.dedup();
@@ -275,13 +276,13 @@ async fn show(context: &Context, flags: InspectFlags, mut args: Vec<String>) -> 
     }
     let full = async |name: &str| {
         let mut found = find(context, name)?;
-        let (about, material) = folders(context, name);
-        let mut files = context.host().list_folder(&format!("{material}/docker")).unwrap_or_default();
+        let (metadata, tls_dir) = folders(context, name);
+        let mut files = context.host().list_folder(&format!("{tls_dir}/docker")).unwrap_or_default();
         files.sort();
         found["TLSMaterial"] = if files.is_empty() { json!({}) } else { json!({ "docker": files }) };
         found["Storage"] = match name {
             DEFAULT => json!({ "MetadataPath": "<IN MEMORY>", "TLSPath": "<IN MEMORY>" }),
-            _ => json!({ "MetadataPath": about, "TLSPath": material }),
+            _ => json!({ "MetadataPath": metadata, "TLSPath": tls_dir }),
         };
         Ok(found)
     };
@@ -302,7 +303,7 @@ async fn set_current(context: &Context, name: &str) -> Result {
     }
 }
 
-async fn choose(context: &Context, _: (), args: Vec<String>) -> Result {
+async fn use_context(context: &Context, _: (), args: Vec<String>) -> Result {
     let name = args.first().map_or("", String::as_str);
     if name != DEFAULT {
         check_name(name)?;
@@ -321,26 +322,26 @@ async fn choose(context: &Context, _: (), args: Vec<String>) -> Result {
 
 async fn rm(context: &Context, flags: RmFlags, args: Vec<String>) -> Result {
     let current = current(context)?;
-    let forget = async |name: &str| {
+    let remove = async |name: &str| {
         if name == DEFAULT {
-            return refuse(format!("context {name:?} cannot be removed"));
+            return fail(format!("context {name:?} cannot be removed"));
         }
-        let (about, material) = folders(context, name);
-        if !flags.force && context.host().look(&about, true).is_err() {
-            return refuse(format!("context {name:?} does not exist"));
+        let (metadata, tls_dir) = folders(context, name);
+        if !flags.force && context.host().look(&metadata, true).is_err() {
+            return fail(format!("context {name:?} does not exist"));
         }
         if name == current {
             if !flags.force {
-                return refuse(format!("context {name:?} is in use, set -f flag to force remove"));
+                return fail(format!("context {name:?} is in use, set -f flag to force remove"));
             }
             set_current(context, DEFAULT).await?;
         }
         context
             .host()
-            .remove_folder(&about)
-            .and_then(|()| context.host().remove_folder(&material))
+            .remove_folder(&metadata)
+            .and_then(|()| context.host().remove_folder(&tls_dir))
             .map_err(CliError::new)?;
         Ok(name.to_owned())
     };
-    context.each(&args, forget).await
+    context.each(&args, remove).await
 }

@@ -70,7 +70,7 @@ async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<V
         };
         match found {
             Ok(object) => return Ok(object),
-            Err(error) if only.is_empty() && skips(&error) => {}
+            Err(error) if only.is_empty() && should_skip(&error) => {}
             Err(error) => return Err(error.into()),
         }
     }
@@ -79,7 +79,7 @@ async fn find(context: &Context, name: &str, only: &str, size: bool) -> Result<V
 
 /// Returns `true` if the error means that the object doesn't exist or that the engine doesn't serve this type of
 /// object.
-fn skips(error: &ClientError) -> bool {
+fn should_skip(error: &ClientError) -> bool {
     match error {
         ClientError::Refused { status, message } => {
             matches!(status, 404 | 501 | 503)

@@ -7,7 +7,7 @@ use futures_util::future::{Either, select};
 use std::time::Duration;
 
 /// The polling interval, which matches Docker's.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The progress display of a command.
 pub struct Screen<'a> {
@@ -29,7 +29,7 @@ impl<'a> Screen<'a> {
     }
 
     /// Draws or updates a progress line.
-    pub fn say(&mut self, message: &Message) {
+    pub fn show(&mut self, message: &Message) {
         if !self.quiet {
             let text = self.display.draw(message);
             self.context.print(&text);
@@ -47,6 +47,6 @@ impl<'a> Screen<'a> {
     /// Sleeps until the next poll. Returns `false` if the user interrupted.
     pub async fn pause(&self) -> bool {
         let host = self.context.host();
-        matches!(select(host.sleep(LOOK), host.interrupted()).await, Either::Left(_))
+        matches!(select(host.sleep(POLL_INTERVAL), host.interrupted()).await, Either::Left(_))
     }
 }

@@ -6,7 +6,7 @@ use crate::error::{CliError, Result};
 use serde_json::{Value, json};
 
 /// The maximum size of a configuration file in bytes.
-pub(super) const LIMIT: usize = 1024 * 1024;
+pub(super) const MAX_FILE_SIZE: usize = 1024 * 1024;
 
 pub(super) fn file(context: &Context) -> String {
     format!("{}/config.json", context.host().settings())
@@ -15,7 +15,7 @@ pub(super) fn file(context: &Context) -> String {
 /// Reads `config.json`. A missing or empty file is treated as an empty object.
 pub(super) fn read(context: &Context) -> Result<Value> {
     let path = file(context);
-    match context.host().read_file(&path, LIMIT) {
+    match context.host().read_file(&path, MAX_FILE_SIZE) {
         Err(missing) if missing == "no such file or directory" => Ok(json!({})),
         Err(error) => Err(CliError::new(format!("loading config file: {path}: {error}"))),
         Ok(bytes) if bytes.is_empty() => Ok(json!({})),

@@ -8,7 +8,7 @@ mod rm;
 mod services;
 
 use crate::command::Command;
-use crate::compose::{File, STACK, Surroundings, Wrong, read};
+use crate::compose::{File, LoadError, STACK, Surroundings, read};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use docker_api::Filters;
@@ -17,7 +17,7 @@ use futures_util::StreamExt;
 use serde_json::Value;
 
 /// The maximum size of a Compose file, or of a file that it refers to, in bytes.
-const LIMIT: usize = 4 * 1024 * 1024;
+const MAX_FILE_SIZE: usize = 4 * 1024 * 1024;
 
 /// Returns the `docker stack` group.
 pub fn group() -> Command {
@@ -39,21 +39,21 @@ fn check_name(name: &str) -> Result {
 }
 
 /// Adds a filter for the stack's label to `filters`.
-fn wanted(stack: &str, mut filters: Filters) -> Result<Filters> {
+fn stack_filters(stack: &str, mut filters: Filters) -> Result<Filters> {
     check_name(stack)?;
     filters.add("label", format!("{STACK}={stack}"));
     Ok(filters)
 }
 
 /// Lists the stack's objects at an API path such as `/services` or `/networks`.
-async fn of_stack(context: &Context, stack: &str, path: &str) -> Result<Vec<Value>> {
+async fn list_in_stack(context: &Context, stack: &str, path: &str) -> Result<Vec<Value>> {
     let mut filters = Filters::default();
     filters.add("label", format!("{STACK}={stack}"));
     Ok(context.client.list(path, &ListFiltered { filters }).await?)
 }
 
 /// Reads the files given to `--compose-file`.
-async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::result::Result<File, Wrong>> {
+async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::result::Result<File, LoadError>> {
     let host = context.host();
     let Some(first) = names.first() else {
         return Err(CliError::new("Specify a Compose file (with --compose-file)"));
@@ -74,7 +74,7 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
     let warn = |text: &str| context.warn(format!("level=warning msg={text:?}"));
     let around = Surroundings { variable: &variable, folder: &folder, raw, warn: &warn };
     let open = |path: &str| {
-        let bytes = host.read_file(path, LIMIT).map_err(|error| format!("open {path}: {error}"))?;
+        let bytes = host.read_file(path, MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))?;
         String::from_utf8(bytes).map_err(|_| format!("env file {path} contains invalid utf8 bytes"))
     };
     Ok(read(&texts, &around, &open))
@@ -86,13 +86,13 @@ async fn text(context: &Context, name: &str) -> std::result::Result<String, Stri
         let mut bytes = Vec::new();
         while let Some(chunk) = input.next().await {
             bytes.extend_from_slice(&chunk?);
-            if bytes.len() > LIMIT {
-                return Err(format!("the Compose file is longer than {LIMIT} bytes"));
+            if bytes.len() > MAX_FILE_SIZE {
+                return Err(format!("the Compose file is longer than {MAX_FILE_SIZE} bytes"));
             }
         }
         bytes
     } else {
-        context.host().read_file(name, LIMIT).map_err(|error| format!("open {name}: {error}"))?
+        context.host().read_file(name, MAX_FILE_SIZE).map_err(|error| format!("open {name}: {error}"))?
     };
     String::from_utf8(bytes).map_err(|_| format!("{name}: yaml: invalid UTF-8"))
 }

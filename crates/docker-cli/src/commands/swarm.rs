@@ -18,7 +18,7 @@ use crate::spec::kinds::{ExternalCa, ListenAddress};
 use serde_json::{Value, json};
 
 /// The maximum size of a PEM file in bytes, which is ample for a certificate.
-const LIMIT: usize = 256 << 10;
+const MAX_PEM_SIZE: usize = 256 << 10;
 
 /// Returns the `docker swarm` group.
 pub fn group() -> Command {
@@ -80,7 +80,7 @@ fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command
         })
     };
     let refused = |authority: &Authority, reason: String| {
-        command().refuse(&context.path, "--external-ca", &authority.text, &reason)
+        command().invalid_flag(&context.path, "--external-ca", &authority.text, &reason)
     };
     let authorities = given.iter().map(|one| one.with_certificate(&read).map_err(|reason| refused(one, reason)));
     Ok(Some(authorities.collect::<Result<Vec<_>>>()?).filter(|authorities| !authorities.is_empty()))
@@ -88,7 +88,7 @@ fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command
 
 /// Reads a PEM file. `otherwise` is the error message to use if the file isn't PEM.
 fn read_pem(context: &Context, path: &str, otherwise: &str) -> std::result::Result<String, String> {
-    let bytes = context.host().read_file(path, LIMIT).map_err(|error| format!("open {path}: {error}"))?;
+    let bytes = context.host().read_file(path, MAX_PEM_SIZE).map_err(|error| format!("open {path}: {error}"))?;
     String::from_utf8(bytes).ok().filter(|text| has_pem(text)).ok_or_else(|| otherwise.to_owned())
 }
 

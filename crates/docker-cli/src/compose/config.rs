@@ -5,7 +5,7 @@ use crate::spec::values::env_file;
 use serde_json::{Map, Value, json};
 
 /// The version assumed for a file that doesn't specify one.
-const NEWEST: &str = "3.13";
+const DEFAULT_VERSION: &str = "3.13";
 
 /// The options that swarm mode ignores, as listed by Docker.
 const UNSUPPORTED: [&str; 16] = [
@@ -56,14 +56,14 @@ const FORBIDDEN: [(&str, &str); 8] = [
 
 /// An error from loading Compose files.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Wrong {
+pub enum LoadError {
     /// A general error message.
     Said(String),
     /// A list of the forbidden options that were used, with their replacements.
     Forbidden(String),
 }
 
-impl From<String> for Wrong {
+impl From<String> for LoadError {
     fn from(text: String) -> Self {
         Self::Said(text)
     }
@@ -74,7 +74,7 @@ pub fn read(
     texts: &[String],
     around: &Surroundings<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
-) -> Result<File, Wrong> {
+) -> Result<File, LoadError> {
     let parsed: Vec<Value> = texts.iter().map(|text| parse(text)).collect::<Result<_, _>>()?;
     let mut all: Option<File> = None;
     for value in &parsed {
@@ -93,13 +93,13 @@ pub fn read(
 
 fn parse(text: &str) -> Result<Value, String> {
     let options = serde_saphyr::options! { strict_booleans: true, legacy_octal_numbers: true };
-    let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| no_yaml(text, &error))?;
+    let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(text, &error))?;
     if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
 }
 
 /// Formats a YAML error. Recursive anchors and excessive aliasing use Docker's messages, because the parser's describe
 /// its internals. For other errors, the parser's messages are clearer than Docker's.
-fn no_yaml(text: &str, error: &serde_saphyr::Error) -> String {
+fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
     use serde_saphyr::Error;
     let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
     match error.original_error() {
@@ -118,23 +118,27 @@ fn no_yaml(text: &str, error: &serde_saphyr::Error) -> String {
     }
 }
 
-fn one(value: &Value, around: &Surroundings<'_>, open: &dyn Fn(&str) -> Result<String, String>) -> Result<File, Wrong> {
+fn one(
+    value: &Value,
+    around: &Surroundings<'_>,
+    open: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<File, LoadError> {
     let version = match &value["version"] {
-        Value::Null => NEWEST.to_owned(),
-        Value::String(version) if version.is_empty() || version == "3" => NEWEST.to_owned(),
+        Value::Null => DEFAULT_VERSION.to_owned(),
+        Value::String(version) if version.is_empty() || version == "3" => DEFAULT_VERSION.to_owned(),
         Value::String(version) => version.clone(),
-        Value::Number(number) if number.as_f64() == Some(3.0) => NEWEST.to_owned(),
+        Value::Number(number) if number.as_f64() == Some(3.0) => DEFAULT_VERSION.to_owned(),
         other => other.to_string(),
     };
     let used: Vec<&Map<String, Value>> =
         value["services"].as_object().into_iter().flat_map(Map::values).filter_map(Value::as_object).collect();
     let has = |name: &str| used.iter().any(|service| service.contains_key(name));
-    let told = |list: &[(&str, &str)]| {
-        let told = list.iter().filter(|(name, _)| has(name)).map(|(name, why)| format!("{name}: {why}"));
-        Some(told.collect::<Vec<_>>().join("\n\n")).filter(|text| !text.is_empty())
+    let messages = |list: &[(&str, &str)]| {
+        let messages = list.iter().filter(|(name, _)| has(name)).map(|(name, why)| format!("{name}: {why}"));
+        Some(messages.collect::<Vec<_>>().join("\n\n")).filter(|text| !text.is_empty())
     };
-    if let Some(forbidden) = told(&FORBIDDEN) {
-        return Err(Wrong::Forbidden(forbidden));
+    if let Some(forbidden) = messages(&FORBIDDEN) {
+        return Err(LoadError::Forbidden(forbidden));
     }
     let number = version.strip_prefix("3.").and_then(|minor| minor.parse::<u8>().ok());
     if number.is_none_or(|minor| minor > 13) {
@@ -160,7 +164,7 @@ fn one(value: &Value, around: &Surroundings<'_>, open: &dyn Fn(&str) -> Result<S
     if !ignored.is_empty() {
         file.notes.push(format!("Ignoring unsupported options: {}\n", ignored.join(", ")));
     }
-    file.notes.extend(told(&DEPRECATED).map(|told| format!("Ignoring deprecated options:\n\n{told}\n")));
+    file.notes.extend(messages(&DEPRECATED).map(|messages| format!("Ignoring deprecated options:\n\n{messages}\n")));
     for service in file.services.values_mut() {
         environment(service, around, open)?;
     }
@@ -265,7 +269,7 @@ pub fn show(file: &File) -> Result<String, String> {
     ] {
         let entries = map.iter().map(|(name, value)| (name.clone(), without_empty(value)));
         if !map.is_empty() {
-            out[name] = in_order(entries.collect());
+            out[name] = sort_like_go(entries.collect());
         }
     }
     // Don't fold long strings.
@@ -277,7 +281,7 @@ pub fn show(file: &File) -> Result<String, String> {
 const PAIRS: [&str; 7] = ["args", "labels", "environment", "driver_opts", "options", "sysctls", "networks"];
 
 /// Sorts keys like Go's YAML encoder: letters come last, and numbers sort by value.
-fn in_order(map: Map<String, Value>) -> Value {
+fn sort_like_go(map: Map<String, Value>) -> Value {
     let rank = |name: &str| {
         let mut parts: Vec<(u8, u64, char)> = Vec::new();
         for char in name.chars() {
@@ -298,17 +302,17 @@ fn in_order(map: Map<String, Value>) -> Value {
 fn without_empty(value: &Value) -> Value {
     match value {
         Value::Object(map) => {
-            let says = |value: &Value| match value {
+            let is_set = |value: &Value| match value {
                 Value::Bool(false) => false,
                 Value::String(text) => !text.is_empty(),
                 Value::Array(list) => !list.is_empty(),
                 Value::Object(map) => !map.is_empty(),
                 _ => true,
             };
-            let kept = map.iter().filter(|(_, value)| says(value)).map(|(name, value)| {
+            let kept = map.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| {
                 let value = match value {
                     Value::Object(map) if PAIRS.contains(&name.as_str()) => {
-                        in_order(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
+                        sort_like_go(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
                     }
                     value => without_empty(value),
                 };
@@ -326,21 +330,21 @@ fn without_empty(value: &Value) -> Value {
 mod tests {
     use super::*;
 
-    fn file(texts: &[&str]) -> Result<File, Wrong> {
+    fn file(texts: &[&str]) -> Result<File, LoadError> {
         let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
         let variable = |name: &str| (name == "REPLICAS").then(|| "3".to_owned());
         let around = Surroundings { variable: &variable, folder: "/work/shop", raw: false, warn: &|_| {} };
         read(&texts, &around, &|path| Err(format!("{path}: no such file")))
     }
 
-    fn refused(text: &str) -> String {
+    fn load_error(text: &str) -> String {
         match file(&[text]).unwrap_err() {
-            Wrong::Said(text) | Wrong::Forbidden(text) => text,
+            LoadError::Said(text) | LoadError::Forbidden(text) => text,
         }
     }
 
     #[test]
-    fn short_forms_become_long_ones_and_variables_are_filled() {
+    fn short_syntax_is_expanded_and_variables_are_interpolated() {
         let file = file(&["
 services:
   web:
@@ -363,16 +367,16 @@ configs: {menu: {file: menu.txt}}
     }
 
     #[test]
-    fn a_port_of_one_address_is_one_of_all_and_that_is_told() {
-        let (variable, told) = (|_: &str| None, std::cell::RefCell::new(Vec::new()));
-        let warn = |text: &str| told.borrow_mut().push(text.to_owned());
+    fn a_host_ip_in_a_port_is_ignored_with_a_warning() {
+        let (variable, messages) = (|_: &str| None, std::cell::RefCell::new(Vec::new()));
+        let warn = |text: &str| messages.borrow_mut().push(text.to_owned());
         let around = Surroundings { variable: &variable, folder: "/", raw: false, warn: &warn };
         let text = "services: {web: {image: a, ports: ['127.0.0.1:8080:80']}}".to_owned();
         let file = read(&[text], &around, &|_| Err(String::new())).unwrap();
         let port = json!([{"mode": "ingress", "target": 80, "published": 8080, "protocol": "tcp"}]);
         assert_eq!(file.services["web"]["ports"], port);
         let warning = "ignoring IP-address (127.0.0.1:8080:80/tcp) service will listen on '0.0.0.0'";
-        assert_eq!(told.into_inner(), [warning]);
+        assert_eq!(messages.into_inner(), [warning]);
     }
 
     #[test]
@@ -390,23 +394,23 @@ configs: {menu: {file: menu.txt}}
             ("version: '2'", "unsupported Compose file version: 2"),
             ("services: {web: {mem_limit: 5}}", "mem_limit: Set resource limits using deploy.resources"),
         ] {
-            assert_eq!(refused(text), wanted);
+            assert_eq!(load_error(text), wanted);
         }
-        assert!(refused("a: [").starts_with("yaml: error: line 1"));
+        assert!(load_error("a: [").starts_with("yaml: error: line 1"));
     }
 
     #[test]
-    fn a_bomb_of_anchors_does_not_go_off() {
+    fn excessive_aliasing_is_rejected() {
         let mut text = String::from("x-a0: &a0 [1,1,1,1,1,1,1,1,1,1]\n");
         for level in 1..12 {
             let below = format!("*a{}", level - 1);
             text.push_str(&format!("x-a{level}: &a{level} [{}]\n", vec![below; 10].join(",")));
         }
-        assert_eq!(refused(&text), "yaml: document contains excessive aliasing");
+        assert_eq!(load_error(&text), "yaml: document contains excessive aliasing");
     }
 
     #[test]
-    fn a_second_file_counts_over_the_first() {
+    fn a_later_file_overrides_an_earlier_one() {
         let base = "services: {web: {image: a, command: [x, y], environment: {A: 1, B: 2}, ports: [80:80, 81:81]}}";
         let over = "services: {web: {command: z, environment: [B=3], ports: [81:82]}, db: {image: b}}";
         let file = file(&[base, over]).unwrap();

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 const KEYED: [(&str, &str); 4] =
     [("ports", "published"), ("volumes", "target"), ("secrets", "source"), ("configs", "source")];
 /// The lists that are replaced rather than concatenated.
-const WHOLE: [&str; 2] = ["command", "entrypoint"];
+const REPLACED: [&str; 2] = ["command", "entrypoint"];
 
 impl File {
     /// Merges `over` into this file.
@@ -50,7 +50,7 @@ fn add(base: &mut Map<String, Value>, over: Value) {
                 }
                 add(base, value);
             }
-            (Some(Value::Array(base)), Value::Array(more)) if !WHOLE.contains(&name.as_str()) => {
+            (Some(Value::Array(base)), Value::Array(more)) if !REPLACED.contains(&name.as_str()) => {
                 if let Some(key) = key {
                     base.retain(|one| !more.iter().any(|other| other[key] == one[key]));
                 }

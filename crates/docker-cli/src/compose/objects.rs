@@ -10,7 +10,7 @@ pub(super) const DEFAULT: &str = "default";
 /// Returns the networks that the services use: the names of the external ones, and the names and specs of those to
 /// create.
 pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>) {
-    let (mut there, mut made) = (Vec::new(), Vec::new());
+    let (mut external, mut created) = (Vec::new(), Vec::new());
     let mut used: Vec<&str> = Vec::new();
     for service in file.services.values() {
         match service["networks"].as_object().filter(|map| !map.is_empty()) {
@@ -24,7 +24,7 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
         let definition = file.networks.get(name).unwrap_or(&Value::Null);
         let own = scoped(stack, name, definition);
         if is_external(definition) {
-            there.push(own);
+            external.push(own);
             continue;
         }
         let mut network = json!({ "Name": own, "Driver": "overlay", "Labels": labels(stack, definition) });
@@ -42,9 +42,9 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
             set(&mut own, "Config", pools.map(|pool| json!({ "Subnet": pool["subnet"] })).collect());
             set(&mut network, "IPAM", own);
         }
-        made.push((own, network));
+        created.push((own, network));
     }
-    (there, made)
+    (external, created)
 }
 
 /// Returns the names and specs of the secrets or configs to create. `open` reads their contents.
@@ -53,7 +53,7 @@ pub fn contents(
     definitions: &serde_json::Map<String, Value>,
     open: &dyn Fn(&str) -> Result<Vec<u8>, String>,
 ) -> Result<Vec<(String, Value)>, String> {
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for (name, definition) in definitions.iter().filter(|(_, definition)| !is_external(definition)) {
         let own = scoped(stack, name, definition);
         let mut spec = json!({ "Name": own, "Labels": labels(stack, definition) });
@@ -70,7 +70,7 @@ pub fn contents(
         if let Some(driver) = definition["template_driver"].as_str().filter(|driver| !driver.is_empty()) {
             spec["Templating"] = json!({ "Name": driver });
         }
-        made.push((own, spec));
+        created.push((own, spec));
     }
-    Ok(made)
+    Ok(created)
 }

@@ -22,7 +22,7 @@ pub enum Shape {
     /// Any number.
     Number,
     /// A boolean.
-    Truth,
+    Boolean,
     /// A duration such as `1m30s`.
     Duration,
     /// A size such as `64M`, normalized to bytes.
@@ -58,7 +58,7 @@ pub enum Shape {
     /// A mapping from arbitrary names to values of this shape.
     Named(&'static Shape),
     /// The `build` option: a context directory or a mapping. It is parsed, but nothing is built.
-    Building,
+    Build,
     /// Any value. Used for ignored options.
     Anything,
 }
@@ -114,7 +114,7 @@ const HEALTH: Fields = &[
     ("retries", Integer),
     ("start_period", Duration),
     ("start_interval", Duration),
-    ("disable", Truth),
+    ("disable", Boolean),
 ];
 
 const PORT: Fields = &[("mode", Text), ("target", Integer), ("published", Integer), ("protocol", Text)];
@@ -123,10 +123,10 @@ const VOLUME: Fields = &[
     ("type", Text),
     ("source", Text),
     ("target", Text),
-    ("read_only", Truth),
+    ("read_only", Boolean),
     ("consistency", Text),
     ("bind", Fields(&[("propagation", Text)])),
-    ("volume", Fields(&[("nocopy", Truth), ("subpath", Text)])),
+    ("volume", Fields(&[("nocopy", Boolean), ("subpath", Text)])),
     ("image", Fields(&[("subpath", Text)])),
     ("tmpfs", Fields(&[("size", Integer)])),
 ];
@@ -150,7 +150,7 @@ const ATTACHMENT: Fields =
 
 /// The fields of a service.
 pub const SERVICE: Fields = &[
-    ("build", Building),
+    ("build", Build),
     ("cap_add", Texts),
     ("cap_drop", Texts),
     ("cgroupns_mode", Text),
@@ -174,7 +174,7 @@ pub const SERVICE: Fields = &[
     ("hostname", Text),
     ("healthcheck", Fields(HEALTH)),
     ("image", Text),
-    ("init", Truth),
+    ("init", Boolean),
     ("ipc", Text),
     ("isolation", Text),
     ("labels", Pairs(false)),
@@ -185,18 +185,18 @@ pub const SERVICE: Fields = &[
     ("networks", Networks),
     ("pid", Text),
     ("ports", Ports),
-    ("privileged", Truth),
-    ("read_only", Truth),
+    ("privileged", Boolean),
+    ("read_only", Boolean),
     ("restart", Text),
     ("secrets", References),
     ("security_opt", Texts),
     ("shm_size", Anything),
-    ("stdin_open", Truth),
+    ("stdin_open", Boolean),
     ("stop_grace_period", Duration),
     ("stop_signal", Text),
     ("sysctls", Pairs(false)),
     ("tmpfs", OneOrMore),
-    ("tty", Truth),
+    ("tty", Boolean),
     ("ulimits", Named(&Limit)),
     ("user", Text),
     ("oom_score_adj", Integer),
@@ -212,8 +212,8 @@ pub const NETWORK: Fields = &[
     ("driver_opts", Pairs(false)),
     ("ipam", Fields(&[("driver", Text), ("config", Each(&Fields(&[("subnet", Text)])))])),
     ("external", External),
-    ("internal", Truth),
-    ("attachable", Truth),
+    ("internal", Boolean),
+    ("attachable", Boolean),
     ("labels", Pairs(false)),
 ];
 
@@ -248,7 +248,7 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
     Ok(match shape {
         Text | Duration | Bytes => {
             let Value::String(text) = value else { return must("string") };
-            let text = filled(text, at, around)?;
+            let text = interpolate(text, at, around)?;
             match shape {
                 Duration => {
                     let nanos =
@@ -269,13 +269,13 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
             Value::String(text) => json!(cast::<f64>(text, at, "number", around)?),
             _ => return must("number"),
         },
-        Truth => match value {
+        Boolean => match value {
             Value::Bool(_) => value.clone(),
-            Value::String(text) => match filled(text, at, around)?.to_lowercase().as_str() {
-                now if now == text => return must("boolean"),
+            Value::String(text) => match interpolate(text, at, around)?.to_lowercase().as_str() {
+                interpolated if interpolated == text => return must("boolean"),
                 "y" | "yes" | "true" | "on" => true.into(),
                 "n" | "no" | "false" | "off" => false.into(),
-                other => return Err(not_cast(at, &format!("invalid boolean: {other}"))),
+                other => return Err(cast_error(at, &format!("invalid boolean: {other}"))),
             },
             _ => return must("boolean"),
         },
@@ -309,7 +309,7 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
                             one.key()
                         ));
                     }
-                    ports.extend(configurations(bindings).iter().map(written_port));
+                    ports.extend(configurations(bindings).iter().map(compose_port));
                 }
             }
             Value::Array(ports)
@@ -333,11 +333,11 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
         Limit if value.is_object() => read(Fields(&[("soft", Integer), ("hard", Integer)]), value, at, around)?,
         Limit => read(Integer, value, at, around)?,
         External if value.is_object() => read(Fields(&[("name", Text)]), value, at, around)?,
-        External => read(Truth, value, at, around)?,
+        External => read(Boolean, value, at, around)?,
         Fields(fields) => Value::Object(known(fields, value, at, around)?),
         Each(shape) => each(*shape)?,
         Named(shape) => named(shape, value, at, around)?,
-        Building => match value {
+        Build => match value {
             Value::String(_) => json!({ "context": scalar(value, at, around)? }),
             Value::Object(map) => {
                 let ours = map.iter().filter(|(name, _)| BUILD.iter().any(|(known, _)| known == name));
@@ -375,7 +375,7 @@ pub fn known(fields: Fields, value: &Value, at: &str, around: &Surroundings<'_>)
     Ok(out)
 }
 
-fn filled(text: &str, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
+fn interpolate(text: &str, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
     if around.raw {
         return Ok(text.to_owned());
     }
@@ -386,21 +386,21 @@ fn filled(text: &str, at: &str, around: &Surroundings<'_>) -> Result<String, Str
 
 /// Parses a number that came from interpolation. A literal string is rejected even if it looks like a number.
 fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, around: &Surroundings<'_>) -> Result<T, String> {
-    let now = filled(text, at, around)?;
-    if now == text {
+    let interpolated = interpolate(text, at, around)?;
+    if interpolated == text {
         return Err(format!("{at} must be a {what}"));
     }
-    now.parse().map_err(|_| not_cast(at, &format!("{now:?} is not a valid {what}")))
+    interpolated.parse().map_err(|_| cast_error(at, &format!("{interpolated:?} is not a valid {what}")))
 }
 
-fn not_cast(at: &str, why: &str) -> String {
+fn cast_error(at: &str, why: &str) -> String {
     format!("error while interpolating {at}: failed to cast to expected type: {why}")
 }
 
 /// Returns a string, number or boolean as a string.
 fn scalar(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
     match value {
-        Value::String(text) => filled(text, at, around),
+        Value::String(text) => interpolate(text, at, around),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
         _ => Err(format!("{at} must be a string")),
     }
@@ -456,7 +456,7 @@ fn hosts(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, St
 }
 
 /// Converts an Engine API port configuration to the Compose long syntax.
-fn written_port(port: &Value) -> Value {
+fn compose_port(port: &Value) -> Value {
     let mut out = json!({ "mode": port["PublishMode"], "target": port["TargetPort"] });
     if let Some(published) = port.get("PublishedPort") {
         out["published"] = published.clone();

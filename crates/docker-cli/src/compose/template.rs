@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_are_filled_as_docker_fills_them() {
+    fn interpolation_matches_docker() {
         for (text, wanted) in [
             ("web:$TAG", "web:1"),
             ("web:${TAG}-x", "web:1-x"),
@@ -92,7 +92,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_is_too_odd(text in "[$\\{\\}a:?é-]{0,20}") {
+        fn interpolation_never_panics(text in "[$\\{\\}a:?é-]{0,20}") {
             let _ = filled(&text);
         }
     }

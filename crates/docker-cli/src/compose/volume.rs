@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_path_is_bound_and_a_name_is_a_volume() {
+    fn a_path_is_a_bind_mount_and_a_name_is_a_volume() {
         assert_eq!(long_form("/data").unwrap(), json!({"type": "volume", "target": "/data"}));
         assert_eq!(
             long_form("tins:/data:ro").unwrap(),

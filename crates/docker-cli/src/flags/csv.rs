@@ -86,7 +86,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in ".{0,60}") {
+        fn parsing_never_panics(text in ".{0,60}") {
             let _ = csv(&text);
         }
     }

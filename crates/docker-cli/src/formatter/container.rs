@@ -165,7 +165,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_join_where_both_sides_agree() {
+    fn consecutive_ports_merge_unless_remapped() {
         let ports = [
             json!({"PrivatePort": 80, "PublicPort": 8080, "IP": "0.0.0.0", "Type": "tcp"}),
             json!({"PrivatePort": 443, "Type": "tcp"}),
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_shortens_what_is_long() {
+    fn a_row_truncates_long_values() {
         let container = json!({
             "Id": "0123456789abcdef", "Names": ["/other/link", "/web"], "Image": "docker.io/library/nginx:1",
             "Command": "sleep 1000000000000000000", "Created": 0, "State": "running", "Status": "Up 3 seconds",

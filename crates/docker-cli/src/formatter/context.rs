@@ -20,7 +20,7 @@ pub const LIST: Kind = Kind {
 };
 
 /// The maximum width of the `ERROR` column.
-const LONGEST: usize = 45;
+const MAX_ERROR_WIDTH: usize = 45;
 
 /// Converts a context, or the error from loading it, to a list row.
 pub fn list_row(name: &str, is_current: bool, context: &Result<Value, String>) -> Value {
@@ -30,6 +30,6 @@ pub fn list_row(name: &str, is_current: bool, context: &Result<Value, String>) -
         ("Current", json!(is_current)),
         ("Description", json!(text(&found["Metadata"], "Description"))),
         ("DockerEndpoint", json!(text(&found["Endpoints"]["docker"], "Host"))),
-        ("Error", json!(context.as_ref().err().map(|why| ellipsis(why, LONGEST)).unwrap_or_default())),
+        ("Error", json!(context.as_ref().err().map(|why| ellipsis(why, MAX_ERROR_WIDTH)).unwrap_or_default())),
     ])
 }

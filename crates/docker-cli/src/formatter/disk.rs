@@ -160,7 +160,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_nothing_uses_can_be_freed() {
+    fn unused_objects_are_reclaimable() {
         let usage = json!({
             "LayersSize": 1000, "Images": [
                 {"Size": 600, "SharedSize": 100, "Containers": 1}, {"Size": 500, "SharedSize": 100, "Containers": 0},

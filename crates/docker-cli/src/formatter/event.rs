@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn attributes_follow_in_order() {
+    fn attributes_are_sorted() {
         let event = serde_json::json!({
             "Type": "container", "Action": "start", "Actor": {"ID": "abc", "Attributes": {"name": "web", "image": "i"}},
             "time": 1, "timeNano": 1_500_000_000i64,

@@ -57,8 +57,8 @@ fn replicas(service: &Value) -> String {
         }
         "global job" => format!("{running}/{desired} ({completed}/{} completed)", desired + completed),
         mode => match int(service, "Spec.TaskTemplate.Placement.MaxReplicas") {
-            most if most > 0 && mode == "replicated" => {
-                format!("{running}/{desired} (max {most} per node)")
+            max if max > 0 && mode == "replicated" => {
+                format!("{running}/{desired} (max {max} per node)")
             }
             _ => format!("{running}/{desired}"),
         },
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn neighbouring_ports_join() {
+    fn consecutive_ports_merge() {
         assert_eq!(with_ports(&[(80, 80, "tcp")]), "*:80->80/tcp");
         assert_eq!(
             with_ports(&[(80, 80, "tcp"), (81, 81, "tcp"), (90, 80, "tcp")]),
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn jobs_show_what_is_completed() {
+    fn jobs_show_completed_tasks() {
         let job = json!({"Spec": {"Mode": {"ReplicatedJob": {"TotalCompletions": 5}}}, "ServiceStatus": {"RunningTasks": 1, "DesiredTasks": 2, "CompletedTasks": 3}});
         assert_eq!(list_row(&job)["Replicas"], "1/2 (3/5 completed)");
         assert_eq!(list_row(&job)["Mode"], "replicated job");

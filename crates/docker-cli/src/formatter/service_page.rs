@@ -270,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_page_shows_what_is_set_and_leaves_out_what_is_not() {
+    fn unset_fields_are_omitted() {
         let service = json!({
             "ID": "abc",
             "Spec": {

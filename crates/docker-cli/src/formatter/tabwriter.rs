@@ -20,8 +20,8 @@ pub fn align(text: &str, layout: Layout) -> String {
     let lines: Vec<Vec<&str>> = text.split('\n').map(|line| line.split('\t').collect()).collect();
     let mut out = String::with_capacity(text.len() * 2);
     let mut widths: Vec<Vec<usize>> = lines.iter().map(|line| vec![0; line.len().saturating_sub(1)]).collect();
-    let most = widths.iter().map(Vec::len).max().unwrap_or(0);
-    for column in 0..most {
+    let columns = widths.iter().map(Vec::len).max().unwrap_or(0);
+    for column in 0..columns {
         let mut start = 0;
         while start < lines.len() {
             if widths[start].len() <= column {
@@ -58,13 +58,13 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn columns_have_a_least_width_and_padding() {
+    fn columns_have_a_minimum_width_and_padding() {
         assert_eq!(align("ID\tNAME\n0123456789\tx\n", LIST), "ID           NAME\n0123456789   x\n");
         assert_eq!(align("A\tB\tC", LIST), "A         B         C");
     }
 
     #[test]
-    fn a_line_without_the_column_parts_blocks() {
+    fn a_line_without_tabs_resets_column_widths() {
         assert_eq!(align("a\tb\nplain\nlongest-of-all\tb", LIST), "a         b\nplain\nlongest-of-all   b");
     }
 

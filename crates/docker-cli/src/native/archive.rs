@@ -14,7 +14,7 @@ use super::stdio::reason;
 use crate::client::ByteStream;
 use crate::context::{Choice, Chooser, FileKind, Packing, Renamed};
 
-type Pieces = mpsc::Sender<Result<Bytes, String>>;
+type ChunkSender = mpsc::Sender<Result<Bytes, String>>;
 
 pub fn look(path: &str, follow: bool) -> Result<FileKind, String> {
     let found = if follow { fs::metadata(path) } else { fs::symlink_metadata(path) };
@@ -34,7 +34,7 @@ pub fn pack(packing: Packing) -> Result<ByteStream, String> {
     let path = path.map_err(|error| format!("lstat {}: {}", packing.path, reason(&error)))?;
     let (sender, pieces) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
-        let writer = io::BufWriter::with_capacity(64 << 10, Pipe(sender.clone()));
+        let writer = io::BufWriter::with_capacity(64 << 10, ChannelWriter(sender.clone()));
         let mut packer =
             Packer { tar: tar::Builder::new(writer), chooser: packing.chooser, roots: packing.roots, depth: 0 };
         packer.tar.follow_symlinks(false);
@@ -50,9 +50,9 @@ pub fn pack(packing: Packing) -> Result<ByteStream, String> {
     })))
 }
 
-struct Pipe(Pieces);
+struct ChannelWriter(ChunkSender);
 
-impl Write for Pipe {
+impl Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(Ok(Bytes::copy_from_slice(bytes)));
         sent.map(|()| bytes.len()).map_err(|_| io::ErrorKind::BrokenPipe.into())
@@ -126,8 +126,9 @@ impl<W: Write> Packer<W> {
 /// Extracts an archive. Symlinks may point anywhere, but nothing is written through them.
 pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), String> {
     let (sender, pieces) = mpsc::channel(4);
-    let unpacking =
-        tokio::task::spawn_blocking(move || unpack_all(Unread { pieces, piece: Bytes::new() }, &folder, &renamed));
+    let unpacking = tokio::task::spawn_blocking(move || {
+        unpack_all(ChannelReader { pieces, piece: Bytes::new() }, &folder, &renamed)
+    });
     while let Some(piece) = archive.next().await {
         if sender.send(piece).await.is_err() {
             break;
@@ -137,12 +138,12 @@ pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) 
     unpacking.await.map_err(|error| error.to_string())?
 }
 
-struct Unread {
+struct ChannelReader {
     pieces: mpsc::Receiver<Result<Bytes, String>>,
     piece: Bytes,
 }
 
-impl Read for Unread {
+impl Read for ChannelReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.piece.is_empty() {
             match self.pieces.blocking_recv() {
@@ -165,13 +166,13 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
         let path = entry.path().map_err(|error| reason(&error))?.into_owned();
         let Some(at) = target(&path)? else { continue };
         let failed = |error: io::Error| format!("{}: {}", at.display(), reason(&error));
-        if let Some(above) = at.parent() {
-            fs::create_dir_all(above).map_err(failed)?;
+        if let Some(parent) = at.parent() {
+            fs::create_dir_all(parent).map_err(failed)?;
         }
-        let there = fs::symlink_metadata(&at).ok();
+        let existing = fs::symlink_metadata(&at).ok();
         match entry.header().entry_type() {
             tar::EntryType::Directory => {
-                if there.is_some_and(|there| !there.is_dir()) && !at.is_dir() {
+                if existing.is_some_and(|existing| !existing.is_dir()) && !at.is_dir() {
                     return Err(format!("cannot overwrite non-directory {at:?} with directory {folder:?}"));
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
@@ -179,14 +180,14 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
                 folders.push((at, entry.header().mode().unwrap_or(0o755)));
                 continue;
             }
-            _ if there.as_ref().is_some_and(fs::Metadata::is_dir) => {
+            _ if existing.as_ref().is_some_and(fs::Metadata::is_dir) => {
                 return Err(format!("cannot overwrite directory {at:?} with non-directory {folder:?}"));
             }
             tar::EntryType::Link => {
-                let aim = entry.link_name().ok().flatten().unwrap_or_default().into_owned();
-                if let Some(aim) = target(&aim)? {
+                let link_target = entry.link_name().ok().flatten().unwrap_or_default().into_owned();
+                if let Some(link_target) = target(&link_target)? {
                     let _ = fs::remove_file(&at);
-                    fs::hard_link(aim, &at).map_err(failed)?;
+                    fs::hard_link(link_target, &at).map_err(failed)?;
                 }
                 continue;
             }
@@ -252,18 +253,18 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_written_out_of_the_folder() {
+    fn extraction_cannot_escape_the_directory() {
         use tar::EntryType::{Link, Regular, Symlink};
         let dir = tempfile::tempdir().unwrap();
         let (inside, outside) = (dir.path().join("in"), dir.path().join("out"));
         fs::create_dir_all(&inside).unwrap();
         fs::create_dir_all(&outside).unwrap();
         fs::write(outside.join("secret"), "old").unwrap();
-        let aim = outside.to_str().unwrap();
+        let link_target = outside.to_str().unwrap();
         let cases: [&[(&str, tar::EntryType, &str)]; 4] = [
             &[("../out/new", Regular, "x")],
-            &[("l", Symlink, aim), ("l/new", Regular, "x")],
-            &[("l", Symlink, aim), ("h", Link, "l/secret")],
+            &[("l", Symlink, link_target), ("l/new", Regular, "x")],
+            &[("l", Symlink, link_target), ("h", Link, "l/secret")],
             &[("h", Link, "../out/secret")],
         ];
         for case in cases {

@@ -10,15 +10,15 @@ use tokio::io::AsyncReadExt;
 
 /// Writes to standard output. On a broken pipe, exits as if killed by SIGPIPE.
 pub fn out(bytes: &[u8]) {
-    finish(std::io::stdout().lock(), bytes);
+    write_or_exit(std::io::stdout().lock(), bytes);
 }
 
 /// Writes to standard error.
 pub fn err(bytes: &[u8]) {
-    finish(std::io::stderr().lock(), bytes);
+    write_or_exit(std::io::stderr().lock(), bytes);
 }
 
-fn finish(mut stream: impl Write, bytes: &[u8]) {
+fn write_or_exit(mut stream: impl Write, bytes: &[u8]) {
     if let Err(error) = stream.write_all(bytes).and_then(|()| stream.flush())
         && error.kind() == std::io::ErrorKind::BrokenPipe
     {
@@ -52,13 +52,13 @@ pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
         // Write directly to a device or pipe instead of replacing it.
         return into(&mut std::fs::File::options().write(true).open(path).map_err(|e| reason(&e))?, &mut content).await;
     }
-    let beside = folder.join(format!(".docker_temp_{}", std::process::id()));
-    let made = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&beside);
-    let mut file = made.map_err(|e| format!("open {}: {}", beside.display(), reason(&e)))?;
+    let temp_path = folder.join(format!(".docker_temp_{}", std::process::id()));
+    let made = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path);
+    let mut file = made.map_err(|e| format!("open {}: {}", temp_path.display(), reason(&e)))?;
     let written = into(&mut file, &mut content).await;
-    let written = written.and_then(|()| std::fs::rename(&beside, path).map_err(|e| reason(&e)));
+    let written = written.and_then(|()| std::fs::rename(&temp_path, path).map_err(|e| reason(&e)));
     if written.is_err() {
-        let _ = std::fs::remove_file(&beside);
+        let _ = std::fs::remove_file(&temp_path);
     }
     written
 }

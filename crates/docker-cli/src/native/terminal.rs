@@ -3,7 +3,7 @@
 use super::keys::DetachKeys;
 use super::stdio;
 use crate::client::Client;
-use crate::context::{Conversation, Joined, Local};
+use crate::context::{AttachOptions, Conversation, Local};
 use crate::error::{CliError, Result};
 use docker_api::frame::{Decoder, Stream};
 use docker_api::query::{KillContainer, QueryParams, Resize};
@@ -45,11 +45,11 @@ impl Conversation for Upgraded {
         self.caught = SIGNALS.iter().filter_map(|(name, kind)| Some((*name, signal(*kind).ok()?))).collect();
     }
 
-    fn run<'a>(self: Box<Self>, client: &'a Client, joined: Joined) -> Local<'a, Result<bool>>
+    fn run<'a>(self: Box<Self>, client: &'a Client, options: AttachOptions) -> Local<'a, Result<bool>>
     where
         Self: 'a,
     {
-        Box::pin(run(*self, client, joined))
+        Box::pin(run(*self, client, options))
     }
 }
 
@@ -58,26 +58,26 @@ enum Ended {
     Detached,
 }
 
-async fn run(stream: Upgraded, client: &Client, joined: Joined) -> Result<bool> {
+async fn run(stream: Upgraded, client: &Client, options: AttachOptions) -> Result<bool> {
     let is_terminal = std::io::stdin().is_terminal();
-    let _raw = match joined.tty && joined.stdin && is_terminal {
+    let _raw = match options.tty && options.stdin && is_terminal {
         true => Some(Mode::raw()?),
         false => None,
     };
-    let keys = match joined.tty && is_terminal {
-        true => Some(DetachKeys::parse(&joined.detach_keys).map_err(CliError::new)?),
+    let keys = match options.tty && is_terminal {
+        true => Some(DetachKeys::parse(&options.detach_keys).map_err(CliError::new)?),
         false => None,
     };
-    let output = async { Ended::Output(copy_output(stream.read, joined.tty).await) };
+    let output = async { Ended::Output(copy_output(stream.read, options.tty).await) };
     let input = async {
         // Keep going after EOF on standard input, because the container may still produce output.
-        if !joined.stdin || !copy_input(stream.write, keys).await {
+        if !options.stdin || !copy_input(stream.write, keys).await {
             std::future::pending::<()>().await;
         }
         Ended::Detached
     };
-    let size = follow_size(client, joined.resize.as_deref());
-    let signals = pass_signals(client, stream.caught, joined.signals.as_deref());
+    let size = forward_resizes(client, options.resize.as_deref());
+    let signals = forward_signals(client, stream.caught, options.signals.as_deref());
     tokio::select! {
         ended = output => match ended {
             Ended::Output(result) => result.map(|()| false),
@@ -85,7 +85,7 @@ async fn run(stream: Upgraded, client: &Client, joined: Joined) -> Result<bool> 
         },
         _ = input => Ok(true),
         () = size => Ok(false),
-        enough = signals => Err(enough),
+        error = signals => Err(error),
     }
 }
 
@@ -139,7 +139,7 @@ async fn copy_input(mut write: WriteHalf<Socket>, mut keys: Option<DetachKeys>) 
 }
 
 /// Sends the terminal size to the engine, initially and after each resize. Never returns.
-async fn follow_size(client: &Client, path: Option<&str>) {
+async fn forward_resizes(client: &Client, path: Option<&str>) {
     let changes = signal(SignalKind::window_change());
     if let (Some(path), Ok(mut changes)) = (path, changes) {
         loop {
@@ -163,14 +163,14 @@ async fn follow_size(client: &Client, path: Option<&str>) {
 }
 
 /// The number of SIGINT or SIGTERM signals after which the CLI exits, even if the container doesn't.
-const INSISTENCE: usize = 3;
+const MAX_INTERRUPTS: usize = 3;
 
-/// Forwards signals to the container. Returns after [`INSISTENCE`] SIGINT or SIGTERM signals.
-async fn pass_signals(client: &Client, mut caught: Caught, path: Option<&str>) -> CliError {
+/// Forwards signals to the container. Returns after [`MAX_INTERRUPTS`] SIGINT or SIGTERM signals.
+async fn forward_signals(client: &Client, mut caught: Caught, path: Option<&str>) -> CliError {
     let Some(path) = path else {
         return std::future::pending().await;
     };
-    let mut asked = 0;
+    let mut interrupts = 0;
     loop {
         let name = std::future::poll_fn(|cx| {
             for (name, stream) in &mut caught {
@@ -181,9 +181,9 @@ async fn pass_signals(client: &Client, mut caught: Caught, path: Option<&str>) -
             std::task::Poll::Pending
         })
         .await;
-        asked += usize::from(["INT", "TERM"].contains(&name));
-        if asked == INSISTENCE {
-            return CliError::new(format!("\ngot {INSISTENCE} SIGTERM/SIGINTs, forcefully exiting"));
+        interrupts += usize::from(["INT", "TERM"].contains(&name));
+        if interrupts == MAX_INTERRUPTS {
+            return CliError::new(format!("\ngot {MAX_INTERRUPTS} SIGTERM/SIGINTs, forcefully exiting"));
         }
         let query = KillContainer { signal: name.into() }.to_query();
         // Ignore errors, because the container may have just exited.

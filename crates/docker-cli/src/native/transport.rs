@@ -5,7 +5,7 @@ use crate::client::{Body, ByteStream, ClientError, Request, Response, refused};
 use crate::context::Conversation;
 use bytes::Bytes;
 use docker_api::ErrorBody;
-use docker_endpoint::{Address, Endpoint, Trouble};
+use docker_endpoint::{Address, ConnectError, Endpoint};
 use futures_util::StreamExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, Empty, Full, StreamBody};
@@ -84,12 +84,12 @@ async fn exchange(
 }
 
 async fn connect(endpoint: &Endpoint) -> Result<Box<dyn docker_endpoint::Stream>, ClientError> {
-    endpoint.connect().await.map_err(|trouble| match trouble {
-        Trouble::Unreached(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+    endpoint.connect().await.map_err(|error| match error {
+        ConnectError::Unreached(error) if error.kind() == io::ErrorKind::PermissionDenied => {
             ClientError::Denied(endpoint.to_string(), format!("connect: {}", super::stdio::reason(&error)))
         }
-        Trouble::Unreached(_) => ClientError::Unreachable(endpoint.to_string()),
-        Trouble::Refused(why) => ClientError::Broken(why),
+        ConnectError::Unreached(_) => ClientError::Unreachable(endpoint.to_string()),
+        ConnectError::Refused(why) => ClientError::Broken(why),
     })
 }
 

@@ -84,8 +84,8 @@ impl Job {
         out.push(Message { bar, ..Message::new("job progress", text) });
         if !self.global {
             let width = self.concurrent.to_string().len();
-            let most = self.concurrent.min(self.total.saturating_sub(complete));
-            out.push(Message::new("active tasks", format!("{running:width$} out of {most:width$} tasks")));
+            let max = self.concurrent.min(self.total.saturating_sub(complete));
+            out.push(Message::new("active tasks", format!("{running:width$} out of {max:width$} tasks")));
         }
     }
 }

@@ -166,14 +166,14 @@ mod tests {
     }
 
     #[test]
-    fn addresses_take_their_short_form() {
+    fn ip_addresses_are_canonicalized() {
         assert_eq!(ip_address(" 0:0:0:0:0:0:0:1 ").unwrap(), "::1");
         assert_eq!(ip_address("::ffff:1.2.3.4").unwrap(), "1.2.3.4");
         assert!(ip_address("[::1]").is_err() && ip_address("1.2.3").is_err());
     }
 
     #[test]
-    fn hardware_addresses_have_three_notations() {
+    fn mac_addresses_have_three_notations() {
         assert!(is_mac("02:42:ac:11:00:02") && is_mac("02-42-AC-11-00-02") && is_mac("0242.ac11.0002"));
         assert!(!is_mac("02:42:ac:11:00") && !is_mac("02:42-ac:11:00:02") && !is_mac("") && !is_mac("0242ac110002"));
     }
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn subnets_hold_their_addresses() {
+    fn subnets_contain_their_addresses() {
         let holds = |text, ip: &str| subnet(text).unwrap().contains(&ip.parse::<IpAddr>().unwrap());
         assert!(holds("10.0.0.0/8", "10.255.1.1") && !holds("10.0.0.0/8", "11.0.0.0"));
         assert!(holds("0.0.0.0/0", "8.8.8.8") && holds("fd00::/8", "fd01::1") && !holds("fd00::/8", "10.0.0.1"));
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn listen_addresses_are_completed() {
+    fn listen_addresses_get_a_default_host_and_port() {
         for (given, full) in [
             ("", "0.0.0.0:2377"),
             ("eth0", "eth0:2377"),
@@ -218,7 +218,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in "[0-9a-z:.\\[\\]/=, -]{0,30}") {
+        fn parsing_never_panics(text in "[0-9a-z:.\\[\\]/=, -]{0,30}") {
             let _ = (ip_address(&text), extra_host(&text), dns_search(&text), link(&text), is_mac(&text));
             let _ = (subnet(&text), pools(&text), listen_address(&text));
         }

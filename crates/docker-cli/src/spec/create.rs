@@ -49,7 +49,7 @@ pub fn service_spec(flags: &NewServiceFlags, args: &[String], resolved: Resolved
         ("Command", json!(shared.entrypoint)),
         ("Args", json!(args.get(1..))),
         ("Hostname", json!(shared.hostname)),
-        ("Env", json!(last_of_each(&resolved.env))),
+        ("Env", json!(without_overridden(&resolved.env))),
         ("Dir", json!(shared.workdir)),
         ("User", json!(shared.user)),
         ("Groups", json!(flags.group)),
@@ -109,7 +109,7 @@ pub(super) fn log_driver(flags: &ServiceFlags, name: &str) -> Value {
 }
 
 /// Removes variable assignments that a later one overrides.
-fn last_of_each(env: &[String]) -> Vec<String> {
+fn without_overridden(env: &[String]) -> Vec<String> {
     let mut out: Vec<String> = Vec::new();
     for text in env {
         let prefix = format!("{}=", text.split('=').next().unwrap_or(""));

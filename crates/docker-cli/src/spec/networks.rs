@@ -214,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_for_the_first_network_join_it() {
+    fn endpoint_flags_apply_to_the_first_network() {
         let (mode, endpoints) = container("--network a --network b --network-alias x --ip 10.0.0.2 img").unwrap();
         assert_eq!(mode, "a");
         assert_eq!(endpoints["a"], json!({"Aliases": ["x"], "IPAMConfig": {"IPv4Address": "10.0.0.2"}}));
@@ -233,7 +233,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in "[0-9a-z:./=,\" -]{0,40}") {
+        fn parsing_never_panics(text in "[0-9a-z:./=,\" -]{0,40}") {
             let _ = network(&text);
         }
     }

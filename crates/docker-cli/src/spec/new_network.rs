@@ -72,7 +72,7 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
     let mut configs: Vec<(&str, Value)> = Vec::new();
     for text in subnets {
         for (other, _) in &configs {
-            if holds(text, other)? || holds(other, text)? {
+            if subnet_contains(text, other)? || subnet_contains(other, text)? {
                 return Err("multiple overlapping subnet configuration is not supported".into());
             }
         }
@@ -88,7 +88,7 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
                 if key == "IPRange" {
                     addresses::subnet(text)?;
                 }
-                if !holds(subnet, text)? {
+                if !subnet_contains(subnet, text)? {
                     continue;
                 }
                 if let Some(before) = config.get(key).and_then(Value::as_str) {
@@ -107,7 +107,7 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
         let text = address.as_str().unwrap_or("");
         let mut matched = false;
         for (subnet, config) in &mut configs {
-            if holds(subnet, text)? {
+            if subnet_contains(subnet, text)? {
                 object_mut(child(config, "AuxiliaryAddresses")).insert(name.clone(), address.clone());
                 matched = true;
             }
@@ -125,7 +125,7 @@ fn ipam(flags: &NewNetwork) -> Parse<Value> {
 }
 
 /// Returns `true` if `subnet` contains `text`, which is an address or a subnet.
-fn holds(subnet: &str, text: &str) -> Parse<bool> {
+fn subnet_contains(subnet: &str, text: &str) -> Parse<bool> {
     let subnet = addresses::subnet(subnet).map_err(|reason| format!("invalid subnet: {reason}"))?;
     if text.contains('/') {
         return Ok(subnet.contains(&addresses::subnet(text)?.addr()));
@@ -201,8 +201,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_is_in_a_subnet_or_not(text in "[0-9a-f:./]{0,20}") {
-            let _ = (holds(&text, "10.0.0.1"), holds("10.0.0.0/8", &text));
+        fn subnet_check_never_panics(text in "[0-9a-f:./]{0,20}") {
+            let _ = (subnet_contains(&text, "10.0.0.1"), subnet_contains("10.0.0.0/8", &text));
         }
     }
 }

@@ -195,14 +195,14 @@ pub fn protocol_and_port(text: &str) -> (&str, &str) {
 
 /// Strips the brackets from an address such as `[::1]`. Errors match Go's `SplitHostPort`.
 fn unbracketed(ip: &str) -> Parse<&str> {
-    let complaint = |what: &str| Err(format!("address {ip}:: {what}"));
-    let Some(end) = ip.find(']') else { return complaint("missing ']' in address") };
+    let error = |what: &str| Err(format!("address {ip}:: {what}"));
+    let Some(end) = ip.find(']') else { return error("missing ']' in address") };
     let (host, rest) = (&ip[1..end], &ip[end + 1..]);
     match rest {
-        "" if host.contains('[') => complaint("unexpected '[' in address"),
+        "" if host.contains('[') => error("unexpected '[' in address"),
         "" => Ok(host),
-        rest if rest.starts_with(':') => complaint("too many colons in address"),
-        _ => complaint("missing port in address"),
+        rest if rest.starts_with(':') => error("too many colons in address"),
+        _ => error("missing port in address"),
     }
 }
 
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_pair_or_offer_a_choice() {
+    fn host_ranges_map_pairwise_or_stay_ranges() {
         let hosts = |text| bindings(text).unwrap().iter().map(PortBinding::host_port).collect::<Vec<_>>();
         assert_eq!(hosts("8000-8002:80-82"), ["8000", "8001", "8002"]);
         assert_eq!(hosts("8000-8002:80"), ["8000-8002"]);
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_bindings_are_named_in_dockers_words() {
+    fn binding_errors_match_docker() {
         let error = |text| bindings(text).unwrap_err();
         assert_eq!(error("1:2:3:4"), "invalid IP address: 1:2");
         assert_eq!(error("x:y"), "invalid containerPort: y");
@@ -299,7 +299,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in "[0-9a-z:.\\[\\]/=,\"-]{0,30}") {
+        fn parsing_never_panics(text in "[0-9a-z:.\\[\\]/=,\"-]{0,30}") {
             let _ = (bindings(&text), short_form(&text), service_ports(&text), exposed(&text));
         }
 

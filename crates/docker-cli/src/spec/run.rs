@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn contradictions_are_refused() {
+    fn invalid_and_conflicting_flags_are_rejected() {
         assert_eq!(
             request(&["--rm", "--restart", "always", "a"]).unwrap_err(),
             "conflicting options: cannot specify both --restart and --rm"

@@ -210,11 +210,11 @@ fn hosts(flags: &ServiceChanges, c: &mut Value) {
         }
     }
     hosts.extend(flags.host_add.iter().map(|(name, ip)| format!("{ip} {name}")));
-    set(c, "Hosts", json!(without_repetition(hosts)));
+    set(c, "Hosts", json!(deduplicate(hosts)));
 }
 
 /// Removes duplicates, keeping the first occurrence.
-fn without_repetition(all: Vec<String>) -> Vec<String> {
+fn deduplicate(all: Vec<String>) -> Vec<String> {
     let mut out: Vec<String> = Vec::new();
     for text in all {
         if !out.contains(&text) {
@@ -312,8 +312,8 @@ fn placement(flags: &ServiceChanges, task: &mut Value) {
         all.extend_from_slice(add);
         set(placement, "Preferences", json!(all));
     }
-    if let Some(most) = flags.shared.replicas_max_per_node {
-        set(child(task, "Placement"), "MaxReplicas", json!(most));
+    if let Some(max) = flags.shared.replicas_max_per_node {
+        set(child(task, "Placement"), "MaxReplicas", json!(max));
     }
 }
 
@@ -366,7 +366,7 @@ fn endpoint(flags: &ServiceChanges, spec: &mut Value) {
     for port in &before {
         all.entry(port_text(port)).or_insert_with(|| port.clone());
     }
-    all.retain(|_, port| !remove.iter().any(|other| inside(other) == inside(port)));
+    all.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
     let mut all: Vec<Value> = all.into_values().collect();
     // A port that already existed isn't added again, even if the same command removes it.
     let is_new = |port: &&Value| !before.iter().any(|other| port_text(other) == port_text(port));
@@ -388,7 +388,7 @@ fn port_text(port: &Value) -> String {
 }
 
 /// Returns the target port, protocol and mode. `--publish-rm` matches on these and ignores the published port.
-fn inside(port: &Value) -> (i64, &str, &str) {
+fn removal_key(port: &Value) -> (i64, &str, &str) {
     let or = |key: &str, default: &'static str| Some(text(port, key)).filter(|t| !t.is_empty()).unwrap_or(default);
     (super::json::int(port, "TargetPort"), or("Protocol", "tcp"), or("PublishMode", "ingress"))
 }
@@ -428,7 +428,7 @@ mod tests {
     }
 
     #[test]
-    fn one_update_flag_spells_out_all_of_the_section() {
+    fn one_update_flag_fills_in_the_section_defaults() {
         let spec = created(&["--update-delay", "2s", "--restart-max-attempts=3", "a"]);
         assert_eq!(
             spec["UpdateConfig"],
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn updates_keep_what_they_do_not_name() {
+    fn updates_preserve_other_fields() {
         let mut spec = created(&["--name", "web", "-e", "A=1", "-e", "B=2", "-l", "x=1", "-p", "80:80", "a"]);
         spec["TaskTemplate"]["Unknown"] = json!("kept");
         updated(&mut spec, &["--env-add", "A=3", "--env-rm", "B", "--label-rm", "x", "--label-add", "y=2", "web"])
@@ -458,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_combinations_are_refused() {
+    fn invalid_flag_combinations_are_rejected() {
         let error = |line: &[&str]| create::check(&parsed::<NewServiceFlags>(line).flags).unwrap_err();
         assert_eq!(
             error(&["--mode", "global", "--replicas", "2", "a"]),

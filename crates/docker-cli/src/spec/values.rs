@@ -400,7 +400,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_parses_or_is_refused(text in ".{0,60}") {
+        fn parsing_never_panics(text in ".{0,60}") {
             let _ = (split_words(&text), mount(&text));
             let _ = (file_reference(&text, "secret"), ulimit(&text), generic_resource(&text));
         }

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// The number of clients to run concurrently.
-const AT_ONCE: usize = 2;
+const CONCURRENCY: usize = 2;
 
 /// The path of the Docker CLI.
 pub struct Docker(PathBuf);
@@ -30,7 +30,7 @@ impl Docker {
     /// Runs each command line and returns the outcomes.
     pub fn run_all(&self, engine: &Engine, lines: &[&str]) -> Result<Vec<Outcome>, String> {
         let folder = tempfile::Builder::new().prefix("swarmlab-requests-").tempdir().map_err(|e| e.to_string())?;
-        let part = lines.len().div_ceil(AT_ONCE).max(1);
+        let part = lines.len().div_ceil(CONCURRENCY).max(1);
         let run = |(at, lines): (usize, &[&str])| -> Result<Vec<Outcome>, String> {
             let requests = Requests::default();
             let socket = folder.path().join(format!("socket-{at}"));

@@ -2,7 +2,7 @@
 //! compared.
 
 use crate::genuine::Docker;
-use docker_cli::command::{Asked, read};
+use docker_cli::command::{Action, read};
 
 /// The commands that support all of Docker's flags.
 const COMPLETE: &[&str] = &[
@@ -69,7 +69,7 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
     for command in COMPLETE {
         let words: Vec<String> = command.split(' ').chain(["--help"]).map(str::to_owned).collect();
         let page = match read(&docker_cli::commands::root(), &words) {
-            Ok((_, Asked::Print(page))) => page,
+            Ok((_, Action::Print(page))) => page,
             _ => return Err(format!("docker {command} --help prints no page")),
         };
         let (genuine, own) = (facts(&docker.help(command)?), facts(&page));

@@ -20,13 +20,13 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// The number of generated command lines of each kind.
-const MADE_UP: usize = 150;
+const GENERATED_PER_KIND: usize = 150;
 
 fn main() -> ExitCode {
-    let asked = |flag: &str| std::env::args().any(|arg| arg == flag);
-    if asked("--list") {
+    let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
+    if has_flag("--list") {
         // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
-        if !asked("--ignored") {
+        if !has_flag("--ignored") {
             println!("requests: test");
         }
         return ExitCode::SUCCESS;
@@ -71,14 +71,14 @@ fn compare() -> Result<String, String> {
                         .push_str(&format!("== {line}\ngenuine.jsonl is out of date: record it with RECORD=1\n"));
                 }
             }
-            let made_up = generate::lines(MADE_UP);
-            let made_up: Vec<&str> = made_up.iter().map(String::as_str).collect();
-            for (line, genuine) in made_up.iter().zip(docker.run_all(&engine, &made_up)?) {
+            let generated = generate::lines(GENERATED_PER_KIND);
+            let generated: Vec<&str> = generated.iter().map(String::as_str).collect();
+            for (line, genuine) in generated.iter().zip(docker.run_all(&engine, &generated)?) {
                 differences.push_str(&Outcome::difference(line, &genuine, &ours::run(&engine, line)?));
             }
             let lists = engine
-                .with("GET /containers/json", generate::containers(MADE_UP))
-                .with("GET /services", generate::services(MADE_UP));
+                .with("GET /containers/json", generate::containers(GENERATED_PER_KIND))
+                .with("GET /services", generate::services(GENERATED_PER_KIND));
             let shown = ["ps --format '{{.Names}}: {{.Ports}}'", "service ls --format '{{.Name}}: {{.Ports}}'"];
             for (line, genuine) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
                 differences.push_str(&Outcome::difference(line, &genuine, &ours::run(&lists, line)?));
@@ -88,8 +88,8 @@ fn compare() -> Result<String, String> {
             format!(
                 "{} written lines, {} generated lines, {} generated port lists and {pages} help pages agree",
                 lines.len(),
-                made_up.len(),
-                2 * MADE_UP
+                generated.len(),
+                2 * GENERATED_PER_KIND
             )
         }
     };

@@ -74,7 +74,7 @@ fn prune(value: &Value) -> Value {
                 // The Docker CLI sends -1 to mean unset.
                 let is_default = key == "MemorySwappiness" && value == -1;
                 // `ConsoleSize` is dropped because it depends on the terminal that runs the tests.
-                let counts = !says_nothing(&value) || POINTERS.contains(&key.as_str()) && !value.is_null();
+                let counts = !is_zero(&value) || POINTERS.contains(&key.as_str()) && !value.is_null();
                 if counts && key != "ConsoleSize" && !is_default {
                     out.insert(key.clone(), value);
                 }
@@ -86,7 +86,7 @@ fn prune(value: &Value) -> Value {
     }
 }
 
-fn says_nothing(value: &Value) -> bool {
+fn is_zero(value: &Value) -> bool {
     match value {
         Value::Null => true,
         Value::Bool(truth) => !truth,

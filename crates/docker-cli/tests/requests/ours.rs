@@ -5,7 +5,7 @@ use crate::fake::{API, Engine, Requests};
 use crate::outcome::Outcome;
 use docker_api::time::UnixTime;
 use docker_cli::client::{Body, ByteStream, Client, ClientError, Request, Response};
-use docker_cli::command::{Asked, read};
+use docker_cli::command::{Action, read};
 use docker_cli::context::{Context, Conversation, Host, Local};
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,19 +17,23 @@ pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
     let requests = Requests::default();
     requests.take(&line.variant);
     let output = Rc::new(RefCell::new((String::new(), String::new())));
-    let host =
-        Table { engine: engine.clone(), requests: requests.clone(), input: line.input.clone(), output: output.clone() };
+    let host = FakeHost {
+        engine: engine.clone(),
+        requests: requests.clone(),
+        input: line.input.clone(),
+        output: output.clone(),
+    };
     let result = match read(&docker_cli::commands::root(), &line.words) {
         Err(error) => Err(error),
-        Ok((_, Asked::Print(page))) => {
+        Ok((_, Action::Print(page))) => {
             host.out(page.as_bytes());
             Ok(())
         }
-        Ok((_, Asked::Remind(page))) => {
+        Ok((_, Action::Remind(page))) => {
             host.err(page.as_bytes());
             Ok(())
         }
-        Ok((_, Asked::Run { job, path })) => {
+        Ok((_, Action::Run { job, path })) => {
             let context = Context { client: Client::new(Box::new(host), None), path };
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.map_err(|e| e.to_string())?.block_on(job(&context))
@@ -48,14 +52,14 @@ pub fn run(engine: &Engine, line: &str) -> Result<Outcome, String> {
     Ok(line.outcome(code, out, err, &requests.take("")))
 }
 
-struct Table {
+struct FakeHost {
     engine: Engine,
     requests: Requests,
     input: String,
     output: Rc<RefCell<(String, String)>>,
 }
 
-impl Host for Table {
+impl Host for FakeHost {
     fn send(&self, request: Request) -> Local<'_, Result<Response, ClientError>> {
         let body = match request.body {
             Body::Json(value) => Some(value),

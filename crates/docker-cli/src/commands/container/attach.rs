@@ -1,10 +1,10 @@
 //! `docker attach`
 
 use super::get;
-use super::session::{Exit, attach, exit_code, wait_early};
+use super::session::{Exit, attach, exit_code, send_wait_request};
 use crate::client::path;
 use crate::command::{Arity, Command};
-use crate::context::{Context, Joined};
+use crate::context::{AttachOptions, Context};
 use crate::error::{CliError, Result};
 use crate::spec::json::{text, truth};
 use docker_api::query::AttachContainer;
@@ -47,17 +47,17 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         ..Default::default()
     };
     let mut exit = Exit::new(context, id, "");
-    wait_early(context, &mut exit).await;
-    let passed = flags.sig_proxy && !tty;
-    let conversation = attach(context, id, &query, passed).await?;
-    let joined = Joined {
+    send_wait_request(context, &mut exit).await;
+    let forward_signals = flags.sig_proxy && !tty;
+    let conversation = attach(context, id, &query, forward_signals).await?;
+    let options = AttachOptions {
         stdin,
         tty,
         detach_keys: keys,
         resize: tty.then(|| path("/containers", id, "/resize")),
-        signals: passed.then(|| path("/containers", id, "/kill")),
+        signals: forward_signals.then(|| path("/containers", id, "/kill")),
     };
-    match conversation.run(&context.client, joined).await? {
+    match conversation.run(&context.client, options).await? {
         true => Err(CliError::new("read escape sequence")),
         false => exit_code(exit.code().await?),
     }

@@ -46,8 +46,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let quiet = flags.quiet.unwrap_or_else(|| !context.host().stdout_is_terminal());
     let (bytes, shown) = match (split(from), split(to)) {
         (("", _), ("", _)) => return Err(CliError::new("must specify at least one container source")),
-        (("", from), to) => into(context, &flags, from, to).await?,
-        (from, ("", to)) => out_of(context, &flags, from, to).await?,
+        (("", from), to) => copy_to_container(context, &flags, from, to).await?,
+        (from, ("", to)) => copy_from_container(context, &flags, from, to).await?,
         _ => return Err(CliError::new("copying between containers is not supported")),
     };
     if !quiet && !shown.is_empty() {
@@ -73,11 +73,11 @@ impl Location {
     }
 
     /// Returns the parent directory.
-    fn above(&self) -> String {
+    fn parent(&self) -> String {
         let path = self.path.trim_end_matches("/.").trim_end_matches('/');
         match path.rsplit_once('/') {
             Some(("", _)) => "/".into(),
-            Some((above, _)) => above.into(),
+            Some((parent, _)) => parent.into(),
             None => ".".into(),
         }
     }
@@ -92,7 +92,7 @@ impl Location {
 }
 
 /// Returns the directory to copy into and, if the copy is renamed, its new name.
-fn aim(from_folder: bool, to: &Location) -> Result<(String, Option<String>)> {
+fn destination(from_folder: bool, to: &Location) -> Result<(String, Option<String>)> {
     if to.is_folder() {
         return Ok((to.path.clone(), None));
     }
@@ -102,7 +102,7 @@ fn aim(from_folder: bool, to: &Location) -> Result<(String, Option<String>)> {
     if !from_folder && to.must_be_folder() {
         return Err(CliError::new("no such directory"));
     }
-    Ok((to.above(), Some(to.name().to_owned())))
+    Ok((to.parent(), Some(to.name().to_owned())))
 }
 
 /// Makes a local path absolute, keeping a trailing `/` or `/.`.
@@ -130,7 +130,7 @@ fn kind_of(stat: &Value) -> FileKind {
     }
 }
 
-async fn look(context: &Context, container: &str, path_in_it: &str) -> std::result::Result<Value, ClientError> {
+async fn stat_path(context: &Context, container: &str, path_in_it: &str) -> std::result::Result<Value, ClientError> {
     let query = ContainerPath { path: path_in_it.to_owned(), ..Default::default() }.to_query();
     let answer = context.client.send("HEAD", &path("/containers", container, "/archive"), &query, Body::Empty).await?;
     let stat = read_stat(answer.header("x-docker-container-path-stat"));
@@ -148,14 +148,14 @@ fn counted(stream: crate::client::ByteStream) -> (crate::client::ByteStream, Arc
     (Box::pin(stream), count)
 }
 
-async fn into(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) -> Result<(u64, String)> {
+async fn copy_to_container(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) -> Result<(u64, String)> {
     let (container, wanted) = to;
     let host = context.host();
     let mut to = Location { path: wanted.to_owned(), kind: None };
-    if let Ok(mut stat) = look(context, container, wanted).await {
+    if let Ok(mut stat) = stat_path(context, container, wanted).await {
         if kind_of(&stat) == FileKind::Link {
             to.path = text(&stat, "linkTarget").to_owned();
-            stat = look(context, container, &to.path).await.unwrap_or_default();
+            stat = stat_path(context, container, &to.path).await.unwrap_or_default();
         }
         to.kind = (!stat.is_null()).then(|| kind_of(&stat));
     }
@@ -173,7 +173,7 @@ async fn into(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) ->
         let follow = flags.follow_link || source.ends_with('/') || source.ends_with("/.");
         let kind = host.look(&source, follow).map_err(|error| CliError::new(format!("lstat {source}: {error}")))?;
         let name = Location { path: source.clone(), kind: None }.name().to_owned();
-        let (folder, renamed) = aim(kind == FileKind::Folder, &to)?;
+        let (folder, renamed) = destination(kind == FileKind::Folder, &to)?;
         let name = renamed.unwrap_or(name);
         let packing = Packing { path: source, name, follow, chooser: None, roots: false };
         (folder, host.pack(packing).map_err(CliError::new)?)
@@ -187,9 +187,9 @@ async fn into(context: &Context, flags: &Flags, from: &str, to: (&str, &str)) ->
 
 /// Rejects an output path that is a device or whose parent directory doesn't exist.
 fn check_output(context: &Context, path: &str) -> Result {
-    let above = Location { path: path.to_owned(), kind: None }.above();
-    if context.host().look(&above, true).is_err() {
-        return Err(CliError::new(format!("invalid output path: directory {above:?} does not exist")));
+    let parent = Location { path: path.to_owned(), kind: None }.parent();
+    if context.host().look(&parent, true).is_err() {
+        return Err(CliError::new(format!("invalid output path: directory {parent:?} does not exist")));
     }
     match context.host().look(path, true) {
         Ok(FileKind::Other) => Err(CliError::new(format!(
@@ -199,7 +199,7 @@ fn check_output(context: &Context, path: &str) -> Result {
     }
 }
 
-async fn out_of(context: &Context, flags: &Flags, from: (&str, &str), to: &str) -> Result<(u64, String)> {
+async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str), to: &str) -> Result<(u64, String)> {
     let (container, mut source) = (from.0, from.1.to_owned());
     let host = context.host();
     let shown = if to == "-" { String::new() } else { absolute(context, to) };
@@ -208,7 +208,7 @@ async fn out_of(context: &Context, flags: &Flags, from: (&str, &str), to: &str) 
     }
     let mut own_name = None;
     if flags.follow_link
-        && let Ok(stat) = look(context, container, &source).await
+        && let Ok(stat) = stat_path(context, container, &source).await
         && kind_of(&stat) == FileKind::Link
     {
         own_name = Some(Location { path: source, kind: None }.name().to_owned());
@@ -223,7 +223,7 @@ async fn out_of(context: &Context, flags: &Flags, from: (&str, &str), to: &str) 
         return Ok((0, shown));
     }
     let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
-    let (folder, renamed) = aim(kind_of(&stat) == FileKind::Folder, &target)?;
+    let (folder, renamed) = destination(kind_of(&stat) == FileKind::Folder, &target)?;
     let renamed = match renamed.or(own_name) {
         // When copying a directory's contents (`/.`), there is no leading component to replace.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
@@ -239,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_colon_names_a_container_unless_a_path_begins_the_argument() {
+    fn a_colon_selects_a_container_unless_the_argument_is_a_local_path() {
         assert_eq!(split("c:/a:b"), ("c", "/a:b"));
         assert_eq!(split("./c:/a"), ("", "./c:/a"));
         assert_eq!(split("/c:/a"), ("", "/c:/a"));
@@ -247,14 +247,17 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_gets_the_name_of_what_is_not_there_yet() {
+    fn a_copy_is_renamed_unless_the_destination_is_a_directory() {
         let location = |path: &str, kind| Location { path: path.into(), kind };
         let folder = Some(FileKind::Folder);
-        assert_eq!(aim(true, &location("/a/b", folder)).unwrap(), ("/a/b".into(), None));
-        assert_eq!(aim(true, &location("/a/b/", None)).unwrap(), ("/a".into(), Some("b".into())));
-        assert_eq!(aim(false, &location("b", None)).unwrap(), (".".into(), Some("b".into())));
-        assert_eq!(aim(false, &location("/b", Some(FileKind::File))).unwrap(), ("/".into(), Some("b".into())));
-        assert_eq!(aim(true, &location("/b", Some(FileKind::File))).unwrap_err().message, "cannot copy directory");
-        assert_eq!(aim(false, &location("/b/", None)).unwrap_err().message, "no such directory");
+        assert_eq!(destination(true, &location("/a/b", folder)).unwrap(), ("/a/b".into(), None));
+        assert_eq!(destination(true, &location("/a/b/", None)).unwrap(), ("/a".into(), Some("b".into())));
+        assert_eq!(destination(false, &location("b", None)).unwrap(), (".".into(), Some("b".into())));
+        assert_eq!(destination(false, &location("/b", Some(FileKind::File))).unwrap(), ("/".into(), Some("b".into())));
+        assert_eq!(
+            destination(true, &location("/b", Some(FileKind::File))).unwrap_err().message,
+            "cannot copy directory"
+        );
+        assert_eq!(destination(false, &location("/b/", None)).unwrap_err().message, "no such directory");
     }
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use crate::client::ClientError;
 use crate::command::{Arity, Command};
 use crate::commands::image::pull::pull;
-use crate::commands::image::transfer::Told;
+use crate::commands::image::transfer::ProgressOutput;
 use crate::commands::resolve;
 use crate::context::Context;
 use crate::error::{CliError, EXIT_USAGE, Result};
@@ -64,8 +64,8 @@ pub async fn create(
 ) -> Result<String> {
     let image = named.parse::<ImageReference>().ok().map(ImageReference::with_default_tag);
     let pulled = async |image| {
-        let told = if flags.quiet { Told::Nothing } else { Told::Error };
-        pull(context, image, &flags.platform, told).await
+        let progress = if flags.quiet { ProgressOutput::Nothing } else { ProgressOutput::Error };
+        pull(context, image, &flags.platform, progress).await
     };
     if let (Some(image), "always") = (&image, flags.pull.as_str()) {
         pulled(image).await?;

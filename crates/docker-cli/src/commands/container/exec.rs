@@ -5,7 +5,7 @@ use super::session::exit_code;
 use crate::client::{Body, path};
 use crate::command::{Arity, Command};
 use crate::commands::resolve;
-use crate::context::{Context, Joined};
+use crate::context::{AttachOptions, Context};
 use crate::error::{CliError, Result};
 use crate::flags::{List, Variable};
 use crate::spec::json::{int, text};
@@ -72,14 +72,14 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         return Ok(());
     }
     let conversation = client.converse(&start, "", Body::Json(json!({ "Detach": false, "Tty": tty }))).await?;
-    let joined = Joined {
+    let options = AttachOptions {
         stdin,
         tty,
         detach_keys: keys.to_owned(),
         resize: tty.then(|| path("/exec", id, "/resize")),
         signals: None,
     };
-    if conversation.run(client, joined).await? {
+    if conversation.run(client, options).await? {
         return Err(CliError::new("read escape sequence"));
     }
     let result = client.get(&path("/exec", id, "/json")).await?;

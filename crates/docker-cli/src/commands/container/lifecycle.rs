@@ -11,8 +11,8 @@ use crate::spec::json::{at, text};
 use docker_api::query::{KillContainer, QueryParams, RenameContainer, StopContainer};
 use serde_json::Value;
 
-const SOME: &str = "[OPTIONS] CONTAINER [CONTAINER...]";
-const PLAIN: &str = "CONTAINER [CONTAINER...]";
+const USAGE_WITH_OPTIONS: &str = "[OPTIONS] CONTAINER [CONTAINER...]";
+const USAGE: &str = "CONTAINER [CONTAINER...]";
 
 crate::flags! { struct Stop;
     signal ('s'): String, "Signal that asks the container to end";
@@ -25,15 +25,27 @@ crate::flags! { struct Kill;
 
 pub fn commands() -> Vec<Command> {
     vec![
-        Command::new("stop", SOME, "Ask containers to end, and kill those that do not", Arity::AtLeast(1), stop)
-            .also(&["docker container stop", "docker stop"]),
-        Command::new("restart", SOME, "Stop containers and start them again", Arity::AtLeast(1), restart)
+        Command::new(
+            "stop",
+            USAGE_WITH_OPTIONS,
+            "Ask containers to end, and kill those that do not",
+            Arity::AtLeast(1),
+            stop,
+        )
+        .also(&["docker container stop", "docker stop"]),
+        Command::new("restart", USAGE_WITH_OPTIONS, "Stop containers and start them again", Arity::AtLeast(1), restart)
             .also(&["docker container restart", "docker restart"]),
-        Command::new("kill", SOME, "Send containers a signal, to end at once by default", Arity::AtLeast(1), kill)
-            .also(&["docker container kill", "docker kill"]),
-        Command::new("pause", PLAIN, "Let containers stand still", Arity::AtLeast(1), pause)
+        Command::new(
+            "kill",
+            USAGE_WITH_OPTIONS,
+            "Send containers a signal, to end at once by default",
+            Arity::AtLeast(1),
+            kill,
+        )
+        .also(&["docker container kill", "docker kill"]),
+        Command::new("pause", USAGE, "Let containers stand still", Arity::AtLeast(1), pause)
             .also(&["docker container pause", "docker pause"]),
-        Command::new("unpause", PLAIN, "Let containers that stand still go on", Arity::AtLeast(1), unpause)
+        Command::new("unpause", USAGE, "Let containers that stand still go on", Arity::AtLeast(1), unpause)
             .also(&["docker container unpause", "docker unpause"]),
         Command::new("rename", "CONTAINER NEW_NAME", "Give a container another name", Arity::Exactly(2), rename)
             .also(&["docker container rename", "docker rename"]),

@@ -1,10 +1,10 @@
 //! `docker run`
 
 use super::create::{create, request, with_help};
-use super::session::{Exit, attach, exit_code, wait_early};
+use super::session::{Exit, attach, exit_code, send_wait_request};
 use crate::client::path;
 use crate::command::{Arity, Command};
-use crate::context::{Context, Joined};
+use crate::context::{AttachOptions, Context};
 use crate::error::{CliError, EXIT_USAGE, Result};
 use crate::spec::container_flags::ContainerFlags;
 use crate::spec::json::object_mut;
@@ -45,7 +45,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         let host = crate::spec::json::child(&mut wanted.body, "HostConfig");
         object_mut(host).insert("ConsoleSize".into(), json!([rows, columns]));
     }
-    let id = create(context, &container, &args[0], wanted).await.map_err(refused)?;
+    let id = create(context, &container, &args[0], wanted).await.map_err(run_error)?;
     let attached = stdin || stdout || stderr;
     if !attached {
         // Docker prints the container ID before it waits for the container to start.
@@ -54,20 +54,20 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     let query =
         AttachContainer { stream: true, stdin, stdout, stderr, detach_keys: detach_keys.clone(), ..Default::default() };
-    let passed = sig_proxy && !tty;
-    let conversation = attach(context, &id, &query, passed).await?;
+    let forward_signals = sig_proxy && !tty;
+    let conversation = attach(context, &id, &query, forward_signals).await?;
     let condition = if container.rm { "removed" } else { "next-exit" };
     let mut exit = Exit::new(context, &id, condition);
-    wait_early(context, &mut exit).await;
+    send_wait_request(context, &mut exit).await;
     start(context, &id).await?;
-    let joined = Joined {
+    let options = AttachOptions {
         stdin,
         tty,
         detach_keys,
         resize: tty.then(|| path("/containers", &id, "/resize")),
-        signals: passed.then(|| path("/containers", &id, "/kill")),
+        signals: forward_signals.then(|| path("/containers", &id, "/kill")),
     };
-    let detached = conversation.run(&context.client, joined).await?;
+    let detached = conversation.run(&context.client, options).await?;
     if detached {
         return Ok(());
     }
@@ -76,11 +76,11 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 
 async fn start(context: &Context, id: &str) -> Result {
     let started = context.client.post(&path("/containers", id, "/start"), "", None).await;
-    started.map(drop).map_err(|error| refused(error.into()))
+    started.map(drop).map_err(|error| run_error(error.into()))
 }
 
 /// Sets the exit code for a failed run: 127 if the command wasn't found, 126 if it isn't executable, otherwise 125.
-fn refused(error: CliError) -> CliError {
+fn run_error(error: CliError) -> CliError {
     let has = |texts: &[&str]| texts.iter().any(|text| error.message.contains(text));
     let code = if has(&["executable file not found", "no such file or directory"]) && !has(&["No such image"]) {
         127

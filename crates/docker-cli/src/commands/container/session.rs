@@ -9,16 +9,16 @@ use futures_util::future::{Either, select};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Attaches to a container. If `passed` is set, starts catching signals so that they can be forwarded to it.
+/// Attaches to a container. If `forward_signals` is set, starts catching signals so that they can be forwarded to it.
 pub async fn attach(
     context: &Context,
     id: &str,
     query: &AttachContainer,
-    passed: bool,
+    forward_signals: bool,
 ) -> Result<Box<dyn Conversation>> {
     let target = path("/containers", id, "/attach");
     let mut conversation = context.client.converse(&target, &query.to_query(), Body::Empty).await?;
-    if passed {
+    if forward_signals {
         conversation.catch_signals();
     }
     Ok(conversation)
@@ -60,7 +60,7 @@ impl<'a> Exit<'a> {
 ///
 /// Returns when the response headers arrive, or after 500 ms, because some engines send nothing until the container
 /// exits.
-pub async fn wait_early(context: &Context, exit: &mut Exit<'_>) {
+pub async fn send_wait_request(context: &Context, exit: &mut Exit<'_>) {
     let Some(head) = exit.head.take() else { return };
     match select(head, context.host().sleep(Duration::from_millis(500))).await {
         Either::Left((response, _)) => exit.response = Some(response),

@@ -1,10 +1,10 @@
 //! `docker start`
 
 use super::get;
-use super::session::{Exit, attach, exit_code, wait_early};
+use super::session::{Exit, attach, exit_code, send_wait_request};
 use crate::client::path;
 use crate::command::{Arity, Command};
-use crate::context::{Context, Joined};
+use crate::context::{AttachOptions, Context};
 use crate::error::{CliError, Result};
 use crate::spec::json::{text, truth};
 use docker_api::query::AttachContainer;
@@ -56,20 +56,20 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         detach_keys: keys.clone(),
         ..Default::default()
     };
-    let passed = !tty;
-    let conversation = attach(context, id, &query, passed).await?;
+    let forward_signals = !tty;
+    let conversation = attach(context, id, &query, forward_signals).await?;
     let condition = if truth(&container, "HostConfig.AutoRemove") { "removed" } else { "next-exit" };
     let mut exit = Exit::new(context, id, condition);
-    wait_early(context, &mut exit).await;
+    send_wait_request(context, &mut exit).await;
     context.client.post(&path("/containers", id, "/start"), "", None).await?;
-    let joined = Joined {
+    let options = AttachOptions {
         stdin,
         tty,
         detach_keys: keys,
         resize: tty.then(|| path("/containers", id, "/resize")),
-        signals: passed.then(|| path("/containers", id, "/kill")),
+        signals: forward_signals.then(|| path("/containers", id, "/kill")),
     };
-    match conversation.run(&context.client, joined).await? {
+    match conversation.run(&context.client, options).await? {
         true => Ok(()),
         false => exit_code(exit.code().await?),
     }

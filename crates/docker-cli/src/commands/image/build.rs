@@ -17,7 +17,7 @@ use ignore::Patterns;
 use serde_json::{Map, Value};
 
 /// The maximum size of `.dockerignore`, and of a Dockerfile read from standard input.
-const LONGEST: usize = 1 << 20;
+const MAX_FILE_SIZE: usize = 1 << 20;
 const TAR: &str = "application/x-tar";
 
 crate::flags! { struct Flags;
@@ -98,8 +98,8 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
     }
     while let Some(piece) = input.next().await {
         head.extend_from_slice(&piece.map_err(CliError::new)?);
-        if head.len() > LONGEST {
-            return Err(CliError::new(format!("the Dockerfile is longer than {LONGEST} bytes")));
+        if head.len() > MAX_FILE_SIZE {
+            return Err(CliError::new(format!("the Dockerfile is longer than {MAX_FILE_SIZE} bytes")));
         }
     }
     Ok((String::new(), Box::pin(futures_util::stream::iter([Ok(ustar("Dockerfile", &head).into())]))))
@@ -133,22 +133,22 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
             "building from a URL is not supported by this version of swarmlab: download the build context and build from a local directory",
         ));
     }
-    let unprepared = |reason: String| CliError::new(format!("unable to prepare context: {reason}"));
+    let context_error = |reason: String| CliError::new(format!("unable to prepare context: {reason}"));
     match host.look(folder, true) {
         Ok(FileKind::Folder) => {}
-        Ok(_) => return Err(unprepared(format!("context must be a directory: {folder}"))),
-        Err(_) => return Err(unprepared(format!("path {folder:?} not found"))),
+        Ok(_) => return Err(context_error(format!("context must be a directory: {folder}"))),
+        Err(_) => return Err(context_error(format!("path {folder:?} not found"))),
     }
     let (top, own) = (context.absolute(folder), if file.is_empty() { "Dockerfile" } else { file });
     // `--file` is relative to the working directory, but must be inside the build context.
     let path = if file.is_empty() { format!("{top}/Dockerfile") } else { context.absolute(file) };
     let Some(dockerfile) = path.strip_prefix(&format!("{}/", top.trim_end_matches('/'))).map(str::to_owned) else {
-        return Err(unprepared(format!("the Dockerfile ({own}) must be within the build context")));
+        return Err(context_error(format!("the Dockerfile ({own}) must be within the build context")));
     };
     host.look(&path, true).map_err(|error| {
-        unprepared(format!("unable to evaluate symlinks in Dockerfile path: lstat {path}: {error}"))
+        context_error(format!("unable to evaluate symlinks in Dockerfile path: lstat {path}: {error}"))
     })?;
-    let patterns = match host.read_file(&format!("{top}/.dockerignore"), LONGEST) {
+    let patterns = match host.read_file(&format!("{top}/.dockerignore"), MAX_FILE_SIZE) {
         Ok(text) => Patterns::parse(&String::from_utf8_lossy(&text)),
         Err(_) => Patterns::default(),
     };
@@ -160,5 +160,5 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
         choice => choice,
     };
     let packing = Packing { path: top, name: ".".into(), follow: true, chooser: Some(Box::new(chooser)), roots: true };
-    Ok((dockerfile, host.pack(packing).map_err(unprepared)?))
+    Ok((dockerfile, host.pack(packing).map_err(context_error)?))
 }

@@ -29,9 +29,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     let (repo, tag) = repository_and_tag(args.get(1).map_or("", String::as_str))?;
     let source = args[0].as_str();
-    let is_far = source.starts_with("http://") || source.starts_with("https://");
+    let is_url = source.starts_with("http://") || source.starts_with("https://");
     let (from_src, body) = match source {
-        far if is_far => (far, Body::Empty),
+        url if is_url => (url, Body::Empty),
         "-" => ("-", Body::Stream("application/x-tar", context.host().open_input(None).map_err(CliError::new)?)),
         file => {
             let archive = context.host().open_input(Some(file));

@@ -1,6 +1,6 @@
 //! `docker pull`, which `run` and `create` also use to pull images.
 
-use super::transfer::{self, Told};
+use super::transfer::{self, ProgressOutput};
 use crate::command::{Arity, Command};
 use crate::commands::login::login_for;
 use crate::context::Context;
@@ -22,19 +22,19 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
-    let (image, told) = transfer::wanted(context, &args[0], flags.all_tags, flags.quiet)?;
-    pull(context, &image, &flags.platform, told).await?;
+    let (image, output) = transfer::wanted(context, &args[0], flags.all_tags, flags.quiet)?;
+    pull(context, &image, &flags.platform, output).await?;
     context.line(image);
     Ok(())
 }
 
 /// Asks the engine to pull an image. A reference without a tag or digest pulls all tags.
-pub async fn pull(context: &Context, image: &ImageReference, platform: &str, told: Told) -> Result {
+pub async fn pull(context: &Context, image: &ImageReference, platform: &str, output: ProgressOutput) -> Result {
     let query = CreateImage {
         from_image: image.repository(),
         tag: image.digest.clone().or(image.tag.clone()).unwrap_or_default(),
         platform: platform.to_owned(),
         ..Default::default()
     };
-    transfer::run(context, "/images/create", &query.to_query(), login_for(context, image), told).await
+    transfer::run(context, "/images/create", &query.to_query(), login_for(context, image), output).await
 }

@@ -1,6 +1,6 @@
 //! `docker push`
 
-use super::transfer::{self, Told};
+use super::transfer::{self, ProgressOutput};
 use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::commands::login::login_for;
@@ -25,11 +25,11 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     if flags.platform.is_some() {
         return Err(CliError::new("--platform: not supported by this version of swarmlab"));
     }
-    let (image, told) = transfer::wanted(context, &args[0], flags.all_tags, flags.quiet)?;
+    let (image, output) = transfer::wanted(context, &args[0], flags.all_tags, flags.quiet)?;
     let query = PushImage { tag: image.tag.clone().unwrap_or_default(), ..Default::default() }.to_query();
     let target = path("/images", &image.repository(), "/push");
-    transfer::run(context, &target, &query, login_for(context, &image), told).await?;
-    if told == Told::Nothing {
+    transfer::run(context, &target, &query, login_for(context, &image), output).await?;
+    if output == ProgressOutput::Nothing {
         context.line(image);
     }
     Ok(())

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 /// Where progress is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Told {
+pub enum ProgressOutput {
     /// Standard output.
     Output,
     /// Standard error, for commands that use standard output for something else.
@@ -20,22 +20,26 @@ pub enum Told {
     Nothing,
 }
 
+/// Deprecated alias of [`ProgressOutput`].
+#[deprecated(since = "0.2.0", note = "renamed to `ProgressOutput`")]
+pub type Told = ProgressOutput;
+
 /// Parses the image argument of `pull` or `push` and chooses where progress goes. With `all_tags`, the reference has no
 /// tag.
-pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Result<(ImageReference, Told)> {
+pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Result<(ImageReference, ProgressOutput)> {
     let image: ImageReference = name.parse().map_err(|error| CliError::new(format!("{error}")))?;
     let named_only = image.tag.is_none() && image.digest.is_none();
-    let told = if quiet { Told::Nothing } else { Told::Output };
+    let output = if quiet { ProgressOutput::Nothing } else { ProgressOutput::Output };
     match (all_tags, named_only) {
         (true, false) => Err(CliError::new("tag can't be used with --all-tags/-a")),
         (false, true) => {
             let image = image.with_default_tag();
-            if told == Told::Output {
+            if output == ProgressOutput::Output {
                 context.line(format_args!("Using default tag: {}", image.tag.as_deref().unwrap_or_default()));
             }
-            Ok((image, told))
+            Ok((image, output))
         }
-        _ => Ok((image, told)),
+        _ => Ok((image, output)),
     }
 }
 
@@ -53,7 +57,7 @@ pub async fn next(lines: &mut JsonLines) -> Result<Option<Value>> {
 }
 
 /// Starts a pull or push, and shows its progress until it is done.
-pub async fn run(context: &Context, path: &str, query: &str, login: String, told: Told) -> Result {
+pub async fn run(context: &Context, path: &str, query: &str, login: String, output: ProgressOutput) -> Result {
     let login = vec![("X-Registry-Auth", login)];
     let response = context.client.send_with(login, "POST", path, query, Body::Empty).await?;
     let terminal = context.host().stdout_is_terminal();
@@ -66,10 +70,10 @@ pub async fn run(context: &Context, path: &str, query: &str, login: String, told
             continue;
         }
         let shown = draw(&mut display, &line);
-        match told {
-            Told::Output => context.print(&shown),
-            Told::Error => context.host().err(shown.as_bytes()),
-            Told::Nothing => {}
+        match output {
+            ProgressOutput::Output => context.print(&shown),
+            ProgressOutput::Error => context.host().err(shown.as_bytes()),
+            ProgressOutput::Nothing => {}
         }
     }
     Ok(())
@@ -98,7 +102,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn a_file_gets_each_step_once_and_no_bars() {
+    fn non_terminal_output_has_no_progress_bars() {
         let mut display = Display::new(None);
         let steps = [
             json!({"status": "Pulling from a/tiny", "id": "latest"}),

@@ -11,9 +11,9 @@ use serde_json::json;
 
 /// The maximum number of bytes read for a secret. It is twice the engine's limit, so that the engine reports oversized
 /// input.
-const SECRET_READ: usize = 2 * 500 * 1024;
+const MAX_SECRET_READ: usize = 2 * 500 * 1024;
 /// The maximum number of bytes read for a config, also twice the engine's limit.
-const CONFIG_READ: usize = 2 * 1000 * 1024;
+const MAX_CONFIG_READ: usize = 2 * 1000 * 1024;
 
 crate::flags! { struct Secret;
     driver ('d'): String, "Where the value comes from";
@@ -88,8 +88,8 @@ async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>)
 /// Reads a file, or standard input if `file` is `-`.
 async fn content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, String> {
     let limit = match noun {
-        Noun::Secret => SECRET_READ,
-        Noun::Config => CONFIG_READ,
+        Noun::Secret => MAX_SECRET_READ,
+        Noun::Config => MAX_CONFIG_READ,
     };
     let (path, name) = if file == "-" { (None, "STDIN") } else { (Some(file), file) };
     if file.is_empty() {

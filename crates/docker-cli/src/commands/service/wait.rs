@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 const MONITOR: i128 = 5_000_000_000;
 
 /// Returns the monitoring period from the environment, if set. See [`crate::MONITOR`].
-fn own_monitor(context: &Context) -> Option<i128> {
+fn monitor_override(context: &Context) -> Option<i128> {
     let millis: u32 = context.host().env(crate::MONITOR)?.parse().ok()?;
     Some(i128::from(millis) * 1_000_000)
 }
@@ -25,8 +25,8 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
     let mut screen = Screen::new(context, quiet).await;
     let mut watch: Option<Watch> = None;
     let (mut converged, mut since, mut rollback) = (false, None, false);
-    let mut monitor = own_monitor(context).unwrap_or(MONITOR);
-    let mut last_words: Option<Message> = None;
+    let mut monitor = monitor_override(context).unwrap_or(MONITOR);
+    let mut final_message: Option<Message> = None;
     loop {
         let service = get(context, name).await?;
         if int(&service, "Spec.UpdateConfig.Monitor") != 0 {
@@ -43,7 +43,7 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
             "paused" => return Err(CliError::new(format!("service update paused: {message}"))),
             "rollback_started" => {
                 if !rollback && !message.is_empty() {
-                    screen.say(&Message::new("rollback", message));
+                    screen.show(&Message::new("rollback", message));
                 }
                 rollback = true;
             }
@@ -52,7 +52,7 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
             }
             "rollback_completed" => {
                 if !converged {
-                    last_words = Some(Message::new("rollback", message));
+                    final_message = Some(Message::new("rollback", message));
                 }
                 rollback = true;
             }
@@ -60,9 +60,9 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
         }
         let now = context.host().now().as_nanos();
         if converged && since.is_some_and(|since| now - since >= monitor) {
-            screen.say(&Message::new("verify", format!("Service {name} converged")));
-            if let Some(message) = &last_words {
-                screen.say(message);
+            screen.show(&Message::new("verify", format!("Service {name} converged")));
+            if let Some(message) = &final_message {
+                screen.show(message);
             }
             return Ok(());
         }
@@ -70,7 +70,7 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
         let active = active_nodes(context).await?;
         let (messages, done) = watch.update(&service, &tasks, &active, rollback);
         for message in &messages {
-            screen.say(message);
+            screen.show(message);
         }
         converged = done;
         if converged {
@@ -83,13 +83,13 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
             if wait >= 0 {
                 // Round up, but never show more than the full period.
                 let seconds = (wait - 1).max(0) / 1_000_000_000 + 1;
-                screen.say(&Message::new(
+                screen.show(&Message::new(
                     "verify",
                     format!("Waiting {seconds} seconds to verify that tasks are stable..."),
                 ));
             }
         } else if since.take().is_some() {
-            screen.say(&Message::new("verify", "Detected task failure"));
+            screen.show(&Message::new("verify", "Detected task failure"));
         }
         if !screen.pause().await {
             if !converged {

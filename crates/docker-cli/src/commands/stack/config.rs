@@ -1,7 +1,7 @@
 //! `docker stack config`
 
 use crate::command::{Arity, Command};
-use crate::compose::{Wrong, show};
+use crate::compose::{LoadError, show};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::flags::Commas;
@@ -17,9 +17,9 @@ pub fn command() -> Command {
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     let file =
-        super::files(context, &flags.compose_file, flags.skip_interpolation).await?.map_err(|wrong| match wrong {
-            Wrong::Said(text) => CliError::new(text),
-            Wrong::Forbidden(_) => CliError::new("Configuration contains forbidden properties"),
+        super::files(context, &flags.compose_file, flags.skip_interpolation).await?.map_err(|error| match error {
+            LoadError::Said(text) => CliError::new(text),
+            LoadError::Forbidden(_) => CliError::new("Configuration contains forbidden properties"),
         })?;
     context.print(&show(&file)?);
     Ok(())

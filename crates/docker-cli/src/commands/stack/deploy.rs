@@ -1,11 +1,11 @@
 //! `docker stack deploy`
 
-use super::{check_name, of_stack};
+use super::{check_name, list_in_stack};
 use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::commands::resolve;
 use crate::commands::service::{registry, wait};
-use crate::compose::{File, Wrong, objects, service};
+use crate::compose::{File, LoadError, objects, service};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::flags::Commas;
@@ -35,9 +35,11 @@ pub fn command() -> Command {
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let stack = args[0].as_str();
     check_name(stack)?;
-    let file = super::files(context, &flags.compose_file, false).await?.map_err(|wrong| match wrong {
-        Wrong::Said(text) => CliError::new(text),
-        Wrong::Forbidden(told) => CliError::new(format!("Compose file contains unsupported options:\n\n{told}\n")),
+    let file = super::files(context, &flags.compose_file, false).await?.map_err(|error| match error {
+        LoadError::Said(text) => CliError::new(text),
+        LoadError::Forbidden(details) => {
+            CliError::new(format!("Compose file contains unsupported options:\n\n{details}\n"))
+        }
     })?;
     for note in &file.notes {
         context.warn(note);
@@ -66,8 +68,9 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     // Read the files before changing anything. Docker reads them later, so a missing file fails only after it has
     // pruned services and created networks.
-    let open =
-        |path: &str| context.host().read_file(path, super::LIMIT).map_err(|error| format!("open {path}: {error}"));
+    let open = |path: &str| {
+        context.host().read_file(path, super::MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))
+    };
     let secrets = objects::contents(stack, &file.secrets, &open)?;
     let configs = objects::contents(stack, &file.configs, &open)?;
     if flags.prune {
@@ -91,8 +94,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 
 async fn prune(context: &Context, stack: &str, file: &File) -> Result {
     let prefix = format!("{stack}_");
-    let there = of_stack(context, stack, "/services").await?;
-    let gone = there.into_iter().filter(|service| {
+    let existing = list_in_stack(context, stack, "/services").await?;
+    let gone = existing.into_iter().filter(|service| {
         let name = text(service, "Spec.Name");
         !file.services.contains_key(name.strip_prefix(&prefix).unwrap_or(name))
     });
@@ -120,11 +123,12 @@ async fn networks(context: &Context, stack: &str, file: &File) -> Result {
             Ok(_) => {}
         }
     }
-    let there = of_stack(context, stack, "/networks").await?;
-    for (name, network) in wanted.into_iter().filter(|(name, _)| !there.iter().any(|one| text(one, "Name") == name)) {
+    let existing = list_in_stack(context, stack, "/networks").await?;
+    for (name, network) in wanted.into_iter().filter(|(name, _)| !existing.iter().any(|one| text(one, "Name") == name))
+    {
         context.line(format_args!("Creating network {name}"));
-        let made = context.client.post("/networks/create", "", Some(network)).await;
-        made.map_err(|error| CliError::new(format!("failed to create network {name}: {error}")))?;
+        let created = context.client.post("/networks/create", "", Some(network)).await;
+        created.map_err(|error| CliError::new(format!("failed to create network {name}: {error}")))?;
     }
     Ok(())
 }
@@ -144,8 +148,8 @@ async fn contents(context: &Context, what: &str, specs: Vec<(String, serde_json:
             }
             Err(error) if error.is_not_found() => {
                 context.line(format_args!("Creating {what} {name}"));
-                let made = context.client.post(&format!("/{what}s/create"), "", Some(spec)).await;
-                made.map_err(|error| failed("create", &error))?;
+                let created = context.client.post(&format!("/{what}s/create"), "", Some(spec)).await;
+                created.map_err(|error| failed("create", &error))?;
             }
             Err(error) => return Err(error.into()),
         }
@@ -174,7 +178,7 @@ async fn services(
         let secrets = given.pop().unwrap_or_default();
         specs.push(service::spec(stack, name, file, secrets, configs).map_err(|error| failed(&error))?);
     }
-    let there = of_stack(context, stack, "/services").await?;
+    let existing = list_in_stack(context, stack, "/services").await?;
     let mut ids = Vec::new();
     for mut spec in specs {
         let name = text(&spec, "Name").to_owned();
@@ -182,7 +186,7 @@ async fn services(
         spec["TaskTemplate"]["ContainerSpec"]["Image"] = familiar(&image).into();
         let login = registry::login(context, &image, with_login);
         let mut unpinned = None;
-        let answer = match there.iter().find(|service| text(service, "Spec.Name") == name) {
+        let answer = match existing.iter().find(|service| text(service, "Spec.Name") == name) {
             Some(known) => {
                 let id = text(known, "ID");
                 context.line(format_args!("Updating service {name} (id: {id})"));
@@ -211,10 +215,11 @@ async fn services(
                     // Docker warns about a failed image lookup only when updating a service.
                     let _ = registry::pin(context, &mut spec, &login).await;
                 }
-                let made = context.client.post_with(login, "/services/create", "", spec).await;
-                let made = made.map_err(|error| CliError::new(format!("failed to create service {name}: {error}")))?;
-                ids.push(text(&made, "ID").to_owned());
-                made
+                let created = context.client.post_with(login, "/services/create", "", spec).await;
+                let created =
+                    created.map_err(|error| CliError::new(format!("failed to create service {name}: {error}")))?;
+                ids.push(text(&created, "ID").to_owned());
+                created
             }
         };
         for warning in strings(&answer, "Warnings").into_iter().chain(unpinned) {

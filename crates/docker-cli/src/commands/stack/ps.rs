@@ -11,7 +11,7 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
-    let wanted = super::wanted(&args[0], flags.filter.clone())?;
+    let wanted = super::stack_filters(&args[0], flags.filter.clone())?;
     let tasks = context.client.list("/tasks", &ListFiltered { filters: wanted }).await?;
     match tasks.is_empty() {
         true => Err(CliError::new(format!("nothing found in stack: {}", args[0]))),

@@ -1,6 +1,6 @@
 //! `docker stack rm`
 
-use super::{check_name, of_stack};
+use super::{check_name, list_in_stack};
 use crate::client::path;
 use crate::command::{Arity, Command};
 use crate::context::Context;
@@ -10,7 +10,7 @@ use serde_json::Value;
 use std::time::Duration;
 
 /// The polling interval while waiting for tasks to stop.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 crate::flags! { struct Flags;
     detach ('d'): bool = "true", "Do not wait until all tasks have ended";
@@ -27,7 +27,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     let mut errors = Vec::new();
     for stack in &args {
-        let list = async |path| of_stack(context, stack, path).await;
+        let list = async |path| list_in_stack(context, stack, path).await;
         let services = list("/services").await?;
         let (networks, secrets, configs) = (list("/networks").await?, list("/secrets").await?, list("/configs").await?);
         if services.is_empty() && networks.is_empty() && secrets.is_empty() && configs.is_empty() {
@@ -41,7 +41,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         if failed {
             errors.push(format!("failed to remove some resources from stack: {stack}"));
         } else if !flags.detach {
-            ended(context, stack).await?;
+            wait_for_tasks(context, stack).await?;
         }
     }
     if errors.is_empty() { Ok(()) } else { Err(CliError::new(errors.join("\n"))) }
@@ -70,18 +70,18 @@ async fn remove(context: &Context, what: &str, all: Vec<Value>) -> bool {
 }
 
 /// Waits until every task of the stack is in a terminal state.
-async fn ended(context: &Context, stack: &str) -> Result {
+async fn wait_for_tasks(context: &Context, stack: &str) -> Result {
     loop {
-        let tasks = of_stack(context, stack, "/tasks").await?;
-        let over = |task: &Value| {
+        let tasks = list_in_stack(context, stack, "/tasks").await?;
+        let is_terminal = |task: &Value| {
             matches!(
                 text(task, "Status.State"),
                 "complete" | "shutdown" | "failed" | "rejected" | "remove" | "orphaned"
             )
         };
-        if tasks.iter().all(over) {
+        if tasks.iter().all(is_terminal) {
             return Ok(());
         }
-        context.host().sleep(LOOK).await;
+        context.host().sleep(POLL_INTERVAL).await;
     }
 }

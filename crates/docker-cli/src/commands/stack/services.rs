@@ -10,7 +10,7 @@ pub fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: ListFlags, args: Vec<String>) -> Result {
-    let wanted = super::wanted(&args[0], flags.filter.clone())?;
+    let wanted = super::stack_filters(&args[0], flags.filter.clone())?;
     let services = service::ls::find(context, wanted, flags.quiet).await?;
     if services.is_empty() {
         context.warn(format_args!("Nothing found in stack: {}", args[0]));

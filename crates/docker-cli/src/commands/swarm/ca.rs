@@ -93,7 +93,7 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
 fn pem_file(context: &Context, flag: &str, path: &Option<String>) -> Result<Option<String>> {
     let Some(path) = path else { return Ok(None) };
     let read = read_pem(context, path, "file contents must be in PEM format");
-    read.map(Some).map_err(|reason| command().refuse(&context.path, flag, path, &reason))
+    read.map(Some).map_err(|reason| command().invalid_flag(&context.path, flag, path, &reason))
 }
 
 fn show(context: &Context, swarm: &Value) -> Result {
@@ -109,18 +109,18 @@ fn show(context: &Context, swarm: &Value) -> Result {
 /// Waits until every node has a certificate issued by the new root and trusts that root.
 async fn watch(context: &Context, quiet: bool) -> Result {
     let mut screen = Screen::new(context, quiet).await;
-    screen.say(&Message::new("desired root digest", ""));
-    screen.say(&Message::new(CERTIFICATES, ""));
-    screen.say(&Message::new(ROOTS, " "));
+    screen.show(&Message::new("desired root digest", ""));
+    screen.show(&Message::new(CERTIFICATES, ""));
+    screen.show(&Message::new(ROOTS, " "));
     loop {
         let swarm = context.client.get("/swarm").await?;
         let nodes = context.client.get("/nodes").await?;
         let nodes = nodes.as_array().map_or(&[][..], Vec::as_slice);
         let progress = Progress::of(&swarm, nodes);
         let digest = Sha256::digest(text(&swarm, "TLSInfo.TrustRoot"));
-        screen.say(&Message::new("desired root digest", format!("sha256:{digest:x}")));
-        screen.say(&Message::counted(CERTIFICATES, "", progress.certificates, progress.nodes, "nodes"));
-        screen.say(&Message::counted(ROOTS, " ", progress.roots, progress.nodes, "nodes"));
+        screen.show(&Message::new("desired root digest", format!("sha256:{digest:x}")));
+        screen.show(&Message::counted(CERTIFICATES, "", progress.certificates, progress.nodes, "nodes"));
+        screen.show(&Message::counted(ROOTS, " ", progress.roots, progress.nodes, "nodes"));
         if progress.roots == progress.nodes {
             return Ok(());
         }
@@ -154,7 +154,7 @@ impl Progress {
             nodes.iter().filter(|node| same(node)).count() as u64
         };
         let (all, certificates) = (nodes.len() as u64, count(&["CertIssuerSubject", "CertIssuerPublicKey"]));
-        let over = certificates == all && !truth(swarm, "RootRotationInProgress");
-        Self { nodes: all, certificates, roots: if over { count(&["TrustRoot"]) } else { 0 } }
+        let finished = certificates == all && !truth(swarm, "RootRotationInProgress");
+        Self { nodes: all, certificates, roots: if finished { count(&["TrustRoot"]) } else { 0 } }
     }
 }

@@ -16,7 +16,7 @@ async fn run(context: &Context, settings: Settings, _: Vec<String>) -> Result {
         // Like Docker, show the help page if no flag is given.
         let root = crate::commands::root();
         let args = ["swarm", "update", "--help"].map(str::to_owned);
-        if let Ok(crate::command::Asked::Print(page)) = crate::command::resolve(&root, &args) {
+        if let Ok(crate::command::Action::Print(page)) = crate::command::resolve(&root, &args) {
             context.print(&page);
         }
         return Ok(());

@@ -6,7 +6,7 @@
 use crate::context::Choice;
 
 /// The maximum number of patterns. Further ones are ignored.
-const MOST: usize = 10_000;
+const MAX_PATTERNS: usize = 10_000;
 
 /// The patterns of a `.dockerignore` file.
 #[derive(Debug, Default)]
@@ -15,16 +15,16 @@ pub struct Patterns(Vec<Pattern>);
 #[derive(Debug)]
 struct Pattern {
     parts: Vec<String>,
-    takes_in: bool,
+    negated: bool,
 }
 
 impl Patterns {
     /// Parses the contents of a `.dockerignore` file.
     pub fn parse(text: &str) -> Self {
         let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).take(MOST);
+        let lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#')).take(MAX_PATTERNS);
         let patterns = lines.map(|line| {
-            let (takes_in, path) = line.strip_prefix('!').map_or((false, line), |path| (true, path.trim()));
+            let (negated, path) = line.strip_prefix('!').map_or((false, line), |path| (true, path.trim()));
             let mut parts: Vec<String> = Vec::new();
             for part in path.split('/').filter(|part| !part.is_empty() && *part != ".") {
                 match part {
@@ -32,7 +32,7 @@ impl Patterns {
                     part => parts.push(part.to_owned()),
                 }
             }
-            Pattern { parts, takes_in }
+            Pattern { parts, negated }
         });
         Self(patterns.filter(|pattern| !pattern.parts.is_empty()).collect())
     }
@@ -41,16 +41,16 @@ impl Patterns {
     pub fn choose(&self, path: &str) -> Choice {
         let parts: Vec<&str> = path.split('/').collect();
         // A pattern that matches a directory also matches everything in it.
-        let means = |pattern: &Pattern| (1..=parts.len()).any(|end| fits(&pattern.parts, &parts[..end]));
-        match self.0.iter().rev().find(|pattern| means(pattern)) {
-            None | Some(Pattern { takes_in: true, .. }) => Choice::Packed,
-            Some(_) if self.0.iter().any(|pattern| pattern.takes_in) => Choice::Searched,
+        let applies = |pattern: &Pattern| (1..=parts.len()).any(|end| path_matches(&pattern.parts, &parts[..end]));
+        match self.0.iter().rev().find(|pattern| applies(pattern)) {
+            None | Some(Pattern { negated: true, .. }) => Choice::Packed,
+            Some(_) if self.0.iter().any(|pattern| pattern.negated) => Choice::Searched,
             Some(_) => Choice::LeftOut,
         }
     }
 }
 
-fn fits(pattern: &[String], path: &[&str]) -> bool {
+fn path_matches(pattern: &[String], path: &[&str]) -> bool {
     // `reachable[n]` is true if the pattern so far matches the first `n` path components.
     let mut reachable = vec![false; path.len() + 1];
     reachable[0] = true;
@@ -59,7 +59,7 @@ fn fits(pattern: &[String], path: &[&str]) -> bool {
         for at in 0..=path.len() {
             next[at] = match part.as_str() {
                 "**" => reachable[..=at].contains(&true),
-                part => at > 0 && reachable[at - 1] && name_fits(part.as_bytes(), path[at - 1].as_bytes()),
+                part => at > 0 && reachable[at - 1] && name_matches(part.as_bytes(), path[at - 1].as_bytes()),
             };
         }
         reachable = next;
@@ -67,7 +67,7 @@ fn fits(pattern: &[String], path: &[&str]) -> bool {
     reachable[path.len()]
 }
 
-fn name_fits(pattern: &[u8], name: &[u8]) -> bool {
+fn name_matches(pattern: &[u8], name: &[u8]) -> bool {
     let (mut at, mut from, mut star) = (0, 0, None);
     while from < name.len() {
         match pattern.get(at) {
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_patterns_win_and_folders_take_their_content_along() {
+    fn later_patterns_win_and_directories_match_their_contents() {
         let patterns = Patterns::parse("# note\n*.log\n/target\n**/tmp\ndocs/**/*.md\n");
         for path in ["a.log", "target", "target/debug/x", "a/b/tmp", "tmp/x", "docs/a.md", "docs/a/b.md"] {
             assert_eq!(patterns.choose(path), Choice::LeftOut, "{path}");
