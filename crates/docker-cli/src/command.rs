@@ -69,16 +69,16 @@ pub struct Command {
 crate::flags! {
     /// Global flags, which come before the command name.
     pub struct Global;
-    config: String, "Folder of the client's settings";
+    config: String, "Directory of the client configuration";
     context ('c'): String, "Name of the context to use";
-    debug ('D'): bool, "Say more";
+    debug ('D'): bool, "Enable debug output";
     host ('H'): List, "Address of the engine: unix://PATH, tcp://HOST:PORT or ssh://HOST";
-    log_level ('l'): String = "info", "How much to log";
+    log_level ('l'): String = "info", "Log level";
     tls: bool, "Use TLS";
-    tlscacert: String, "Certificate authority to trust";
-    tlscert: String, "Own certificate";
-    tlskey: String, "Own key";
-    tlsverify: bool, "Use TLS and check the engine";
+    tlscacert: String, "Path of the CA certificate to trust";
+    tlscert: String, "Path of the client certificate";
+    tlskey: String, "Path of the client key";
+    tlsverify: bool, "Use TLS and verify the engine's certificate";
     version ('v'): bool, "Print the version";
 }
 

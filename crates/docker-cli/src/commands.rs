@@ -73,16 +73,16 @@ const FORMAT_HELP: &str = "\"table\" (default), \"table TEMPLATE\", \"json\", or
 crate::flags! {
     /// Flags shared by the `ls` commands.
     struct ListFlags;
-    filter ('f'): Filter, "Show only what matches, KEY=VALUE";
+    filter ('f'): Filter, "Filter the output, KEY=VALUE";
     format: String, FORMAT_HELP;
-    quiet ('q'): bool, "Show ids only";
+    quiet ('q'): bool, "Show only IDs";
 }
 
 crate::flags! {
     /// Flags shared by the `prune` commands.
     struct PruneFlags;
-    filter: Filter, "Remove only what matches, KEY=VALUE";
-    force ('f'): bool, "Do not ask";
+    filter: Filter, "Remove only matching objects, KEY=VALUE";
+    force ('f'): bool, "Do not ask for confirmation";
 }
 
 const INSPECT_FORMAT_HELP: &str = "\"json\", or a Go template for each object";
@@ -97,7 +97,7 @@ crate::flags! {
     /// Flags of the `inspect` commands that support `--pretty`.
     struct PageFlags;
     format ('f'): Option<String>, INSPECT_FORMAT_HELP;
-    pretty: bool, "Print a page to read rather than JSON";
+    pretty: bool, "Print a readable summary instead of JSON";
 }
 
 impl PageFlags {

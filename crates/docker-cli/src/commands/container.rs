@@ -32,7 +32,7 @@ use serde_json::Value;
 
 crate::flags! { struct Show;
     format ('f'): String, INSPECT_FORMAT_HELP;
-    size ('s'): bool, "Add sizes";
+    size ('s'): bool, "Include file sizes";
 }
 
 /// Returns the `docker container` group.
@@ -40,13 +40,13 @@ pub fn group() -> Command {
     let inspect = Command::new(
         "inspect",
         "[OPTIONS] CONTAINER [CONTAINER...]",
-        "Show containers in full",
+        "Show details of containers",
         Arity::AtLeast(1),
         show,
     );
     let mut commands = shortcuts();
     commands.extend([run::command(), exec::command(), ls::command(), prune::command(), inspect]);
-    Command::group("container", "Containers of this node", commands)
+    Command::group("container", "Manage containers", commands)
 }
 
 /// Returns the subcommands that are also available at the top level under the same name.

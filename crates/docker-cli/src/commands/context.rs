@@ -27,32 +27,38 @@ crate::flags! { struct LsFlags;
 }
 
 crate::flags! { struct CreateFlags;
-    description: String, "What the context is for";
-    docker: Settings = "[]", "How the engine is reached: host, ca, cert, key, skip-tls-verify, from";
+    description: String, "Description of the context";
+    docker: Settings = "[]", "Endpoint settings: host, ca, cert, key, skip-tls-verify, from";
     from: String, "Copy another context";
 }
 
 crate::flags! { struct UpdateFlags;
-    description: Option<String>, "What the context is for";
-    docker: Settings = "[]", "How the engine is reached: host, ca, cert, key, skip-tls-verify, from";
+    description: Option<String>, "Description of the context";
+    docker: Settings = "[]", "Endpoint settings: host, ca, cert, key, skip-tls-verify, from";
 }
 
 crate::flags! { struct RmFlags;
-    force ('f'): bool, "Also remove the current one";
+    force ('f'): bool, "Remove the context even if it is in use";
 }
 
 /// Returns the `docker context` group.
 pub fn group() -> Command {
     let commands = vec![
-        Command::new("create", "[OPTIONS] CONTEXT", "Remember an engine", Arity::Exactly(1), create),
-        Command::new("inspect", "[OPTIONS] [CONTEXT] [CONTEXT...]", "Show contexts in full", Arity::AtLeast(0), show),
+        Command::new("create", "[OPTIONS] CONTEXT", "Create a context", Arity::Exactly(1), create),
+        Command::new(
+            "inspect",
+            "[OPTIONS] [CONTEXT] [CONTEXT...]",
+            "Show details of contexts",
+            Arity::AtLeast(0),
+            show,
+        ),
         Command::new("ls", "[OPTIONS]", "List contexts", Arity::None, ls).aliases(&["list"]),
-        Command::new("rm", "CONTEXT [CONTEXT...]", "Forget contexts", Arity::AtLeast(1), rm).aliases(&["remove"]),
+        Command::new("rm", "CONTEXT [CONTEXT...]", "Remove contexts", Arity::AtLeast(1), rm).aliases(&["remove"]),
         Command::new("show", "", "Print the current context's name", Arity::None, name),
-        Command::new("update", "[OPTIONS] CONTEXT", "Change a context", Arity::Exactly(1), update),
+        Command::new("update", "[OPTIONS] CONTEXT", "Update a context", Arity::Exactly(1), update),
         Command::new("use", "CONTEXT", "Choose the current context", Arity::Exactly(1), use_context),
     ];
-    Command::group("context", "Engines to talk to", commands)
+    Command::group("context", "Manage contexts", commands)
 }
 
 fn fail<T>(why: impl Into<String>) -> Result<T> {

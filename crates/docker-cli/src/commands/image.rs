@@ -20,10 +20,11 @@ use crate::error::Result;
 
 /// Returns the `docker image` group.
 pub fn group() -> Command {
-    let inspect = Command::new("inspect", "[OPTIONS] IMAGE [IMAGE...]", "Show images in full", Arity::AtLeast(1), show);
+    let inspect =
+        Command::new("inspect", "[OPTIONS] IMAGE [IMAGE...]", "Show details of images", Arity::AtLeast(1), show);
     Command::group(
         "image",
-        "Images of this node",
+        "Manage images",
         vec![
             build::command(),
             history::command(),

@@ -11,8 +11,8 @@ use serde_json::Value;
 
 crate::flags! { struct Flags;
     format ('f'): String, INSPECT_FORMAT_HELP;
-    size ('s'): bool, "Add sizes of containers";
-    r#type: Option<String>, "Look for objects of this kind only";
+    size ('s'): bool, "Include file sizes of containers";
+    r#type: Option<String>, "Inspect only objects of this type";
 }
 
 /// Returns the `docker inspect` command.
@@ -20,7 +20,7 @@ pub fn command() -> Command {
     Command::new(
         "inspect",
         "[OPTIONS] NAME|ID [NAME|ID...]",
-        "Show objects of any kind in full",
+        "Show details of any type of object",
         Arity::AtLeast(1),
         run,
     )

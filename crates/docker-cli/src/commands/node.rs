@@ -12,7 +12,7 @@ use crate::command::Command;
 pub fn group() -> Command {
     Command::group(
         "node",
-        "Nodes of the swarm",
+        "Manage swarm nodes",
         vec![
             ls::command(),
             ps::command(),

@@ -16,7 +16,7 @@ pub fn secrets() -> Command {
         ls::command(),
         rm::command("SECRET [SECRET...]"),
     ];
-    Command::group("secret", "Secrets of the swarm", commands)
+    Command::group("secret", "Manage swarm secrets", commands)
 }
 
 /// Returns the `docker config` group.
@@ -27,7 +27,7 @@ pub fn configs() -> Command {
         ls::command(),
         rm::command("CONFIG [CONFIG...]"),
     ];
-    Command::group("config", "Configs of the swarm", commands)
+    Command::group("config", "Manage swarm configs", commands)
 }
 
 /// Whether a command operates on secrets or configs.

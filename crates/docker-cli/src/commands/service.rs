@@ -25,7 +25,7 @@ use serde_json::Value;
 pub fn group() -> Command {
     Command::group(
         "service",
-        "Services of the swarm",
+        "Manage swarm services",
         vec![
             create::command(),
             inspect::command(),

@@ -23,7 +23,7 @@ const MAX_FILE_SIZE: usize = 4 * 1024 * 1024;
 pub fn group() -> Command {
     Command::group(
         "stack",
-        "Stacks of services",
+        "Manage swarm stacks",
         vec![config::command(), deploy::command(), ls::command(), ps::command(), rm::command(), services::command()],
     )
 }

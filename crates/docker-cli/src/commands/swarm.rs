@@ -24,7 +24,7 @@ const MAX_PEM_SIZE: usize = 256 << 10;
 pub fn group() -> Command {
     Command::group(
         "swarm",
-        "The swarm itself",
+        "Manage the swarm",
         vec![
             init::command(),
             join::command(),
@@ -42,10 +42,10 @@ crate::flags! {
     /// Flags for swarm-wide settings.
     #[derive(PartialEq)]
     struct Settings;
-    autolock: Option<bool>, "Lock managers when they stop: starting one needs the unlock key";
-    cert_expiry: Option<Duration> = "2160h0m0s", "How long certificates of nodes last";
-    dispatcher_heartbeat: Option<Duration> = "5s", "How often nodes report";
-    external_ca: ExternalCa, "Outside certificate authorities";
+    autolock: Option<bool>, "Require the unlock key to restart a manager";
+    cert_expiry: Option<Duration> = "2160h0m0s", "Validity period of node certificates";
+    dispatcher_heartbeat: Option<Duration> = "5s", "Interval between node heartbeats";
+    external_ca: ExternalCa, "External certificate authorities";
     max_snapshots: Option<u64>, "Old Raft snapshots to keep";
     snapshot_interval: Option<u64> = "10000", "Log entries between Raft snapshots";
     task_history_limit: Option<i64> = "5", "Finished tasks to keep for each slot";
@@ -101,9 +101,9 @@ fn has_pem(text: &str) -> bool {
 crate::flags! {
     /// Flags shared by `swarm init` and `swarm join`.
     struct Membership;
-    advertise_addr: String, "Address that other nodes reach this one at, IP or INTERFACE, perhaps with :PORT";
+    advertise_addr: String, "Address advertised to other nodes, IP or INTERFACE with an optional :PORT";
     availability: Option<String> = "active", "\"active\", \"pause\" or \"drain\"";
-    data_path_addr: String, "Address for the traffic of containers, IP or INTERFACE";
+    data_path_addr: String, "Address for container traffic, IP or INTERFACE";
     listen_addr: ListenAddress = "0.0.0.0:2377", "Address to listen on";
 }
 

@@ -12,5 +12,5 @@ use crate::command::Command;
 /// Returns the `docker system` group.
 pub fn group() -> Command {
     let commands = vec![df::command(), dial_stdio::command(), events::command(), info::command(), prune::command()];
-    Command::group("system", "The engine", commands)
+    Command::group("system", "Manage the engine", commands)
 }

@@ -15,9 +15,10 @@ use docker_api::query::ListFiltered;
 /// Returns the `docker volume` group.
 pub fn group() -> Command {
     let ls = Command::new("ls", "[OPTIONS]", "List volumes", Arity::None, ls).aliases(&["list"]);
-    let show = Command::new("inspect", "[OPTIONS] VOLUME [VOLUME...]", "Show volumes in full", Arity::AtLeast(1), show);
+    let show =
+        Command::new("inspect", "[OPTIONS] VOLUME [VOLUME...]", "Show details of volumes", Arity::AtLeast(1), show);
     let commands = vec![create::command(), ls, show, prune::command(), rm::command()];
-    Command::group("volume", "Volumes of this node", commands)
+    Command::group("volume", "Manage volumes", commands)
 }
 
 async fn ls(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {

@@ -11,19 +11,19 @@ use std::net::IpAddr;
 crate::flags! {
     /// Flags of `docker network create`.
     pub struct NewNetwork;
-    attachable: bool, "Let containers that are no tasks attach";
-    aux_address: Map = "map[]", "Address that is taken by something else, NAME=IP";
-    config_from: String, "Network whose configuration to take";
-    config_only: bool, "Only hold a configuration for other networks";
-    driver ('d'): String = "bridge", "Kind of network";
+    attachable: bool, "Allow standalone containers to attach";
+    aux_address: Map = "map[]", "Reserve an address, NAME=IP";
+    config_from: String, "Network to copy the configuration from";
+    config_only: bool, "Create a configuration-only network";
+    driver ('d'): String = "bridge", "Network driver";
     gateway: Commas, "Address of the gateway in a subnet";
-    ingress: bool, "Make the network of the routing mesh";
-    internal: bool, "No way out of the network";
-    ip_range: Commas, "Part of a subnet to take addresses from";
-    ipam_driver: String = "default", "What hands out addresses";
-    ipam_opt: Map = "map[]", "Option for what hands out addresses";
-    ipv4: Option<bool> = "true", "Give out IPv4 addresses";
-    ipv6: Option<bool>, "Give out IPv6 addresses";
+    ingress: bool, "Create the ingress network for the routing mesh";
+    internal: bool, "Block traffic to and from outside the network";
+    ip_range: Commas, "Range within a subnet to allocate addresses from";
+    ipam_driver: String = "default", "IPAM driver";
+    ipam_opt: Map = "map[]", "Option for the IPAM driver";
+    ipv4: Option<bool> = "true", "Assign IPv4 addresses";
+    ipv6: Option<bool>, "Assign IPv6 addresses";
     label: Label, "Label of the network";
     opt ('o'): Map = "map[]", "Option for the driver";
     scope: String, "\"local\" or \"swarm\"";
@@ -33,12 +33,12 @@ crate::flags! {
 crate::flags! {
     /// Flags of `docker network connect`.
     pub struct Connection;
-    alias: Commas, "Further name in the network";
+    alias: Commas, "Additional DNS name on the network";
     driver_opt: Commas, "Option for the driver";
-    gw_priority: i64, "The highest gives the default route";
+    gw_priority: i64, "Gateway priority; the highest provides the default route";
     ip: String, "IPv4 address";
     ip6: String, "IPv6 address";
-    link: Link, "Name for another container";
+    link: Link, "Link to another container";
     link_local_ip: Commas, "Link-local address";
 }
 

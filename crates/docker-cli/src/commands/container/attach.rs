@@ -10,14 +10,20 @@ use crate::spec::json::{text, truth};
 use docker_api::query::AttachContainer;
 
 crate::flags! { struct Flags;
-    detach_keys: String, "Keys that detach from the container";
+    detach_keys: String, "Key sequence for detaching from the container";
     no_stdin: bool, "Do not send standard input";
-    sig_proxy: bool = "true", "Pass signals on to the container";
+    sig_proxy: bool = "true", "Forward signals to the container";
 }
 
 pub fn command() -> Command {
-    Command::new("attach", "[OPTIONS] CONTAINER", "Join a running container's streams", Arity::Exactly(1), run)
-        .also(&["docker container attach", "docker attach"])
+    Command::new(
+        "attach",
+        "[OPTIONS] CONTAINER",
+        "Attach to a running container's input and output",
+        Arity::Exactly(1),
+        run,
+    )
+    .also(&["docker container attach", "docker attach"])
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

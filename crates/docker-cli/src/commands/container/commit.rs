@@ -9,16 +9,16 @@ use docker_api::query::{Commit, QueryParams};
 use image_reference::ImageReference;
 
 crate::flags! { struct Flags;
-    author ('a'): String, "Who made it";
-    change ('c'): List, "Dockerfile instruction that changes the image's settings";
-    message ('m'): String, "Remarks";
-    pause ('p'): bool = "true", "Let the container stand still meanwhile";
+    author ('a'): String, "Author of the image";
+    change ('c'): List, "Dockerfile instruction to apply to the image";
+    message ('m'): String, "Commit message";
+    pause ('p'): bool = "true", "Pause the container during the commit";
     no_pause: bool;
 }
 
 pub fn command() -> Command {
     let usage = "[OPTIONS] CONTAINER [REPOSITORY[:TAG]]";
-    Command::new("commit", usage, "Make an image of a container", Arity::Between(1, 2), run)
+    Command::new("commit", usage, "Create an image from a container", Arity::Between(1, 2), run)
         .also(&["docker container commit", "docker commit"])
 }
 

@@ -17,9 +17,9 @@ const USAGE: &str = "[OPTIONS] CONTAINER:SRC_PATH DEST_PATH|-\n\tdocker cp [OPTI
 const TAR: &str = "application/x-tar";
 
 crate::flags! { struct Flags;
-    archive ('a'): bool, "All belongs to the container's user";
-    follow_link ('L'): bool, "Copy what a link leads to rather than the link";
-    quiet ('q'): Option<bool>, "Say nothing; so it is without a terminal, too";
+    archive ('a'): bool, "Make the container's user the owner of the files";
+    follow_link ('L'): bool, "Follow a symlink in the source path";
+    quiet ('q'): Option<bool>, "Hide progress (the default without a terminal)";
 }
 
 pub fn command() -> Command {

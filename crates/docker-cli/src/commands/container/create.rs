@@ -22,7 +22,7 @@ pub fn command() -> Command {
     Command::new(
         "create",
         "[OPTIONS] IMAGE [COMMAND] [ARG...]",
-        "Make a container without starting it",
+        "Create a container without starting it",
         Arity::AtLeast(1),
         run,
     )

@@ -7,7 +7,7 @@ use crate::error::Result;
 use crate::spec::json::{int, text};
 
 pub fn command() -> Command {
-    Command::new("diff", "CONTAINER", "Show what a container changed of its image's files", Arity::Exactly(1), run)
+    Command::new("diff", "CONTAINER", "List the files that a container has changed", Arity::Exactly(1), run)
         .also(&["docker container diff", "docker diff"])
 }
 

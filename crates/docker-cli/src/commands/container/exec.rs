@@ -13,11 +13,11 @@ use serde_json::json;
 
 crate::flags! { struct Flags;
     detach ('d'): bool, "Do not wait for the command";
-    detach_keys: String, "Keys that detach from the command";
-    env ('e'): Variable, "Variable of the environment";
-    env_file: List, "File with variables of the environment";
+    detach_keys: String, "Key sequence for detaching from the command";
+    env ('e'): Variable, "Set an environment variable";
+    env_file: List, "Read environment variables from a file";
     interactive ('i'): bool, "Keep standard input open";
-    privileged: bool, "Give the command nearly all rights";
+    privileged: bool, "Run the command with extended privileges";
     tty ('t'): bool, "Give the command a terminal";
     user ('u'): String, "User of the command, NAME|UID[:GROUP|GID]";
     workdir ('w'): String, "Working directory";

@@ -6,18 +6,12 @@ use crate::context::Context;
 use crate::error::{CliError, Result};
 
 crate::flags! { struct Flags;
-    output ('o'): String, "File to write rather than standard output";
+    output ('o'): String, "Write to a file instead of standard output";
 }
 
 pub fn command() -> Command {
-    Command::new(
-        "export",
-        "[OPTIONS] CONTAINER",
-        "Write all files of a container as an archive",
-        Arity::Exactly(1),
-        run,
-    )
-    .also(&["docker container export", "docker export"])
+    Command::new("export", "[OPTIONS] CONTAINER", "Export a container's files as a tar archive", Arity::Exactly(1), run)
+        .also(&["docker container export", "docker export"])
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -15,7 +15,7 @@ const USAGE_WITH_OPTIONS: &str = "[OPTIONS] CONTAINER [CONTAINER...]";
 const USAGE: &str = "CONTAINER [CONTAINER...]";
 
 crate::flags! { struct Stop;
-    signal ('s'): String, "Signal that asks the container to end";
+    signal ('s'): String, "Signal that stops the container";
     timeout ('t'): Option<i64>, "Seconds to wait before killing it";
 }
 
@@ -28,7 +28,7 @@ pub fn commands() -> Vec<Command> {
         Command::new(
             "stop",
             USAGE_WITH_OPTIONS,
-            "Ask containers to end, and kill those that do not",
+            "Stop containers, killing them after a timeout",
             Arity::AtLeast(1),
             stop,
         )
@@ -38,21 +38,21 @@ pub fn commands() -> Vec<Command> {
         Command::new(
             "kill",
             USAGE_WITH_OPTIONS,
-            "Send containers a signal, to end at once by default",
+            "Send a signal to containers (SIGKILL by default)",
             Arity::AtLeast(1),
             kill,
         )
         .also(&["docker container kill", "docker kill"]),
-        Command::new("pause", USAGE, "Let containers stand still", Arity::AtLeast(1), pause)
+        Command::new("pause", USAGE, "Pause containers", Arity::AtLeast(1), pause)
             .also(&["docker container pause", "docker pause"]),
-        Command::new("unpause", USAGE, "Let containers that stand still go on", Arity::AtLeast(1), unpause)
+        Command::new("unpause", USAGE, "Resume paused containers", Arity::AtLeast(1), unpause)
             .also(&["docker container unpause", "docker unpause"]),
-        Command::new("rename", "CONTAINER NEW_NAME", "Give a container another name", Arity::Exactly(2), rename)
+        Command::new("rename", "CONTAINER NEW_NAME", "Rename a container", Arity::Exactly(2), rename)
             .also(&["docker container rename", "docker rename"]),
         Command::new(
             "port",
             "CONTAINER [PRIVATE_PORT[/PROTO]]",
-            "Show the open ports of a container",
+            "List the published ports of a container",
             Arity::Between(1, 2),
             port,
         )

@@ -10,16 +10,16 @@ use crate::spec::json::{text, truth};
 use docker_api::query::{Logs, QueryParams};
 
 crate::flags! { struct Flags;
-    details: bool, "Show further details of each message";
-    follow ('f'): bool, "Go on with what comes";
-    since: String, "Only messages after a time, or as old as 42m";
-    tail ('n'): String = "all", "Number of messages from the end";
-    timestamps ('t'): bool, "Show times";
-    until: String, "Only messages before a time, or as old as 42m";
+    details: bool, "Show the attributes of each message";
+    follow ('f'): bool, "Keep streaming new messages";
+    since: String, "Show messages after a timestamp or relative time (such as 42m)";
+    tail ('n'): String = "all", "Number of recent messages to show";
+    timestamps ('t'): bool, "Show timestamps";
+    until: String, "Show messages before a timestamp or relative time (such as 42m)";
 }
 
 pub fn command() -> Command {
-    Command::new("logs", "[OPTIONS] CONTAINER", "Show what a container wrote", Arity::Exactly(1), run)
+    Command::new("logs", "[OPTIONS] CONTAINER", "Show the logs of a container", Arity::Exactly(1), run)
         .also(&["docker container logs", "docker logs"])
 }
 

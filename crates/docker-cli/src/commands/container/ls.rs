@@ -9,11 +9,11 @@ use docker_api::query::ListContainers;
 
 crate::flags! { struct Flags;
     ..list: ListFlags;
-    all ('a'): bool, "Stopped ones too";
-    last ('n'): i64 = "-1", "Only so many, the newest, stopped ones too";
-    latest ('l'): bool, "Only the newest, stopped or not";
-    no_trunc: bool, "Show everything in full";
-    size ('s'): bool, "Show sizes of files";
+    all ('a'): bool, "Include stopped containers";
+    last ('n'): i64 = "-1", "Show only the N newest containers, in any state";
+    latest ('l'): bool, "Show only the newest container, in any state";
+    no_trunc: bool, "Do not truncate the output";
+    size ('s'): bool, "Show file sizes";
 }
 
 /// Returns the `docker container ls` command.

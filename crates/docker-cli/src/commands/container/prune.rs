@@ -11,7 +11,7 @@ use docker_api::query::{ListFiltered, QueryParams};
 const WARNING: &str = "WARNING! This will remove all stopped containers.\nAre you sure you want to continue?";
 
 pub(super) fn command() -> Command {
-    Command::new("prune", "[OPTIONS]", "Remove containers that do not run", Arity::None, run)
+    Command::new("prune", "[OPTIONS]", "Remove stopped containers", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: PruneFlags, _: Vec<String>) -> Result {

@@ -7,7 +7,7 @@ use crate::error::{CliError, Result};
 use docker_api::query::{QueryParams, RemoveContainer};
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "Kill running ones first";
+    force ('f'): bool, "Kill running containers before removing them";
     link ('l'): bool, "Remove a link only";
     volumes ('v'): bool, "Remove their anonymous volumes too";
 }

@@ -13,14 +13,14 @@ use serde_json::json;
 
 crate::flags! { struct Flags;
     ..container: ContainerFlags;
-    detach ('d'): bool, "Print the container's id and let it run";
-    detach_keys: String, "Keys that detach from the container";
-    sig_proxy: bool = "true", "Pass signals on to the container";
+    detach ('d'): bool, "Run in the background and print the container ID";
+    detach_keys: String, "Key sequence for detaching from the container";
+    sig_proxy: bool = "true", "Forward signals to the container";
 }
 
 /// Returns the `docker run` command.
 pub fn command() -> Command {
-    Command::new("run", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Make a container and start it", Arity::AtLeast(1), run)
+    Command::new("run", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Create and start a container", Arity::AtLeast(1), run)
         .flags_first()
         .also(&["docker container run", "docker run"])
 }

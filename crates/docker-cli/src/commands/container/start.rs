@@ -10,8 +10,8 @@ use crate::spec::json::{text, truth};
 use docker_api::query::AttachContainer;
 
 crate::flags! { struct Flags;
-    attach ('a'): bool, "Join the container's output";
-    detach_keys: String, "Keys that detach from the container";
+    attach ('a'): bool, "Attach to the container's output";
+    detach_keys: String, "Key sequence for detaching from the container";
     interactive ('i'): bool, "Send standard input";
 }
 

@@ -12,14 +12,14 @@ use futures_util::future::{Either, select};
 use std::time::Duration;
 
 crate::flags! { struct Flags;
-    all ('a'): bool, "Stopped ones too";
+    all ('a'): bool, "Include stopped containers";
     format: String, FORMAT_HELP;
-    no_stream: bool, "Show it once";
-    no_trunc: bool, "Show everything in full";
+    no_stream: bool, "Print one sample and exit";
+    no_trunc: bool, "Do not truncate the output";
 }
 
 pub fn command() -> Command {
-    Command::new("stats", "[OPTIONS] [CONTAINER...]", "Show what containers use", Arity::AtLeast(0), run)
+    Command::new("stats", "[OPTIONS] [CONTAINER...]", "Show the resource usage of containers", Arity::AtLeast(0), run)
         .also(&["docker container stats", "docker stats"])
 }
 

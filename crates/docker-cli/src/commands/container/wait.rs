@@ -9,7 +9,7 @@ pub fn command() -> Command {
     Command::new(
         "wait",
         "CONTAINER [CONTAINER...]",
-        "Wait until containers end, and print their exit codes",
+        "Wait for containers to exit and print their exit codes",
         Arity::AtLeast(1),
         run,
     )

@@ -22,12 +22,12 @@ const TAR: &str = "application/x-tar";
 
 crate::flags! { struct Flags;
     build_arg: List, "Value of a build argument, NAME=VALUE";
-    file ('f'): String, "The Dockerfile, PATH/Dockerfile if not given";
+    file ('f'): String, "Path of the Dockerfile (default PATH/Dockerfile)";
     force_rm: bool;
     label: Label, "Label of the image";
-    no_cache: bool, "Do every step again";
+    no_cache: bool, "Do not use the build cache";
     pull: bool, "Look for newer base images in their registries first";
-    quiet ('q'): bool, "Print the image's id alone";
+    quiet ('q'): bool, "Print only the image ID";
     rm: bool = "true";
     tag ('t'): ImageName, "Name of the image, NAME[:TAG]";
     target: String, "Last stage to build";
@@ -35,7 +35,7 @@ crate::flags! { struct Flags;
 
 /// Returns the `docker build` command.
 pub fn command() -> Command {
-    Command::new("build", "[OPTIONS] PATH | URL | -", "Make an image by a Dockerfile", Arity::Exactly(1), run)
+    Command::new("build", "[OPTIONS] PATH | URL | -", "Build an image from a Dockerfile", Arity::Exactly(1), run)
         .also(&["docker image build", "docker build"])
 }
 

@@ -10,14 +10,14 @@ use docker_api::query::ListFiltered;
 
 crate::flags! { struct Flags;
     format: String, FORMAT_HELP;
-    human ('H'): bool = "true", "Show sizes and times in words";
-    no_trunc: bool, "Show everything in full";
-    quiet ('q'): bool, "Show ids only";
+    human ('H'): bool = "true", "Show human-readable sizes and times";
+    no_trunc: bool, "Do not truncate the output";
+    quiet ('q'): bool, "Show only IDs";
 }
 
 /// Returns the `docker history` command.
 pub fn command() -> Command {
-    Command::new("history", "[OPTIONS] IMAGE", "Show how an image was made", Arity::Exactly(1), run)
+    Command::new("history", "[OPTIONS] IMAGE", "Show the history of an image", Arity::Exactly(1), run)
         .also(&["docker image history", "docker history"])
 }
 

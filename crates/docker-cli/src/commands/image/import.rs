@@ -11,15 +11,15 @@ use crate::spec::json::text;
 use docker_api::query::{CreateImage, QueryParams};
 
 crate::flags! { struct Flags;
-    change ('c'): List, "Dockerfile instruction that changes the image's settings";
-    message ('m'): String, "Remarks";
+    change ('c'): List, "Dockerfile instruction to apply to the image";
+    message ('m'): String, "Commit message";
     platform: Option<String>, "Platform of the image (not supported by this program)";
 }
 
 /// Returns the `docker import` command.
 pub fn command() -> Command {
     let usage = "[OPTIONS] file|URL|- [REPOSITORY[:TAG]]";
-    Command::new("import", usage, "Make an image of an archive of files", Arity::AtLeast(1), run)
+    Command::new("import", usage, "Create an image from a tar archive of files", Arity::AtLeast(1), run)
         .also(&["docker image import", "docker import"])
 }
 

@@ -9,14 +9,14 @@ use crate::spec::json::{at, text};
 use docker_api::query::{LoadImages, QueryParams};
 
 crate::flags! { struct Flags;
-    input ('i'): String, "File to read rather than standard input";
+    input ('i'): String, "Read from a file instead of standard input";
     platform: Option<String>, "Only this platform (not supported by this program)";
-    quiet ('q'): bool, "No progress";
+    quiet ('q'): bool, "Do not show progress";
 }
 
 /// Returns the `docker load` command.
 pub fn command() -> Command {
-    Command::new("load", "[OPTIONS]", "Read images from an archive", Arity::None, run)
+    Command::new("load", "[OPTIONS]", "Load images from a tar archive", Arity::None, run)
         .also(&["docker image load", "docker load"])
 }
 

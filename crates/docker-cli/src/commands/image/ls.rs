@@ -9,9 +9,9 @@ use docker_api::query::ListImages;
 
 crate::flags! { struct Flags;
     ..list: ListFlags;
-    all ('a'): bool, "Intermediate ones too";
+    all ('a'): bool, "Include intermediate images";
     digests: bool, "Show digests";
-    no_trunc: bool, "Show everything in full";
+    no_trunc: bool, "Do not truncate the output";
 }
 
 /// Returns the `docker image ls` command.

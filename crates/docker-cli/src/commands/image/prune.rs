@@ -14,12 +14,12 @@ const ALL: &str = "WARNING! This will remove all images without at least one con
 
 crate::flags! { struct Flags;
     ..prune: PruneFlags;
-    all ('a'): bool, "All that no container uses, not only those without a name";
+    all ('a'): bool, "Remove all unused images, not only dangling images";
 }
 
 /// Returns the `docker image prune` command.
 pub fn command() -> Command {
-    Command::new("prune", "[OPTIONS]", "Remove images that nothing uses", Arity::None, run)
+    Command::new("prune", "[OPTIONS]", "Remove unused images", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

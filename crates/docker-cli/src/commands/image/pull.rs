@@ -9,9 +9,9 @@ use docker_api::query::{CreateImage, QueryParams};
 use image_reference::ImageReference;
 
 crate::flags! { struct Flags;
-    all_tags ('a'): bool, "All tags of the repository";
+    all_tags ('a'): bool, "Pull all tags of the repository";
     disable_content_trust: bool = "true", "Do not check signatures (there are none here)";
-    platform: String, "Which one of an image for several platforms, os/arch";
+    platform: String, "Platform to pull from a multi-platform image, os/arch";
     quiet ('q'): bool, "Print the image's name only";
 }
 

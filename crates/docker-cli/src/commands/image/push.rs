@@ -9,7 +9,7 @@ use crate::error::{CliError, Result};
 use docker_api::query::{PushImage, QueryParams};
 
 crate::flags! { struct Flags;
-    all_tags ('a'): bool, "All tags that the image's name has here";
+    all_tags ('a'): bool, "Push all local tags of the repository";
     disable_content_trust: bool = "true", "Do not sign (nothing is signed here)";
     platform: Option<String>, "Only this platform (not supported by this program)";
     quiet ('q'): bool, "Print the image's name only";

@@ -8,8 +8,8 @@ use crate::spec::json::text;
 use docker_api::query::{QueryParams, RemoveImage};
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "Although something refers to it";
-    no_prune: bool, "Keep parents without a name";
+    force ('f'): bool, "Remove the image even if it is referenced";
+    no_prune: bool, "Keep untagged parent images";
 }
 
 /// Returns the `docker image rm` command.

@@ -7,13 +7,13 @@ use crate::error::{CliError, Result};
 use docker_api::query::{QueryParams, SaveImages};
 
 crate::flags! { struct Flags;
-    output ('o'): String, "File to write rather than standard output";
+    output ('o'): String, "Write to a file instead of standard output";
     platform: Option<String>, "Only this platform (not supported by this program)";
 }
 
 /// Returns the `docker save` command.
 pub fn command() -> Command {
-    Command::new("save", "[OPTIONS] IMAGE [IMAGE...]", "Write images as an archive", Arity::AtLeast(1), run)
+    Command::new("save", "[OPTIONS] IMAGE [IMAGE...]", "Save images to a tar archive", Arity::AtLeast(1), run)
         .also(&["docker image save", "docker save"])
 }
 

@@ -8,7 +8,7 @@ use crate::spec::new_network::{Connection, connect_request};
 use serde_json::json;
 
 crate::flags! { struct Disconnect;
-    force ('f'): bool, "Although the container does not answer";
+    force ('f'): bool, "Force the container to disconnect";
 }
 
 pub(super) fn command() -> Command {

@@ -9,7 +9,7 @@ use docker_api::ApiVersion;
 use serde_json::json;
 
 pub(super) fn command() -> Command {
-    Command::new("create", "[OPTIONS] NETWORK", "Make a network", Arity::Exactly(1), run)
+    Command::new("create", "[OPTIONS] NETWORK", "Create a network", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: NewNetwork, args: Vec<String>) -> Result {

@@ -9,11 +9,11 @@ use docker_api::query::InspectNetwork;
 
 crate::flags! { struct Flags;
     format ('f'): String, INSPECT_FORMAT_HELP;
-    verbose ('v'): bool, "Add tasks and nodes";
+    verbose ('v'): bool, "Include tasks and nodes";
 }
 
 pub(super) fn command() -> Command {
-    Command::new("inspect", "[OPTIONS] NETWORK [NETWORK...]", "Show networks in full", Arity::AtLeast(1), run)
+    Command::new("inspect", "[OPTIONS] NETWORK [NETWORK...]", "Show details of networks", Arity::AtLeast(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

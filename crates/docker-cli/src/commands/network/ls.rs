@@ -10,7 +10,7 @@ use docker_api::query::ListFiltered;
 
 crate::flags! { struct Flags;
     ..list: ListFlags;
-    no_trunc: bool, "Show everything in full";
+    no_trunc: bool, "Do not truncate the output";
 }
 
 pub(super) fn command() -> Command {

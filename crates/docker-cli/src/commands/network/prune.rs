@@ -10,7 +10,7 @@ use docker_api::query::{ListFiltered, QueryParams};
 const WARNING: &str = "WARNING! This will remove all custom networks not used by at least one container.\nAre you sure you want to continue?";
 
 pub(super) fn command() -> Command {
-    Command::new("prune", "[OPTIONS]", "Remove networks that nothing uses", Arity::None, run)
+    Command::new("prune", "[OPTIONS]", "Remove unused networks", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: PruneFlags, _: Vec<String>) -> Result {

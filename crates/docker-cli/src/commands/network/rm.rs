@@ -9,7 +9,7 @@ use crate::spec::json::truth;
 const INGRESS_WARNING: &str = "WARNING! Before removing the routing-mesh network, make sure all the nodes in your swarm run the same docker engine version. Otherwise, removal may not be effective and functionality of newly create ingress networks will be impaired.\nAre you sure you want to continue?";
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "No error where there is no such network";
+    force ('f'): bool, "Ignore networks that do not exist";
 }
 
 pub(super) fn command() -> Command {

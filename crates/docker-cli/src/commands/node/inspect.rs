@@ -9,7 +9,7 @@ use crate::formatter::node;
 use serde_json::Value;
 
 pub fn command() -> Command {
-    Command::new("inspect", "[OPTIONS] self|NODE [NODE...]", "Show nodes in full", Arity::AtLeast(1), run)
+    Command::new("inspect", "[OPTIONS] self|NODE [NODE...]", "Show details of nodes", Arity::AtLeast(1), run)
 }
 
 async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {

@@ -11,7 +11,13 @@ use docker_api::query::ListFiltered;
 use serde_json::Value;
 
 pub fn command() -> Command {
-    Command::new("ps", "[OPTIONS] [NODE...]", "List tasks on nodes, on this one by default", Arity::AtLeast(0), run)
+    Command::new(
+        "ps",
+        "[OPTIONS] [NODE...]",
+        "List tasks on nodes (the current node by default)",
+        Arity::AtLeast(0),
+        run,
+    )
 }
 
 async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {

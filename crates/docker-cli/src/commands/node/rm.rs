@@ -7,11 +7,11 @@ use crate::error::Result;
 use docker_api::query::{Forced, QueryParams};
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "Although the node is not down";
+    force ('f'): bool, "Remove the node even if it is not down";
 }
 
 pub fn command() -> Command {
-    Command::new("rm", "[OPTIONS] NODE [NODE...]", "Take nodes out of the swarm", Arity::AtLeast(1), run)
+    Command::new("rm", "[OPTIONS] NODE [NODE...]", "Remove nodes from the swarm", Arity::AtLeast(1), run)
         .aliases(&["remove"])
 }
 

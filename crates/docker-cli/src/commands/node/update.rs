@@ -12,20 +12,20 @@ use serde_json::{Value, json};
 crate::flags! { struct Flags;
     availability: Option<String>, "\"active\", \"pause\" or \"drain\"";
     label_add: Label, "Set a label, KEY=VALUE";
-    label_rm: List, "Take a label away";
+    label_rm: List, "Remove a label";
     role: Option<String>, "\"worker\" or \"manager\"";
 }
 
 pub fn command() -> Command {
-    Command::new("update", "[OPTIONS] NODE", "Change a node", Arity::Exactly(1), update)
+    Command::new("update", "[OPTIONS] NODE", "Update a node", Arity::Exactly(1), update)
 }
 
 pub fn promote_command() -> Command {
-    Command::new("promote", "NODE [NODE...]", "Make workers managers", Arity::AtLeast(1), promote)
+    Command::new("promote", "NODE [NODE...]", "Promote workers to managers", Arity::AtLeast(1), promote)
 }
 
 pub fn demote_command() -> Command {
-    Command::new("demote", "NODE [NODE...]", "Make managers workers", Arity::AtLeast(1), demote)
+    Command::new("demote", "NODE [NODE...]", "Demote managers to workers", Arity::AtLeast(1), demote)
 }
 
 async fn get(context: &Context, name: &str) -> Result<Value> {

@@ -16,7 +16,7 @@ const MAX_SECRET_READ: usize = 2 * 500 * 1024;
 const MAX_CONFIG_READ: usize = 2 * 1000 * 1024;
 
 crate::flags! { struct Secret;
-    driver ('d'): String, "Where the value comes from";
+    driver ('d'): String, "Secret driver that provides the value";
     label ('l'): Label, "Label of the secret";
     template_driver: String, TEMPLATE_DRIVER_HELP;
 }
@@ -26,13 +26,13 @@ crate::flags! { struct Config;
     template_driver: String, TEMPLATE_DRIVER_HELP;
 }
 
-const TEMPLATE_DRIVER_HELP: &str = "Fill templates in the content for each task (golang)";
+const TEMPLATE_DRIVER_HELP: &str = "Expand templates in the content for each task (golang)";
 
 pub(super) fn secret() -> Command {
     Command::new(
         "create",
         "[OPTIONS] SECRET [file|-]",
-        "Make a secret of a file or of standard input",
+        "Create a secret from a file or standard input",
         Arity::Between(1, 2),
         create_secret,
     )
@@ -42,7 +42,7 @@ pub(super) fn config() -> Command {
     Command::new(
         "create",
         "[OPTIONS] CONFIG file|-",
-        "Make a config of a file or of standard input",
+        "Create a config from a file or standard input",
         Arity::Exactly(2),
         create_config,
     )

@@ -11,7 +11,7 @@ use go_template::print::bytes;
 use serde_json::Value;
 
 pub(super) fn command(usage: &'static str) -> Command {
-    Command::new("inspect", usage, "Show them in full", Arity::AtLeast(1), run)
+    Command::new("inspect", usage, "Show details of secrets or configs", Arity::AtLeast(1), run)
 }
 
 async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {

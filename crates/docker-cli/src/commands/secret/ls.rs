@@ -12,7 +12,7 @@ use docker_api::time::UnixTime;
 use serde_json::Value;
 
 pub(super) fn command() -> Command {
-    Command::new("ls", "[OPTIONS]", "List them", Arity::None, run).aliases(&["list"])
+    Command::new("ls", "[OPTIONS]", "List secrets or configs", Arity::None, run).aliases(&["list"])
 }
 
 async fn run(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {

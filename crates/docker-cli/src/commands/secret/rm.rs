@@ -7,7 +7,7 @@ use crate::context::Context;
 use crate::error::Result;
 
 pub(super) fn command(usage: &'static str) -> Command {
-    Command::new("rm", usage, "Remove them", Arity::AtLeast(1), run).aliases(&["remove"])
+    Command::new("rm", usage, "Remove secrets or configs", Arity::AtLeast(1), run).aliases(&["remove"])
 }
 
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {

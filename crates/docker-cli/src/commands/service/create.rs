@@ -10,7 +10,7 @@ use crate::spec::json::{strings, text};
 use crate::spec::service_flags::NewServiceFlags;
 
 pub(super) fn command() -> Command {
-    Command::new("create", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Make a new service", Arity::AtLeast(1), run)
+    Command::new("create", "[OPTIONS] IMAGE [COMMAND] [ARG...]", "Create a service", Arity::AtLeast(1), run)
         .flags_first()
 }
 

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 pub fn command() -> Command {
-    Command::new("inspect", "[OPTIONS] SERVICE [SERVICE...]", "Show services in full", Arity::AtLeast(1), run)
+    Command::new("inspect", "[OPTIONS] SERVICE [SERVICE...]", "Show details of services", Arity::AtLeast(1), run)
 }
 
 async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {

@@ -14,19 +14,19 @@ use futures_util::StreamExt;
 use std::collections::BTreeMap;
 
 crate::flags! { struct Flags;
-    details: bool, "Show further details of each message";
-    follow ('f'): bool, "Go on with what comes";
-    no_resolve: bool, "Show ids rather than names";
-    no_task_ids: bool, "Leave out ids of tasks";
-    no_trunc: bool, "Show everything in full";
+    details: bool, "Show the attributes of each message";
+    follow ('f'): bool, "Keep streaming new messages";
+    no_resolve: bool, "Show IDs instead of names";
+    no_task_ids: bool, "Omit task IDs";
+    no_trunc: bool, "Do not truncate the output";
     raw: bool, "Show the messages only";
-    since: String, "Only messages after a time, or as old as 42m";
-    tail ('n'): String = "all", "Number of messages from the end";
-    timestamps ('t'): bool, "Show times";
+    since: String, "Show messages after a timestamp or relative time (such as 42m)";
+    tail ('n'): String = "all", "Number of recent messages to show";
+    timestamps ('t'): bool, "Show timestamps";
 }
 
 pub fn command() -> Command {
-    Command::new("logs", "[OPTIONS] SERVICE|TASK", "Show what the tasks of a service wrote", Arity::Exactly(1), run)
+    Command::new("logs", "[OPTIONS] SERVICE|TASK", "Show the logs of a service or task", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -15,11 +15,11 @@ use serde_json::Value;
 crate::flags! {
     /// Flags shared by the commands that list tasks.
     pub struct TaskFlags;
-    filter ('f'): Filter, "Show only what matches, KEY=VALUE";
+    filter ('f'): Filter, "Filter the output, KEY=VALUE";
     format: String, FORMAT_HELP;
-    no_resolve: bool, "Show ids rather than names";
-    no_trunc: bool, "Show everything in full";
-    quiet ('q'): bool, "Show ids only";
+    no_resolve: bool, "Show IDs instead of names";
+    no_trunc: bool, "Do not truncate the output";
+    quiet ('q'): bool, "Show only IDs";
 }
 
 pub(super) fn command() -> Command {

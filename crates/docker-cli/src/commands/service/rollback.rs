@@ -7,18 +7,12 @@ use crate::error::Result;
 use docker_api::query::UpdateService;
 
 crate::flags! { struct Flags;
-    detach ('d'): bool, "Do not wait until the service is as it should be";
-    quiet ('q'): bool, "No progress";
+    detach ('d'): bool, "Do not wait for the service to converge";
+    quiet ('q'): bool, "Do not show progress";
 }
 
 pub fn command() -> Command {
-    Command::new(
-        "rollback",
-        "[OPTIONS] SERVICE",
-        "Go back to a service's specification before this one",
-        Arity::Exactly(1),
-        run,
-    )
+    Command::new("rollback", "[OPTIONS] SERVICE", "Roll a service back to its previous spec", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -8,11 +8,11 @@ use crate::spec::json::{at, object_mut};
 use docker_api::query::UpdateService;
 use serde_json::json;
 
-const ABOUT: &str = "Change the number of tasks of services";
+const ABOUT: &str = "Change the number of replicas of services";
 const USAGE: &str = "SERVICE=REPLICAS [SERVICE=REPLICAS...]";
 
 crate::flags! { struct Flags;
-    detach ('d'): bool, "Do not wait until the services are as they should be";
+    detach ('d'): bool, "Do not wait for the services to converge";
 }
 
 pub fn command() -> Command {

@@ -12,7 +12,7 @@ use crate::spec::update::apply;
 use docker_api::query::UpdateService;
 
 pub(super) fn command() -> Command {
-    Command::new("update", "[OPTIONS] SERVICE", "Change a service", Arity::Exactly(1), run)
+    Command::new("update", "[OPTIONS] SERVICE", "Update a service", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: ServiceChanges, args: Vec<String>) -> Result {

@@ -8,11 +8,11 @@ use crate::flags::Commas;
 
 crate::flags! { struct Flags;
     compose_file ('c'): Commas, super::COMPOSE_FILE_HELP;
-    skip_interpolation: bool, "Leave variables as they are";
+    skip_interpolation: bool, "Do not interpolate variables";
 }
 
 pub fn command() -> Command {
-    Command::new("config", "[OPTIONS]", "Print what Compose files say together", Arity::None, run)
+    Command::new("config", "[OPTIONS]", "Print the merged Compose configuration", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

@@ -20,16 +20,15 @@ const IN_BACKGROUND: &str = "Since --detach=false was not specified, tasks will 
 
 crate::flags! { struct Flags;
     compose_file ('c'): Commas, super::COMPOSE_FILE_HELP;
-    detach ('d'): Option<bool> = "true", "Do not wait until all services are as they should be";
-    prune: bool, "Remove services that the file does not have any more";
-    quiet ('q'): bool, "Wait without a word";
-    resolve_image: String = "always", "When to ask registries for digests: always, changed or never";
-    with_registry_auth: Option<bool>, "Hand the login for the registry on to the nodes";
+    detach ('d'): Option<bool> = "true", "Do not wait for the services to converge";
+    prune: bool, "Remove services that are no longer in the file";
+    quiet ('q'): bool, "Do not show progress";
+    resolve_image: String = "always", "When to resolve image digests: always, changed or never";
+    with_registry_auth: Option<bool>, "Send the registry credentials to the nodes";
 }
 
 pub fn command() -> Command {
-    Command::new("deploy", "[OPTIONS] STACK", "Make a stack, or bring it up to date", Arity::Exactly(1), run)
-        .aliases(&["up"])
+    Command::new("deploy", "[OPTIONS] STACK", "Create or update a stack", Arity::Exactly(1), run).aliases(&["up"])
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -13,7 +13,7 @@ use std::time::Duration;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 crate::flags! { struct Flags;
-    detach ('d'): bool = "true", "Do not wait until all tasks have ended";
+    detach ('d'): bool = "true", "Do not wait for the tasks to stop";
 }
 
 pub fn command() -> Command {

@@ -17,11 +17,11 @@ use crate::spec::kinds::{ExternalCa, PemFile};
 crate::flags! { struct Flags;
     ca_cert: Option<PemFile>, "File with the new root certificate";
     ca_key: Option<PemFile>, "File with the key of the new root certificate";
-    cert_expiry: Option<Duration> = "2160h0m0s", "How long certificates of nodes last";
+    cert_expiry: Option<Duration> = "2160h0m0s", "Validity period of node certificates";
     detach ('d'): bool, "Do not wait for the rotation";
-    external_ca: ExternalCa, "Outside certificate authorities";
-    quiet ('q'): bool, "No progress";
-    rotate: bool, "Make a new root certificate";
+    external_ca: ExternalCa, "External certificate authorities";
+    quiet ('q'): bool, "Do not show progress";
+    rotate: bool, "Rotate the root certificate";
 }
 
 pub fn command() -> Command {

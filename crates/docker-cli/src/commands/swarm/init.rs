@@ -11,14 +11,14 @@ use serde_json::json;
 crate::flags! { struct Flags;
     ..settings: Settings;
     ..membership: Membership;
-    data_path_port: u32, "UDP port for the traffic of containers, 1024 to 49151; 0 is 4789";
+    data_path_port: u32, "UDP port for container traffic, 1024 to 49151 (0 means 4789)";
     default_addr_pool: Pools, "Addresses for new networks, in CIDR form";
-    default_addr_pool_mask_length: u32 = "24", "Size of new networks in the pool";
-    force_new_cluster: bool, "Make a swarm of one manager out of the current state";
+    default_addr_pool_mask_length: u32 = "24", "Prefix length of subnets allocated from the pool";
+    force_new_cluster: bool, "Create a single-manager swarm from the current state";
 }
 
 pub fn command() -> Command {
-    Command::new("init", "[OPTIONS]", "Make a new swarm, with this node as its manager", Arity::None, run)
+    Command::new("init", "[OPTIONS]", "Create a swarm with this node as its manager", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

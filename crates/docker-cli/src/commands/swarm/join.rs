@@ -9,11 +9,11 @@ use serde_json::json;
 
 crate::flags! { struct Flags;
     ..membership: Membership;
-    token: String, "Token that says which swarm and role";
+    token: String, "Join token, which determines the swarm and the role";
 }
 
 pub fn command() -> Command {
-    Command::new("join", "[OPTIONS] HOST:PORT", "Make this node a worker or manager of a swarm", Arity::Exactly(1), run)
+    Command::new("join", "[OPTIONS] HOST:PORT", "Join a swarm as a worker or manager", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

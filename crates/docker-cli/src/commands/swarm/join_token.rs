@@ -9,17 +9,11 @@ use docker_api::query::{QueryParams, UpdateSwarm};
 
 crate::flags! { struct Flags;
     quiet ('q'): bool, "Show the token only";
-    rotate: bool, "Make a new token; the old one ends";
+    rotate: bool, "Replace the token and invalidate the old one";
 }
 
 pub fn command() -> Command {
-    Command::new(
-        "join-token",
-        "[OPTIONS] (worker|manager)",
-        "Show or change the tokens that nodes join with",
-        Arity::Exactly(1),
-        run,
-    )
+    Command::new("join-token", "[OPTIONS] (worker|manager)", "Show or rotate the join tokens", Arity::Exactly(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -6,11 +6,11 @@ use crate::error::Result;
 use docker_api::query::{Forced, QueryParams};
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "Leave although something is lost by it";
+    force ('f'): bool, "Leave even if the swarm loses its quorum or state";
 }
 
 pub fn command() -> Command {
-    Command::new("leave", "[OPTIONS]", "Take this node out of its swarm", Arity::None, run)
+    Command::new("leave", "[OPTIONS]", "Remove this node from its swarm", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

@@ -10,15 +10,15 @@ use serde_json::json;
 
 crate::flags! { struct Flags;
     quiet ('q'): bool, "Show the key only";
-    rotate: bool, "Make a new key";
+    rotate: bool, "Rotate the unlock key";
 }
 
 pub fn command() -> Command {
-    Command::new("unlock", "", "Give a locked manager its key", Arity::None, unlock)
+    Command::new("unlock", "", "Unlock a locked manager", Arity::None, unlock)
 }
 
 pub fn key_command() -> Command {
-    Command::new("unlock-key", "[OPTIONS]", "Show or change the key that unlocks managers", Arity::None, key)
+    Command::new("unlock-key", "[OPTIONS]", "Show or rotate the unlock key", Arity::None, key)
 }
 
 async fn unlock(context: &Context, _: (), _: Vec<String>) -> Result {

@@ -8,11 +8,11 @@ use crate::formatter::{disk, list};
 
 crate::flags! { struct Flags;
     format: String, FORMAT_HELP;
-    verbose ('v'): bool, "Each image, container and volume";
+    verbose ('v'): bool, "List each image, container and volume";
 }
 
 pub fn command() -> Command {
-    Command::new("df", "[OPTIONS]", "Show how much disk is used", Arity::None, run)
+    Command::new("df", "[OPTIONS]", "Show disk usage", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

@@ -10,15 +10,15 @@ use docker_api::query::{Events, QueryParams};
 use futures_util::future::{Either, select};
 
 crate::flags! { struct Flags;
-    filter ('f'): Filter, "Show only what matches, KEY=VALUE";
+    filter ('f'): Filter, "Filter the output, KEY=VALUE";
     format: String, "\"json\", or a Go template";
-    since: String, "From a time on, or from as long ago as 42m";
-    until: String, "Until a time, or until as long ago as 42m";
+    since: String, "Show events after a timestamp or relative time (such as 42m)";
+    until: String, "Show events until a timestamp or relative time (such as 42m)";
 }
 
 /// Returns the `docker events` command.
 pub fn command() -> Command {
-    Command::new("events", "[OPTIONS]", "Show what happens, as it happens", Arity::None, run)
+    Command::new("events", "[OPTIONS]", "Stream events from the engine", Arity::None, run)
         .also(&["docker system events", "docker events"])
 }
 

@@ -10,12 +10,12 @@ use docker_api::query::{ListFiltered, PruneBuilds, QueryParams};
 
 crate::flags! { struct Flags;
     ..prune: PruneFlags;
-    all ('a'): bool, "All images that no container uses, not only those without a name";
-    volumes: bool, "Anonymous volumes, too";
+    all ('a'): bool, "Remove all unused images, not only dangling images";
+    volumes: bool, "Also remove anonymous volumes";
 }
 
 pub fn command() -> Command {
-    Command::new("prune", "[OPTIONS]", "Remove what nothing uses", Arity::None, run)
+    Command::new("prune", "[OPTIONS]", "Remove unused objects", Arity::None, run)
 }
 
 fn warning(flags: &Flags) -> String {

@@ -8,14 +8,14 @@ use crate::spec::json::{set, text};
 use serde_json::json;
 
 crate::flags! { struct Flags;
-    driver ('d'): String = "local", "Kind of volume";
+    driver ('d'): String = "local", "Volume driver";
     label: Label, "Label of the volume";
     name: String;
     opt ('o'): Map = "map[]", "Option for the driver";
 }
 
 pub(super) fn command() -> Command {
-    Command::new("create", "[OPTIONS] [VOLUME]", "Make a volume", Arity::AtMost(1), run)
+    Command::new("create", "[OPTIONS] [VOLUME]", "Create a volume", Arity::AtMost(1), run)
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {

@@ -14,11 +14,11 @@ const ALL: &str = "WARNING! This will remove all local volumes not used by at le
 
 crate::flags! { struct Flags;
     ..prune: PruneFlags;
-    all ('a'): bool, "Named volumes too, not only anonymous ones";
+    all ('a'): bool, "Also remove unused named volumes";
 }
 
 pub(super) fn command() -> Command {
-    Command::new("prune", "[OPTIONS]", "Remove local volumes that nothing uses", Arity::None, run)
+    Command::new("prune", "[OPTIONS]", "Remove unused local volumes", Arity::None, run)
 }
 
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {

@@ -7,11 +7,11 @@ use crate::error::Result;
 use docker_api::query::{Forced, QueryParams};
 
 crate::flags! { struct Flags;
-    force ('f'): bool, "No error where there is no such volume";
+    force ('f'): bool, "Ignore volumes that do not exist";
 }
 
 pub(super) fn command() -> Command {
-    Command::new("rm", "[OPTIONS] VOLUME [VOLUME...]", "Remove volumes that nothing uses", Arity::AtLeast(1), run)
+    Command::new("rm", "[OPTIONS] VOLUME [VOLUME...]", "Remove volumes that are not in use", Arity::AtLeast(1), run)
         .aliases(&["remove"])
 }
 
