@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::emulator::Emulator;
 use lab_learner::terminal::tab::Ended;
-use lab_learner::terminal::{Opened, Terminal};
+use lab_learner::terminal::{OpenError, Opened, Terminal};
 
 /// A shell and its screen.
 pub struct Shell {
@@ -20,7 +20,7 @@ impl Shell {
     /// Starts a shell on a terminal of `size` (rows, columns). `news` is called when the screen first needs a redraw.
     /// `ended` is called once, when the shell has exited or couldn't be started.
     pub fn start(
-        open: impl FnOnce((u16, u16)) -> Result<Opened, String> + Send + 'static,
+        open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         size: (u16, u16),
         news: impl Fn() + Send + 'static,
         ended: impl FnOnce(Ended) + Send + 'static,

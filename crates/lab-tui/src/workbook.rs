@@ -21,9 +21,9 @@ use crate::window::{self, Signals, Window};
 use crate::{key_bytes, panel};
 use lab_learner::active_lab::Lesson;
 use lab_learner::session::{Session, StepProgress};
-use lab_learner::terminal::Opened;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
+use lab_learner::terminal::{OpenError, Opened};
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::News;
 use lab_runner::error::Failure;
@@ -266,15 +266,14 @@ impl Workbook {
         let (lesson, tools) = (self.lesson.clone(), self.tools.clone());
         let open = move |size: (u16, u16)| match kind {
             Kind::Node(node) => {
-                let cluster = lesson.cluster().map_err(|failure| failure.to_string())?;
-                let shell =
-                    cluster.open_shell(&node, size, &host_shell::environment()).map_err(|error| error.to_string())?;
-                Opened::on_node(shell).map_err(|error| error.to_string())
+                let cluster = lesson.cluster()?;
+                let shell = cluster.open_shell(&node, size, &host_shell::environment())?;
+                Opened::on_node(shell).map_err(OpenError::Io)
             }
-            Kind::Own => Opened::here(host_shell::shell(&tools), size).map_err(|error| error.to_string()),
+            Kind::Own => Opened::here(host_shell::shell(&tools), size).map_err(OpenError::Io),
             Kind::Work(work, step) => {
                 let step = lesson.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
-                Opened::here(host_shell::work(work, &step), size).map_err(|error| error.to_string())
+                Opened::here(host_shell::work(work, &step), size).map_err(OpenError::Io)
             }
         };
         let shell = areas::divide(window, &self.model, 2).shell;

@@ -23,9 +23,9 @@ use lab_cluster::engine::{EngineError, Running};
 use lab_learner::active_lab::Lesson;
 use lab_learner::consent::{AGREED, MAY_GO};
 use lab_learner::session::{self, Session, StepState};
-use lab_learner::terminal::Opened;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
+use lab_learner::terminal::{OpenError, Opened};
 use lab_runner::content::Content;
 use lab_runner::error::Failure;
 use lab_runner::executor::LEARNER_WAIT;
@@ -79,6 +79,17 @@ struct Desk {
     works: usize,
     /// The queue of steps to solve or reset. Each of the two operations has one terminal, so its requests run in order.
     asked: Vec<(Work, String)>,
+}
+
+/// An error from running a swarmlab subcommand.
+#[derive(Debug, thiserror::Error)]
+enum SubcommandError {
+    /// The process can't be started.
+    #[error("swarmlab {args}: {source}")]
+    Spawn { args: String, source: std::io::Error },
+    /// The subcommand failed with this message.
+    #[error("{0}")]
+    Failed(String),
 }
 
 /// The result of a command.
@@ -198,7 +209,7 @@ impl Workplace {
             }),
             Word::Close => self.aside(|own| {
                 let said = own.swarmlab(&["stop"], false);
-                own.show(Notice::Trouble.name(), said.err().map_or(Value::Null, Value::from));
+                own.show(Notice::Trouble.name(), said.err().map_or(Value::Null, |error| error.to_string().into()));
             }),
             Word::Run { open, step, command } => self.aside(move |own| own.run(&open, &step, command)),
             Word::Halt { chapter, step, command } => {
@@ -245,9 +256,9 @@ impl Workplace {
         };
         let open = move |size| {
             let step = reader.lesson().and_then(|lesson| find_step(&lesson.lab, &step).map(|step| step.id.clone()));
-            let mut command = host_shell::own(work.name(), &step.map_err(|failure| failure.to_string())?);
+            let mut command = host_shell::own(work.name(), &step?);
             command.envs(host_shell::environment());
-            Opened::here(command, size).map_err(|error| error.to_string())
+            Opened::here(command, size).map_err(OpenError::Io)
         };
         if !self.terminals.open(work.name(), (24, 100), "\r\n[done]", open, ended) {
             self.worked(&(work, again));
@@ -275,19 +286,15 @@ impl Workplace {
         let (own, reader) = (Arc::clone(self), Arc::clone(self));
         let node = name.clone();
         let open = move |size| match node.as_str() {
-            LAB_NODE if stranger => {
-                let why = "This book was loaded with `--labs`, so for safety it gets no shell on your machine.";
-                Err(format!("{why}\nUse your own terminal instead."))
-            }
+            LAB_NODE if stranger => Err(OpenError::UntrustedBook),
             LAB_NODE => {
-                let tools = Session::tools_dir().map_err(|error| error.to_string())?;
-                Opened::here(host_shell::shell(&tools), size).map_err(|error| error.to_string())
+                let tools = Session::tools_dir()?;
+                Opened::here(host_shell::shell(&tools), size).map_err(OpenError::Io)
             }
             node => {
-                let cluster = reader.lesson().and_then(|lesson| lesson.cluster());
-                let cluster = cluster.map_err(|failure| failure.to_string())?;
+                let cluster = reader.lesson()?.cluster()?;
                 let shell = cluster.open_shell(node, size, &host_shell::environment());
-                Opened::on_node(shell.map_err(|error| error.to_string())?).map_err(|error| error.to_string())
+                Opened::on_node(shell?).map_err(OpenError::Io)
             }
         };
         let farewell = "\r\n[this shell has exited; press Enter to open a new one]";
@@ -295,17 +302,17 @@ impl Workplace {
     }
 
     /// Runs a swarmlab subcommand. If it fails, returns its error message.
-    fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), String> {
+    fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), SubcommandError> {
         let mut command = Command::new("/proc/self/exe");
         command.arg0("swarmlab").args(words).stdin(Stdio::null());
         if agreed {
             command.env(AGREED, "1");
         }
-        let ended = command.output().map_err(|error| format!("swarmlab {}: {error}", words.join(" ")))?;
+        let ended = command.output().map_err(|source| SubcommandError::Spawn { args: words.join(" "), source })?;
         let said = String::from_utf8_lossy(&ended.stderr);
         // Skip the progress messages that precede the error.
         let reason = said.rfind("swarmlab: ").map_or(&*said, |at| &said[at + "swarmlab: ".len()..]);
-        if ended.status.success() { Ok(()) } else { Err(reason.trim().to_owned()) }
+        if ended.status.success() { Ok(()) } else { Err(SubcommandError::Failed(reason.trim().to_owned())) }
     }
 
     /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
@@ -332,7 +339,7 @@ impl Workplace {
                 return false;
             }
             if let Err(why) = self.swarmlab(&["stop"], false) {
-                self.show(Notice::Trouble.name(), why.into());
+                self.show(Notice::Trouble.name(), why.to_string().into());
                 return false;
             }
         }
@@ -357,12 +364,12 @@ impl Workplace {
                 self.show(Notice::Trouble.name(), Value::Null);
                 true
             }
-            Err(why) if why.ends_with(MAY_GO) => {
+            Err(SubcommandError::Failed(why)) if why.ends_with(MAY_GO) => {
                 ask(why.trim_end_matches(MAY_GO).trim_end(), "Discard them", "yes");
                 false
             }
             Err(why) => {
-                self.show(Notice::Trouble.name(), why.into());
+                self.show(Notice::Trouble.name(), why.to_string().into());
                 false
             }
         }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::scrollback::Tape;
 use lab_learner::terminal::tab::Ended;
-use lab_learner::terminal::{Opened, Terminal};
+use lab_learner::terminal::{OpenError, Opened, Terminal};
 
 /// The maximum number of rows or columns that a page may request.
 const LARGEST: u16 = 1000;
@@ -71,7 +71,7 @@ impl Terminals {
         name: &str,
         size: (u16, u16),
         farewell: &'static str,
-        open: impl FnOnce((u16, u16)) -> Result<Opened, String> + Send + 'static,
+        open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         ended: impl FnOnce() + Send + 'static,
     ) -> bool {
         let mut all = self.lock();

@@ -16,8 +16,36 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::libc;
 
-use lab_cluster::engine::{self, NodeShell};
+use crate::session::SessionError;
+use lab_cluster::engine::{self, EngineError, NodeShell};
+use lab_runner::error::Failure;
 use tab::Ended;
+
+/// An error from opening a terminal. Its message is printed on that terminal.
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    /// The open lab, its cluster or the requested step isn't available.
+    #[error(transparent)]
+    Lab(#[from] Failure),
+    /// The state directory can't be located.
+    #[error(transparent)]
+    Session(#[from] SessionError),
+    /// The engine can't start a shell on the node.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// The pseudo-terminal can't be created, or the program can't be spawned.
+    #[error(transparent)]
+    Io(#[from] std::io::Error),
+    /// The terminal's file descriptor can't be duplicated.
+    #[error("can't duplicate the shell's terminal: {0}")]
+    Duplicate(std::io::Error),
+    /// A book that may contain untrusted scripts asked for a shell on the host.
+    #[error(
+        "This book was loaded with `--labs`, so for safety it gets no shell on your machine.\n\
+         Use your own terminal instead."
+    )]
+    UntrustedBook,
+}
 
 /// A running program and its pseudo-terminal.
 pub struct Opened {
@@ -98,7 +126,7 @@ impl Terminal {
     /// `print` receives all output, and applies backpressure to the program while it blocks. `ended` is called once,
     /// when the program has exited or couldn't be started.
     pub fn start(
-        open: impl FnOnce((u16, u16)) -> Result<Opened, String> + Send + 'static,
+        open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         size: (u16, u16),
         (typed, keys): (Sender<Vec<u8>>, Receiver<Vec<u8>>),
         print: impl Fn(&[u8]) + Send + 'static,
@@ -115,8 +143,8 @@ impl Terminal {
                     lock(&shared).file = None;
                     program.finish()
                 }
-                Err(why) => {
-                    print(why.replace('\n', "\r\n").as_bytes());
+                Err(error) => {
+                    print(error.to_string().replace('\n', "\r\n").as_bytes());
                     None
                 }
             };
@@ -148,8 +176,8 @@ fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
 }
 
 /// Starts the thread that forwards input. Returns the program and the file to read its output from.
-fn prepare(opened: Opened, shared: &Mutex<Shared>, keys: Receiver<Vec<u8>>) -> Result<(Program, File), String> {
-    let copy = || opened.terminal.try_clone().map_err(|error| format!("the shell's terminal: {error}"));
+fn prepare(opened: Opened, shared: &Mutex<Shared>, keys: Receiver<Vec<u8>>) -> Result<(Program, File), OpenError> {
+    let copy = || opened.terminal.try_clone().map_err(OpenError::Duplicate);
     let mut input = File::from(copy()?);
     lock(shared).file = Some(copy()?);
     std::thread::spawn(move || {
