@@ -12,7 +12,6 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::OnceLock;
 
-use lab_programs::{APPLETS, APPLETS_DIR};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tar::{EntryType, Header};
@@ -25,6 +24,12 @@ pub const EXE: &str = "/.swarmlab/bin";
 
 /// The directory that swarmlab reserves in every container.
 pub(crate) const OWN: &str = "/.swarmlab";
+
+/// The network commands that `lab-programs` implements. Each is a link to [`EXE`] in [`APPLETS_DIR`].
+const APPLETS: [&str; 7] = ["curl", "htpasswd", "nc", "nslookup", "ping", "promtool", "tcpdump"];
+
+/// The directory that holds the applet links in a container.
+const APPLETS_DIR: &str = "/.swarmlab/applets";
 
 /// The definition of a built-in image.
 struct Builtin {
@@ -326,4 +331,15 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
     ];
     binds.extend(etc.into_iter().filter(|p| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir() || m.is_file())));
     binds
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_images_link_the_applets_that_lab_programs_implements() {
+        assert_eq!(APPLETS.as_slice(), lab_programs::APPLETS.as_slice());
+        assert_eq!(APPLETS_DIR, lab_programs::APPLETS_DIR);
+    }
 }
