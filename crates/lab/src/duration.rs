@@ -37,8 +37,11 @@ pub fn show_duration(duration: Duration) -> String {
     if millis == 0 {
         return "0s".to_owned();
     }
-    let (minutes, rest) = (millis / 60_000, millis % 60_000);
+    let (hours, minutes, rest) = (millis / 3_600_000, millis / 60_000 % 60, millis % 60_000);
     let mut out = String::new();
+    if hours > 0 {
+        out.push_str(&format!("{hours}h"));
+    }
     if minutes > 0 {
         out.push_str(&format!("{minutes}m"));
     }
@@ -64,6 +67,14 @@ mod tests {
         }
         for text in ["1m30s", "250ms", "2m", "1s500ms", "0s"] {
             assert_eq!(parse_duration(text).map(show_duration).as_deref(), Some(text));
+        }
+    }
+
+    #[test]
+    fn long_durations_are_shown_in_hours() {
+        for (seconds, text) in [(3599, "59m59s"), (3600, "1h"), (5401, "1h30m1s"), (365 * 86_400, "8760h")] {
+            assert_eq!(show_duration(Duration::from_secs(seconds)), text);
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(seconds)));
         }
     }
 }
