@@ -20,8 +20,6 @@ use crate::world::views;
 pub(crate) struct Checker {
     /// A digest of the changes applied at each Raft index, to compare across managers.
     digests: BTreeMap<u64, u64>,
-    /// The last state of each task that its agent wrote to disk.
-    observed: BTreeMap<(usize, TaskId), TaskState>,
 }
 
 impl Checker {
@@ -64,17 +62,6 @@ impl Checker {
         self.digests.clear();
     }
 
-    /// Records that an agent wrote a task to disk.
-    ///
-    /// The state may regress after a power failure. That case is checked when the managers apply the agent's report.
-    pub fn observed(&mut self, host: usize, task: &Task) -> Result<(), String> {
-        self.observed.insert((host, task.id), task.status.state);
-        match task.node_id {
-            Some(_) => Ok(()),
-            None => Err(format!("host {host} was given task {}, which has no node", task.id)),
-        }
-    }
-
     /// Checks that stores at the same version are identical.
     pub fn agree(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         let mut by_version: BTreeMap<Version, (usize, &Store)> = BTreeMap::new();
@@ -99,6 +86,14 @@ impl Checker {
             digest.add(*of_index);
         }
         digest.value()
+    }
+}
+
+/// Checks that a task that an agent writes to disk is assigned to a node.
+pub(crate) fn check_assigned(host: usize, task: &Task) -> Result<(), String> {
+    match task.node_id {
+        Some(_) => Ok(()),
+        None => Err(format!("host {host} was given task {}, which has no node", task.id)),
     }
 }
 

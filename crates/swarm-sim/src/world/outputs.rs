@@ -130,7 +130,7 @@ impl World<'_> {
                 self.runtime_outcome(host, outcome)?;
             }
             AgentOutput::Persist(stored) => {
-                self.checker.observed(host, &stored.task)?;
+                crate::world::invariants::check_assigned(host, &stored.task)?;
                 self.hosts[host].disk.write(stored.task.id, Some(stored));
             }
             AgentOutput::Forget(task) => self.hosts[host].disk.write(task, None),
