@@ -52,12 +52,9 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         });
     }
     let output = child.output().unwrap();
-    assert!(
-        output.status.success(),
-        "{}{}",
-        String::from_utf8_lossy(&output.stdout),
-        String::from_utf8_lossy(&output.stderr)
-    );
+    let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    assert!(output.status.success(), "{out}{err}");
+    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
 }
 
 /// A thread with its own network namespace, which is all that the DNS server needs of a container.

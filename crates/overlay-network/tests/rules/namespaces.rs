@@ -56,6 +56,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     let output = child.output().unwrap();
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
+    assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
     // Pass on the child's measurements and its reasons for skipping checks.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
