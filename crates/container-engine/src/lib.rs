@@ -8,6 +8,7 @@
 //! The Docker API's JSON and the swarm are implemented in other crates. The engine reaches the swarm's networks through
 //! [`SwarmNetworks`].
 
+mod attachment;
 mod build;
 mod commit;
 mod create;
@@ -38,13 +39,14 @@ use container_runtime::{Attached, ContainerId, Inspect, Options, Result, Status,
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::sync::{Notify, oneshot, watch};
 
+pub use attachment::{Attachment, Endpoint, Published, endpoint_id};
 pub use build::{Build, BuildError, BuildRequest};
 pub use commit::Naming;
 pub use events::{DockerEvent, EventHub};
 pub use machine::{memory_bytes, processors};
 pub use network::{
-    Attachment, Endpoint, LocalNetwork, NetworkMember, Networks, PREDEFINED, Published, SwarmFuture, SwarmNetworks,
-    clear as clear_network, dns_names, endpoint_id, local_network_id,
+    LocalNetwork, NetworkMember, Networks, PREDEFINED, SwarmFuture, SwarmNetworks, clear as clear_network, dns_names,
+    local_network_id,
 };
 pub use offer::Offer;
 pub use ports::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use swarm_types::{Driver, Mount, SwarmAttachment};
 
-use super::network::{Attachment, Endpoint, Published};
+use super::attachment::{Attachment, Endpoint, Published};
 use super::ports::DesiredPorts;
 use super::request::RestartPolicy;
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use swarm_types::{Driver, Mount, SwarmAttachment};
 
-use super::network::Attachment;
+use super::attachment::Attachment;
 use super::ports::DesiredPorts;
 
 /// A request to create a container.

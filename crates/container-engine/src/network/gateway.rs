@@ -11,9 +11,9 @@ use overlay_network::{
 };
 
 use super::super::{Engine, lock};
-use super::attachment::endpoint_id;
 use super::manage::no_bridge;
 use super::{NetworkMember, Networks, internal, of_net};
+use crate::attachment::endpoint_id;
 
 /// The owner name under which ingress ports are reserved.
 const INGRESS: &str = "ingress";

@@ -4,11 +4,11 @@
 use container_runtime::{ContainerId, Error, Kind, Result, Status};
 
 use super::super::{Engine, Entry};
-use super::attachment::{Attachment, Endpoint};
 use super::define::{forbidden, invalid};
 use super::internal;
 use super::plug::{PlannedEndpoint, ResolvedNetwork, free_interface};
 use super::registry::{LocalNetwork, PREDEFINED};
+use crate::attachment::{Attachment, Endpoint};
 
 const SHARED: &str =
     "container sharing network namespace with another container or host cannot be connected to any other network";

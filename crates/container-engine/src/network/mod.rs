@@ -7,7 +7,6 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `attachment` | data types |
 //! | `registry`, `define`, `manage` | storing, validating, creating and removing local networks |
 //! | `plug` | setup and teardown when a container starts and exits |
 //! | `adopt` | recovery after a daemon restart |
@@ -16,6 +15,9 @@
 //! | `naming` | `/etc/hosts`, `resolv.conf` and DNS servers |
 //! | `gateway` | `docker_gwbridge`, for overlays and the ingress network |
 //! | `swarm` | the interface to the swarm's networks |
+//!
+//! [`Attachment`]: crate::Attachment
+//! [`Endpoint`]: crate::Endpoint
 
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
@@ -27,7 +29,6 @@ use overlay_network::{BridgeDriver, DnsServers, NetNamespace, PortAllocator};
 use super::EventHub;
 
 mod adopt;
-mod attachment;
 mod define;
 mod filter;
 mod gateway;
@@ -39,7 +40,6 @@ mod publish;
 mod registry;
 mod swarm;
 
-pub use attachment::{Attachment, Endpoint, Published, endpoint_id};
 pub use naming::dns_names;
 pub use plug::NetworkMember;
 pub use registry::{LocalNetwork, PREDEFINED, local_network_id};

@@ -8,8 +8,8 @@ use container_runtime::{ContainerId, NameService, Result};
 use overlay_network::dns::{DnsServers, DnsView, NameEntry};
 
 use super::super::{Engine, Entry};
-use super::attachment::{Attachment, Endpoint};
 use super::internal;
+use crate::attachment::{Attachment, Endpoint};
 
 impl Engine {
     pub(super) fn dns(&self) -> &DnsServers {

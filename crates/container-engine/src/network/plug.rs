@@ -6,11 +6,11 @@ use overlay_network::{BridgeDriver, EndpointInfo, GATEWAY_BRIDGE, NetNamespace};
 use swarm_types::SwarmAttachment;
 
 use super::super::{Engine, Entry};
-use super::attachment::{Attachment, Endpoint, endpoint_id};
 use super::manage::no_bridge;
 use super::registry::LocalNetwork;
 use super::swarm::info_of;
 use super::{internal, of_net, setup_failed};
+use crate::attachment::{Attachment, Endpoint, endpoint_id};
 
 /// A container on a network.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,8 +9,8 @@ use overlay_network::{BridgeDriver, EndpointInfo, HostPorts, PortAllocator};
 
 use super::super::{Engine, Entry, Record};
 use super::Networks;
-use super::attachment::{Endpoint, Published};
 use super::plug::gateway_endpoint;
+use crate::attachment::{Endpoint, Published};
 
 impl Engine {
     /// Returns the node's port allocator. Anything else that forwards node ports must reserve them here too.
