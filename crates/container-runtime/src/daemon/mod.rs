@@ -11,6 +11,7 @@ pub(crate) mod logs;
 mod monitor;
 pub(crate) mod names;
 mod pause;
+mod prober;
 pub(crate) mod record;
 pub(crate) mod stream;
 pub(crate) mod top;

@@ -10,7 +10,7 @@ use tokio::process::Child;
 
 use super::events::EventKind;
 use super::record::{Status, Stored};
-use super::{ContainerMetadata, Entry, Runtime, client, health};
+use super::{ContainerMetadata, Entry, Runtime, client, prober};
 use crate::durable;
 use crate::error::{Context, Result};
 use crate::id::ContainerId;
@@ -23,7 +23,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         let this = self.clone();
         tokio::spawn(async move {
             let mut started = started;
-            let mut probing = started.then(|| health::spawn(&this, &entry)).flatten();
+            let mut probing = started.then(|| prober::spawn(&this, &entry)).flatten();
             let mut exit = None;
             while let Ok(Some((kind, bytes))) = client::next(&mut stream).await {
                 let Ok(Reply::Notice(notice)) = client::reply(&bytes) else {
@@ -39,7 +39,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                             (s.finished_at, s.exit_code, s.oom_killed, s.error) = (None, 0, false, None);
                         });
                         this.emit(&entry, at, EventKind::Started);
-                        probing = health::spawn(&this, &entry);
+                        probing = prober::spawn(&this, &entry);
                     }
                     Notice::ExecDied { id, code } => {
                         // Health probes are execs too, but they aren't in this table and produce no events.

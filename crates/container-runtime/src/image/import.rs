@@ -18,8 +18,9 @@ use sha2::{Digest, Sha256};
 
 use super::archive::{Limits, decompress};
 use super::framing::Recorder;
-use super::load::{Hashing, architecture};
-use super::{Archive, Image, ImageConfig, Layer, Loaded, Store, layer, layer_dir, tempdir};
+use super::hashing::Hashing;
+use super::platform::architecture;
+use super::{Archive, Image, ImageConfig, Layer, Store, layer, layer_dir, tempdir};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::image::builtin;
@@ -41,6 +42,15 @@ struct StagedLayer {
     layer: Layer,
     files: PathBuf,
     framing: PathBuf,
+}
+
+/// An image that has been loaded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Loaded {
+    /// The image ID.
+    pub id: String,
+    /// The names that were assigned to the image.
+    pub names: Vec<String>,
 }
 
 impl Drop for ImageImport {

@@ -1,7 +1,7 @@
 //! Loads images from a `docker save` archive (`manifest.json`) or an OCI image layout, verifying every digest.
 
 use std::collections::BTreeSet;
-use std::io::{Read, Write};
+use std::io::Read;
 
 use bytes::Bytes;
 use image_reference::ImageReference;
@@ -10,18 +10,12 @@ use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 
 use super::archive::{Contents, Limits};
-use super::{ImageConfig, ImageImport};
+use super::hashing::Hashing;
+use super::image_config::ImageConfig;
+use super::import::ImageImport;
+use super::platform::architecture;
 use crate::error::{Context, Error, Result};
 use crate::image::check_digest;
-
-/// An image that has been loaded.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Loaded {
-    /// The image ID.
-    pub id: String,
-    /// The names that were assigned to the image.
-    pub names: Vec<String>,
-}
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -235,46 +229,6 @@ fn verify(name: &str, digest: &str, bytes: &[u8]) -> Result<()> {
         return Ok(());
     }
     Err(Error::invalid(format!("{name} is damaged: its digest is {got}, expected {digest}")))
-}
-
-/// Returns this machine's architecture as Docker names it.
-pub fn architecture() -> &'static str {
-    match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        "powerpc64" => "ppc64le",
-        other => other,
-    }
-}
-
-/// A reader that hashes its input and enforces a size limit.
-pub(super) struct Hashing<R> {
-    inner: R,
-    hash: Sha256,
-    left: u64,
-}
-
-impl<R> Hashing<R> {
-    pub(super) fn new(inner: R, max_bytes: u64) -> Self {
-        Hashing { inner, hash: Sha256::new(), left: max_bytes }
-    }
-
-    /// Returns the `sha256:` digest of the data read so far.
-    pub(super) fn digest(self) -> String {
-        format!("sha256:{}", crate::id::hex(&self.hash.finalize()))
-    }
-}
-
-impl<R: Read> Read for Hashing<R> {
-    fn read(&mut self, buf: &mut [u8]) -> std::io::Result<usize> {
-        let n = self.inner.read(buf)?;
-        self.left = self
-            .left
-            .checked_sub(n as u64)
-            .ok_or_else(|| std::io::Error::other("the layer is too large when unpacked"))?;
-        let _ = self.hash.write_all(&buf[..n]);
-        Ok(n)
-    }
 }
 
 /// A blocking reader over a channel of chunks. HTTP handlers use it to pass an upload to [`super::Store::load`].
