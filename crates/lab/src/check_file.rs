@@ -4,7 +4,8 @@ use core::time::Duration;
 
 use crate::api_path::{Pointer, encode_query};
 use crate::model::{Check, CheckKind, ENGINES, Eventually, FEATURES, HttpPart, Location, Parse, RecordKind, Stream};
-use crate::object::{Object, ObjectKind};
+use crate::object::Object;
+use crate::object_kind::ObjectKind;
 use crate::table::{Sink, Table};
 use crate::{Predicate, limits, readonly};
 

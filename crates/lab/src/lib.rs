@@ -33,6 +33,8 @@ mod link;
 mod model;
 mod mutate;
 mod object;
+mod object_kind;
+mod observation;
 mod predicate;
 mod progress;
 mod readonly;
@@ -54,12 +56,13 @@ pub use duration::{parse_duration, show_duration};
 pub use eventually::{Held, Verdict, Watch};
 pub use example::{Example, ExampleKind, Examples};
 pub use hint::state_hint;
-pub use judge::{CheckResult, Observation, Ran, Reply, Status, judge, judge_exit, judge_recording};
+pub use judge::{CheckResult, Status, judge, judge_exit, judge_recording};
 pub use model::{
     Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT, NodeNeeds,
     Parse, RecordKind, Recording, RecordingMode, Step, StepKind, Stream,
 };
 pub use object::Object;
+pub use observation::{Observation, Ran, Reply};
 pub use predicate::Predicate;
 pub use progress::{Progress, ProgressEvent, StepProgress, StepState};
 pub use rewrite::{NewOutput, rewrite};

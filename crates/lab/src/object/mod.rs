@@ -6,48 +6,19 @@
 //! used, so these checks work on every engine.
 
 mod placement;
-mod properties;
 mod service;
 mod snapshot;
 
 use serde_json::Value;
 
-pub(crate) use properties::Property;
 use snapshot::Snapshot;
 
-use crate::{Check, CheckKind, Observation};
+use crate::model::{Check, CheckKind};
+use crate::object_kind::{ObjectKind, Property};
+use crate::observation::Observation;
 
 /// The paths of object checks start with this.
 const PREFIX: &str = "/swarmlab/";
-
-/// What an object check describes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ObjectKind {
-    Service,
-    Swarm,
-    Node,
-    Stack,
-    Network,
-    Secret,
-    Config,
-}
-
-impl ObjectKind {
-    /// Each kind with its name in `lab.toml`.
-    pub(crate) const ALL: [(&str, Self); 7] = [
-        ("service", Self::Service),
-        ("swarm", Self::Swarm),
-        ("node", Self::Node),
-        ("stack", Self::Stack),
-        ("network", Self::Network),
-        ("secret", Self::Secret),
-        ("config", Self::Config),
-    ];
-
-    pub(crate) fn name(self) -> &'static str {
-        Self::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
-    }
-}
 
 /// The object that a check is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

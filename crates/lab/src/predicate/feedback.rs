@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Condition, Predicate, counts};
-use crate::object::Property;
+use crate::object_kind::Property;
 
 /// The author's settings for a check's messages.
 #[derive(Debug, Clone, Default)]

@@ -11,7 +11,7 @@ use toml::Spanned;
 use toml::de::DeValue;
 
 use crate::diagnostic::Diagnostic;
-use crate::object::{ObjectKind, Property};
+use crate::object_kind::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 

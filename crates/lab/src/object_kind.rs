@@ -1,6 +1,45 @@
-//! The properties of each kind of object, with their keys in `lab.toml` and their labels in messages.
+//! The kinds of swarm object and their properties, with their keys in `lab.toml` and their labels in messages.
 
-use super::ObjectKind;
+/// What an object check describes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ObjectKind {
+    Service,
+    Swarm,
+    Node,
+    Stack,
+    Network,
+    Secret,
+    Config,
+}
+
+impl ObjectKind {
+    /// Each kind with its name in `lab.toml`.
+    pub(crate) const ALL: [(&str, Self); 7] = [
+        ("service", Self::Service),
+        ("swarm", Self::Swarm),
+        ("node", Self::Node),
+        ("stack", Self::Stack),
+        ("network", Self::Network),
+        ("secret", Self::Secret),
+        ("config", Self::Config),
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        Self::ALL.iter().find(|(_, kind)| *kind == self).map_or("", |(name, _)| name)
+    }
+
+    pub(crate) fn properties(self) -> &'static [Property] {
+        match self {
+            Self::Service => SERVICE,
+            Self::Swarm => SWARM,
+            Self::Node => NODE,
+            Self::Stack => STACK,
+            Self::Network => NETWORK,
+            Self::Secret => SECRET,
+            Self::Config => CONFIG,
+        }
+    }
+}
 
 /// One property of an object.
 #[derive(Debug, PartialEq, Eq)]
@@ -119,17 +158,3 @@ const SECRET: &[Property] = &[shown_by(SERVICES, "services", "services that hold
 
 const CONFIG: &[Property] =
     &[shown_by(SERVICES, "services", "services that hold it"), spec("labels", "labels"), spec("text", "text")];
-
-impl ObjectKind {
-    pub(crate) fn properties(self) -> &'static [Property] {
-        match self {
-            Self::Service => SERVICE,
-            Self::Swarm => SWARM,
-            Self::Node => NODE,
-            Self::Stack => STACK,
-            Self::Network => NETWORK,
-            Self::Secret => SECRET,
-            Self::Config => CONFIG,
-        }
-    }
-}
