@@ -124,29 +124,6 @@ impl StoreAction {
     }
 }
 
-/// An entry in the Raft log. The `encoding` module defines its encoding.
-#[derive(Debug, Clone, PartialEq, Deserialize)]
-#[serde(try_from = "super::encoding::EncodedProposal")]
-pub struct Proposal {
-    /// The ID used to report the outcome to the proposer.
-    pub id: ProposalId,
-    /// When the proposal was created. Becomes the `updated_at` of the affected objects.
-    pub now: Timestamp,
-    /// Whether the actions are all-or-nothing (user requests) or independent (components).
-    pub atomic: bool,
-    /// The changes, in order.
-    pub actions: Vec<StoreAction>,
-}
-
-/// A proposal ID: the proposer's Raft ID and a serial number.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-pub struct ProposalId {
-    /// The proposer's Raft ID.
-    pub proposer: u64,
-    /// The proposer's counter. It is seeded from the start time, so it is unique across restarts.
-    pub serial: u64,
-}
-
 /// The reason that the store rejected an action.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refused {

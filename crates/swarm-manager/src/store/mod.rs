@@ -6,7 +6,7 @@
 
 mod action;
 mod apply;
-mod encoding;
+mod proposal;
 mod table;
 
 #[cfg(test)]
@@ -18,8 +18,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarm_types::*;
 
-pub use action::{Event, Proposal, ProposalId, Refused, StoreAction, SwarmEvent};
+pub use action::{Event, Refused, StoreAction, SwarmEvent};
 pub use apply::Applied;
+pub use proposal::{Proposal, ProposalId};
 pub use table::{Stored, Table};
 
 /// All objects of the swarm at one index of the Raft log.

@@ -1,4 +1,4 @@
-//! The compact encoding of proposals in the Raft log.
+//! Proposals and their compact encoding in the Raft log.
 //!
 //! A service's tasks are created, allocated and assigned by the thousand, and differ in little but their IDs. The first
 //! action of each *kind* is written in full as a template, and each action then stores only its differences: about 50
@@ -15,10 +15,33 @@ use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 use swarm_types::*;
 
-use super::{Proposal, ProposalId, StoreAction};
+use super::action::StoreAction;
 
 /// The number of recent templates that an action is compared with before it becomes a new template.
 const MAX_COMPARED_KINDS: usize = 200;
+
+/// An entry in the Raft log.
+#[derive(Debug, Clone, PartialEq, Deserialize)]
+#[serde(try_from = "EncodedProposal")]
+pub struct Proposal {
+    /// The ID used to report the outcome to the proposer.
+    pub id: ProposalId,
+    /// When the proposal was created. Becomes the `updated_at` of the affected objects.
+    pub now: Timestamp,
+    /// Whether the actions are all-or-nothing (user requests) or independent (components).
+    pub atomic: bool,
+    /// The changes, in order.
+    pub actions: Vec<StoreAction>,
+}
+
+/// A proposal ID: the proposer's Raft ID and a serial number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+pub struct ProposalId {
+    /// The proposer's Raft ID.
+    pub proposer: u64,
+    /// The proposer's counter. It is seeded from the start time, so it is unique across restarts.
+    pub serial: u64,
+}
 
 /// An encoded action: the index of its template and its own fields. Only task actions have their own fields.
 #[derive(Serialize, Deserialize)]
@@ -56,7 +79,7 @@ impl Serialize for Proposal {
 
 /// A proposal in either encoding: compact with `kinds` and `each`, or legacy with `actions`.
 #[derive(Deserialize)]
-pub(super) struct EncodedProposal {
+struct EncodedProposal {
     id: ProposalId,
     now: Timestamp,
     atomic: bool,
