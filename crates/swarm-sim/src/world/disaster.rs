@@ -15,7 +15,7 @@ use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::world::bootstrap::new_cluster;
 use crate::world::membership;
-use crate::world::ops::kill;
+use crate::world::outage::kill;
 use crate::world::{Event, World};
 
 /// How long a manager is stopped for a backup.

@@ -26,6 +26,7 @@ mod invariants;
 mod locks;
 mod membership;
 mod ops;
+mod outage;
 mod outputs;
 #[cfg(test)]
 mod tests;

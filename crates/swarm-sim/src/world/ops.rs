@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use swarm_types::IdSource;
-
 use crate::scenario::Op;
+use crate::world::outage::kill;
 use crate::world::{Event, World};
 use crate::world::{certificates, disaster, locks, membership, users};
 
@@ -58,21 +57,4 @@ pub(crate) fn apply(world: &mut World<'_>, op: Op) -> Result<(), String> {
         Op::Restore => return disaster::restore(world),
     }
     Ok(())
-}
-
-pub(crate) fn kill(world: &mut World<'_>, host: usize, outage: Duration, power: bool) {
-    if !world.hosts[host].is_up() {
-        return;
-    }
-    world.trace(&format!("host {host} {} for {outage:?}", if power { "loses power" } else { "is killed" }));
-    if power {
-        let mut random = IdSource::from_seed(world.random.next_u64());
-        world.hosts[host].power_failure(&mut random);
-    } else {
-        world.hosts[host].kill();
-    }
-    world.gossip_sim.stop(host, world.now);
-    world.break_connections_to(host);
-    world.client.manager_lost(host);
-    world.later(outage, Event::Start { host });
 }
