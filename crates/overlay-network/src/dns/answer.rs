@@ -5,13 +5,12 @@ use std::net::IpAddr;
 use hickory_proto::op::{Edns, Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::{DNSClass, Name, RecordType};
 
+use super::DnsView;
 use super::names::{Family, Names, Rotation};
-use super::{DnsView, forward};
+use super::wire::{self, HEADER};
 
 /// The TTL of answers in seconds. Docker uses the same value.
 const TTL: u32 = 600;
-/// The length of a message header (RFC 1035, 4.1.1).
-const HEADER: usize = 12;
 /// The maximum size of a UDP reply without EDNS (RFC 1035, 2.3.4).
 const DEFAULT_UDP_SIZE: u16 = 512;
 /// The maximum size of a UDP reply, even if the client advertises more. Longer replies need TCP.
@@ -87,7 +86,7 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
     // A query has no answer or authority records. It may have two additional records: EDNS and a signature.
     let shape = count(4) == 1 && count(6) == 0 && count(8) == 0 && count(10) <= 2;
     if shape
-        && forward::question(query).is_some()
+        && wire::question(query).is_some()
         && let Ok(message) = Message::from_vec(query)
     {
         return Ok(message);
@@ -171,7 +170,7 @@ fn wire_name(text: &str) -> Option<Vec<u8>> {
 /// Builds a reply from the header, the original question, as many records as fit, and an OPT record if the query had
 /// one.
 fn reply(parsed: &Message, query: &[u8], code: ResponseCode, records: &[Data], transport: Transport) -> Answer {
-    let Some((name, kind)) = forward::question(query) else { return Answer::Ignore };
+    let Some((name, kind)) = wire::question(query) else { return Answer::Ignore };
     let edns = parsed.edns.as_ref();
     let limit = match transport {
         Transport::Tcp => u16::MAX,

@@ -14,31 +14,12 @@ use tokio::net::{TcpStream, UdpSocket};
 
 use super::Transport;
 use super::answer::failure;
+use super::wire::{HEADER, question};
 
 /// The timeout for one server.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum number of servers to try. `resolv.conf` and Docker have the same limit.
 const MAX_SERVERS: usize = 3;
-const HEADER: usize = 12;
-
-/// Returns a message's raw question: the encoded name, and then its type and class. Returns `None` if the message is
-/// truncated or the name is compressed, since the first name has nothing to point to.
-pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
-    let rest = message.get(HEADER..)?;
-    let mut end = 0;
-    loop {
-        match usize::from(*rest.get(end)?) {
-            0 => break,
-            length @ 1..=63 => end += 1 + length,
-            _ => return None,
-        }
-        if end > 254 {
-            return None;
-        }
-    }
-    let (name, rest) = rest.split_at(end + 1);
-    Some((name, rest.first_chunk()?))
-}
 
 /// Returns whether `reply` answers `query`, which was sent with this ID.
 fn is_reply_to(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {

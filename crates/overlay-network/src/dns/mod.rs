@@ -34,6 +34,7 @@ mod names;
 mod server;
 #[cfg(test)]
 mod tests;
+mod wire;
 
 pub use answer::{Answer, Transport, answer};
 pub use lookup::{Wanted, lookup};

@@ -401,7 +401,7 @@ proptest! {
 
     #[test]
     fn question_parsing_handles_arbitrary_bytes(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
-        if let Some((name, kind)) = forward::question(&bytes) {
+        if let Some((name, kind)) = wire::question(&bytes) {
             prop_assert!(name.len() <= 255 && name.last() == Some(&0));
             prop_assert_eq!(&bytes[12 + name.len()..16 + name.len()], kind);
         }

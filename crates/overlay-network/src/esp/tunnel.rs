@@ -19,15 +19,13 @@ use nix::sys::eventfd::{EfdFlags, EventFd};
 use nix::sys::socket::{setsockopt, sockopt};
 use swarm_types::{Cidr, SecretBytes};
 
-use super::worker::Worker;
+use super::worker::{DEVICE, Worker};
 use crate::apply::{NetError, NetNamespace, io, program, tap_remedy};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
 
 /// The file name of the namespace's pin, in the same directory as the networks' pins.
 pub const PIN: &str = "ipsec";
-/// The name of the TUN device.
-pub(super) const DEVICE: &str = "esp0";
 /// The TUN device's MTU. It is the maximum, so that only the containers' MTU limits packet sizes.
 const DEVICE_MTU: u32 = 65535;
 /// The size of the socket's receive buffer, which holds packets while the thread is busy.

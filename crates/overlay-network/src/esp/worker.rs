@@ -18,9 +18,10 @@ use super::batch::{ReceiveBatch, SendBatch};
 use super::datagram::{self, HEADROOM, UDP};
 use super::packet::{HEADER_SIZE, MAX_TRAILER_SIZE};
 use super::segments::{Coalescer, Offload, PARTIAL_CHECKSUM, VNET_HEADER_SIZE, split};
-use super::tunnel::DEVICE;
 use crate::apply::{NetError, io, program};
 
+/// The name of the TUN device.
+pub(super) const DEVICE: &str = "esp0";
 /// The maximum size of a packet from the TUN device, including its virtio-net header.
 const MAX_PACKET: usize = VNET_HEADER_SIZE + 65535;
 /// The maximum number of packets to read from the TUN device before servicing the ESP socket.
