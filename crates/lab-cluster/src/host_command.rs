@@ -215,10 +215,15 @@ pub enum Format {
     Json,
 }
 
-fn percent(text: &str) -> Result<f64, String> {
+/// The error for a loss rate that isn't a valid percentage.
+#[derive(Debug, thiserror::Error)]
+#[error("expected a number above 0 and up to 100")]
+struct InvalidPercent;
+
+fn percent(text: &str) -> Result<f64, InvalidPercent> {
     match text.trim_end_matches('%').parse::<f64>() {
         Ok(percent) if percent > 0.0 && percent <= 100.0 => Ok(percent),
-        _ => Err("expected a number above 0 and up to 100".to_owned()),
+        _ => Err(InvalidPercent),
     }
 }
 

@@ -17,14 +17,19 @@ use crate::probe::{Answer, ask};
 const APPEARS: Duration = Duration::from_secs(3);
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
+/// The error for a URL that isn't plain HTTP on localhost.
+#[derive(Debug, thiserror::Error)]
+#[error("`{0}`: only a port of this machine can be requested, such as http://localhost:8080/")]
+struct NotLocalUrl(String);
+
 /// Returns the reason why `url` can't refer to one of the lab's ports, if there is one.
 pub fn objection(url: &str) -> Option<String> {
-    port(url).err()
+    port(url).err().map(|error| error.to_string())
 }
 
 /// Returns the port of an HTTP URL on localhost.
-fn port(url: &str) -> Result<u16, String> {
-    let wrong = || format!("`{url}`: only a port of this machine can be requested, such as http://localhost:8080/");
+fn port(url: &str) -> Result<u16, NotLocalUrl> {
+    let wrong = || NotLocalUrl(url.to_owned());
     let uri: hyper::Uri = full(url).parse().map_err(|_| wrong())?;
     let here = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
     if uri.scheme_str() == Some("http") && here { Ok(uri.port_u16().unwrap_or(80)) } else { Err(wrong()) }
@@ -53,7 +58,7 @@ pub fn as_reached(cluster: &dyn Cluster, text: &str) -> String {
 
 /// Sends `requests` requests, each on a new connection. Stops at the first that gets no response.
 pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
-    let published = port(url).map_err(EngineError::Spec)?;
+    let published = port(url).map_err(|error| EngineError::Spec(error.to_string()))?;
     if cluster.is_strict() {
         return from_a_node(cluster, url, requests);
     }

@@ -72,7 +72,7 @@ pub fn check() -> Vec<Finding> {
         Ok(abilities) => findings.extend(abilities.iter().map(|(name, result)| ability(name, result))),
         Err(why) => findings.push(Finding::missing(
             "state-folder",
-            why,
+            why.to_string(),
             "set SWARMLAB_STATE_DIR to a directory you own on a local disk, such as ~/.swarmlab",
         )),
     }

@@ -46,7 +46,7 @@ impl DiskStore {
         let found = if state::configured_dir().is_some() { Ok(runtime.clone()) } else { persistent_dir() };
         Ok(match found {
             Ok(persistent) => Self { runtime, persistent, volatile: None },
-            Err(why) => Self { persistent: runtime.clone(), runtime, volatile: Some(why) },
+            Err(why) => Self { persistent: runtime.clone(), runtime, volatile: Some(why.to_string()) },
         })
     }
 
@@ -144,24 +144,37 @@ impl DiskStore {
     }
 }
 
+/// The reason why there is no persistent directory for disks.
+#[derive(Debug, thiserror::Error)]
+enum PersistentDirError {
+    #[error("neither HOME nor XDG_STATE_HOME is set")]
+    NoHome,
+    #[error("{} belongs to another user", .0.display())]
+    NotOwned(PathBuf),
+    #[error("{} is not a writable directory", .0.display())]
+    NotWritable(PathBuf),
+    #[error("{} is on a file system that containers can't run from", .0.display())]
+    UnsupportedFileSystem(PathBuf),
+}
+
 /// `$XDG_STATE_HOME/swarmlab/labs`, or the reason why it can't hold disks.
-fn persistent_dir() -> Result<PathBuf, String> {
+fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
-    let dir = state.ok_or("neither HOME nor XDG_STATE_HOME is set")?.join("swarmlab/labs");
+    let dir = state.ok_or(PersistentDirError::NoHome)?.join("swarmlab/labs");
     let existing = dir.ancestors().find(|path| path.exists()).unwrap_or(&dir);
-    let unusable = |why: &str| Err(format!("{} {why}", existing.display()));
+
     if fs::metadata(&dir).is_ok_and(|found| found.uid() != nix::unistd::geteuid().as_raw()) {
-        return unusable("belongs to another user");
+        return Err(PersistentDirError::NotOwned(existing.to_owned()));
     }
     if !existing.is_dir() || nix::unistd::access(existing, AccessFlags::W_OK).is_err() {
-        return unusable("is not a writable directory");
+        return Err(PersistentDirError::NotWritable(existing.to_owned()));
     }
     // The type of the magic number differs between platforms; its low 32 bits don't.
     #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
     if !capable || statvfs(existing).is_ok_and(|found| found.flags().contains(FsFlags::ST_NOEXEC)) {
-        return unusable("is on a file system that containers can't run from");
+        return Err(PersistentDirError::UnsupportedFileSystem(existing.to_owned()));
     }
     Ok(dir)
 }

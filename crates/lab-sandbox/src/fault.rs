@@ -109,19 +109,30 @@ pub struct Port {
     pub protocol: Option<Protocol>,
 }
 
-impl FromStr for Port {
-    type Err = String;
+/// An error from parsing a [`Port`].
+#[derive(Debug, thiserror::Error)]
+pub enum ParsePortError {
+    /// The protocol is neither `tcp` nor `udp`.
+    #[error("expected `tcp` or `udp` after the slash, as in 4789/udp")]
+    Protocol,
+    /// The port isn't a number from 1 to 65535.
+    #[error("expected a port from 1 to 65535, as in 4789/udp or 7946")]
+    Number,
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Port {
+    type Err = ParsePortError;
+
+    fn from_str(text: &str) -> Result<Self, ParsePortError> {
         let (number, protocol) = match text.split_once('/') {
             None => (text, None),
             Some((number, "tcp")) => (number, Some(Protocol::Tcp)),
             Some((number, "udp")) => (number, Some(Protocol::Udp)),
-            Some(_) => return Err("expected `tcp` or `udp` after the slash, as in 4789/udp".to_owned()),
+            Some(_) => return Err(ParsePortError::Protocol),
         };
         match number.parse() {
             Ok(number @ 1..) => Ok(Self { number, protocol }),
-            _ => Err("expected a port from 1 to 65535, as in 4789/udp or 7946".to_owned()),
+            _ => Err(ParsePortError::Number),
         }
     }
 }
@@ -241,11 +252,16 @@ impl fmt::Display for Fault {
     }
 }
 
+/// The error from [`add`] when the list of faults is full.
+#[derive(Debug, thiserror::Error)]
+#[error("the limit of {0} faults is reached; remove them with `swarmlab fault heal`")]
+pub struct TooManyFaults(usize);
+
 /// Returns `faults` with `fault` added. Fails if there are too many faults.
-pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, String> {
+pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, TooManyFaults> {
     let mut all: Vec<Fault> = faults.iter().filter(|old| !old.replaced_by(&fault)).cloned().collect();
     if all.len() >= MOST {
-        return Err(format!("the limit of {} faults is reached; remove them with `swarmlab fault heal`", all.len()));
+        return Err(TooManyFaults(all.len()));
     }
     all.push(fault);
     Ok(all)
@@ -375,7 +391,7 @@ mod tests {
         assert_eq!(compile(&all, &nodes())["a"].delay.unwrap().mean, Duration::from_millis(300));
         assert_eq!(compile(&all, &nodes())["a"].rules.len(), 1);
         let many: Vec<Fault> = (0..MOST as u32).map(|at| delay(&format!("n{at}"), 1)).collect();
-        assert!(add(&many, delay("x", 1)).unwrap_err().contains("heal"));
+        assert!(add(&many, delay("x", 1)).unwrap_err().to_string().contains("heal"));
     }
 
     #[test]

@@ -431,7 +431,8 @@ impl<'a> Init<'a> {
                     let why = format!("{node} is switched off: run `swarmlab fault start {node}` first");
                     return Err(SandboxError::Refused(why));
                 }
-                let wanted = fault::add(&self.faults, fault.clone()).map_err(SandboxError::Refused)?;
+                let wanted = fault::add(&self.faults, fault.clone())
+                    .map_err(|error| SandboxError::Refused(error.to_string()))?;
                 self.set_faults(wanted)
             }
             Request::Heal { node } => {

@@ -65,7 +65,7 @@ use serde::{Deserialize, Serialize};
 pub use budget::Budget;
 pub use courier::Courier;
 pub use exec::{Running, SpawnSpec, pipe};
-pub use fault::{Direction, Fault, Port, Protocol, riddle};
+pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local};
 pub use program::{build_identity, cache as cache_dir};
 pub use protocol::{Broken, DownNode, Who, poll_timeout};

@@ -14,19 +14,19 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::wait::waitpid;
 
-use crate::{process, state};
+use crate::{SandboxError, io_error, process, state};
 
 /// A kernel feature's name and, if it is unavailable, the reason.
 pub type Ability = (String, Result<(), String>);
 
 /// Tests all features in dependency order. Features that depend on a missing one may be omitted.
-pub fn run() -> Result<Vec<Ability>, String> {
+pub fn run() -> Result<Vec<Ability>, SandboxError> {
     /// Keeps the names unique when several failed boots probe concurrently.
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let name = format!("probe{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
-    let base = state::base_dir().map_err(|error| error.to_string())?;
+    let base = state::base_dir()?;
     // Lock the directory like a sandbox's, so that a concurrent start doesn't reap it.
-    let (dir, lock) = state::create_locked(&base, &name).map_err(|error| error.to_string())?;
+    let (dir, lock) = state::create_locked(&base, &name)?;
     let output = std::process::Command::new("/proc/self/exe")
         .args(["sandbox-init", "probe"])
         .arg(&dir)
@@ -35,8 +35,8 @@ pub fn run() -> Result<Vec<Ability>, String> {
         .output();
     drop(lock);
     let removed = state::remove(&dir);
-    let output = output.map_err(|error| format!("start the probe: {error}"))?;
-    removed.map_err(|error| error.to_string())?;
+    let output = output.map_err(io_error("start the probe"))?;
+    removed?;
     let text = String::from_utf8_lossy(&output.stdout);
     Ok(text
         .lines()

@@ -123,7 +123,16 @@ impl SavedState {
     }
 }
 
-fn call(cluster: &dyn Cluster, node: &str, method: &str, path: &str) -> Result<Value, String> {
-    let socket = cluster.socket(node).map_err(|error| error.to_string())?;
-    api::call(&socket, method, path, None, TIMEOUT).map_err(|error| error.to_string())
+/// An error from a request to a node's Docker API.
+#[derive(Debug, thiserror::Error)]
+enum CallError {
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    #[error(transparent)]
+    Api(#[from] api::ApiError),
+}
+
+fn call(cluster: &dyn Cluster, node: &str, method: &str, path: &str) -> Result<Value, CallError> {
+    let socket = cluster.socket(node)?;
+    Ok(api::call(&socket, method, path, None, TIMEOUT)?)
 }

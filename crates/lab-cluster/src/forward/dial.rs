@@ -13,6 +13,21 @@ use lab_sandbox::{Courier, Protocol, SandboxError};
 /// The connection timeout. A node that is powered off never responds.
 const CONNECT: Duration = Duration::from_secs(3);
 
+/// An error from reaching sandbox-init or a node.
+#[derive(Debug, thiserror::Error)]
+pub enum DialError {
+    #[error(transparent)]
+    Sandbox(#[from] SandboxError),
+    #[error(transparent)]
+    Task(#[from] tokio::task::JoinError),
+    #[error("no node is ready")]
+    NoNode,
+    #[error("{0}: {1}")]
+    Connect(IpAddr, std::io::Error),
+    #[error("{0}: no answer within {seconds} s", seconds = CONNECT.as_secs())]
+    Timeout(IpAddr),
+}
+
 /// Asks sandbox-init for sockets.
 #[derive(Clone)]
 pub struct Dialer(Arc<Mutex<Courier>>);
@@ -27,42 +42,39 @@ impl Dialer {
     pub async fn ask<T: Send + 'static>(
         &self,
         question: impl FnOnce(&Courier) -> Result<T, SandboxError> + Send + 'static,
-    ) -> Result<T, String> {
+    ) -> Result<T, DialError> {
         let courier = Arc::clone(&self.0);
         let asked = move || question(&courier.lock().unwrap_or_else(PoisonError::into_inner));
-        match tokio::task::spawn_blocking(asked).await {
-            Ok(answer) => answer.map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        }
+        Ok(tokio::task::spawn_blocking(asked).await??)
     }
 
-    async fn socket(&self, protocol: Protocol) -> Result<OwnedFd, String> {
+    async fn socket(&self, protocol: Protocol) -> Result<OwnedFd, DialError> {
         self.ask(move |courier| courier.socket(protocol)).await
     }
 
     /// Connects to the first address that accepts a TCP connection.
-    pub async fn tcp(&self, addresses: &[IpAddr], port: u16) -> Result<TcpStream, String> {
-        let mut why = "no node is ready".to_owned();
+    pub async fn tcp(&self, addresses: &[IpAddr], port: u16) -> Result<TcpStream, DialError> {
+        let mut why = DialError::NoNode;
         for address in addresses {
             let socket = std::net::TcpStream::from(self.socket(Protocol::Tcp).await?);
             let connecting = TcpSocket::from_std_stream(socket).connect(SocketAddr::new(*address, port));
             match tokio::time::timeout(CONNECT, connecting).await {
                 Ok(Ok(stream)) => return Ok(stream),
-                Ok(Err(error)) => why = format!("{address}: {error}"),
-                Err(_) => why = format!("{address}: no answer within {} s", CONNECT.as_secs()),
+                Ok(Err(error)) => why = DialError::Connect(*address, error),
+                Err(_) => why = DialError::Timeout(*address),
             }
         }
         Err(why)
     }
 
     /// Returns a UDP socket that is connected to `address`.
-    pub async fn udp(&self, address: IpAddr, port: u16) -> Result<UdpSocket, String> {
+    pub async fn udp(&self, address: IpAddr, port: u16) -> Result<UdpSocket, DialError> {
         let socket = std::net::UdpSocket::from(self.socket(Protocol::Udp).await?);
         let connect = || -> std::io::Result<UdpSocket> {
             socket.set_nonblocking(true)?;
             socket.connect(SocketAddr::new(address, port))?;
             UdpSocket::from_std(socket)
         };
-        connect().map_err(|error| format!("{address}: {error}"))
+        connect().map_err(|error| DialError::Connect(address, error))
     }
 }

@@ -134,12 +134,20 @@ fn addresses(listen: Option<IpAddr>) -> Vec<IpAddr> {
     v4
 }
 
+/// An error from listening on a local port.
+#[derive(Debug, thiserror::Error)]
+#[error("port {port}: {error}")]
+struct ListenError {
+    port: u16,
+    error: std::io::Error,
+}
+
 /// The listeners for the forwarded ports.
 struct Switchboard {
     addresses: Vec<IpAddr>,
     nodes: BTreeMap<String, IpAddr>,
     mesh: SharedTargets,
-    open: BTreeMap<Key, Result<Relay, String>>,
+    open: BTreeMap<Key, Result<Relay, ListenError>>,
     with: Surroundings,
 }
 
@@ -157,17 +165,17 @@ impl Switchboard {
         }
         let told = self.addresses.iter().copied().find(|address| !address.is_loopback());
         let address = told.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
-        let forward = |(key, relay): (&Key, &Result<Relay, String>)| Forward {
+        let forward = |(key, relay): (&Key, &Result<Relay, ListenError>)| Forward {
             names: ports.get(key).into_iter().flatten().cloned().collect(),
             protocol: key.protocol,
             published: key.port,
             node: key.node.clone(),
-            at: relay.as_ref().map(|relay| Local { address, port: relay.port }).map_err(Clone::clone),
+            at: relay.as_ref().map(|relay| Local { address, port: relay.port }).map_err(ToString::to_string),
         };
         self.open.iter().map(forward).collect()
     }
 
-    fn listen(&self, key: &Key) -> Result<Relay, String> {
+    fn listen(&self, key: &Key) -> Result<Relay, ListenError> {
         let targets = match &key.node {
             None => Arc::clone(&self.mesh),
             Some(node) => {
@@ -177,14 +185,12 @@ impl Switchboard {
                 targets
             }
         };
-        let mut why = String::new();
-        for port in candidates(key.port) {
-            match Relay::open(&self.addresses, port, key.protocol, key.port, &targets, &self.with) {
-                Ok(relay) => return Ok(relay),
-                Err(error) => why = format!("port {port}: {error}"),
-            }
-        }
-        Err(why)
+        let open = |port| {
+            Relay::open(&self.addresses, port, key.protocol, key.port, &targets, &self.with)
+                .map_err(|error| ListenError { port, error })
+        };
+        // The first candidate is the published port itself.
+        candidates(key.port).skip(1).fold(open(key.port), |opened, port| opened.or_else(|_| open(port)))
     }
 }
 

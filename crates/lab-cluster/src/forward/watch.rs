@@ -85,12 +85,26 @@ fn seldom(began: Instant) -> Duration {
     (began.elapsed() * SELDOM).clamp(AT_LEAST, AT_LAST)
 }
 
+/// An error from opening a node's event stream.
+#[derive(Debug, thiserror::Error)]
+enum SubscribeError {
+    #[error(transparent)]
+    Connect(#[from] std::io::Error),
+    #[error(transparent)]
+    Http(#[from] hyper::Error),
+    #[error(transparent)]
+    InvalidRequest(#[from] hyper::http::Error),
+    #[error("{0}")]
+    Status(hyper::StatusCode),
+    #[error("no answer")]
+    Timeout,
+}
+
 /// Subscribes to the events that can change published ports.
-async fn subscribe(socket: &Path) -> Result<Incoming, String> {
+async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
     let open = async {
-        let stream = UnixStream::connect(socket).await.map_err(|error| error.to_string())?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
+        let stream = UnixStream::connect(socket).await?;
+        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
         tokio::spawn(connection);
         let filters = serde_json::json!({
             "type": ["container", "node", "service"],
@@ -98,11 +112,15 @@ async fn subscribe(socket: &Path) -> Result<Incoming, String> {
         });
         let path = lab::encode_query(&format!("/events?filters={filters}"));
         let request = hyper::Request::get(path).header("Host", "docker").body(Empty::<Bytes>::new());
-        let request = request.map_err(|error| error.to_string())?;
-        let response = sender.send_request(request).await.map_err(|error| error.to_string())?;
-        if response.status().is_success() { Ok(response.into_body()) } else { Err(response.status().to_string()) }
+
+        let response = sender.send_request(request?).await?;
+        if response.status().is_success() {
+            Ok(response.into_body())
+        } else {
+            Err(SubscribeError::Status(response.status()))
+        }
     };
-    tokio::time::timeout(TIMEOUT, open).await.map_err(|_| "no answer".to_owned())?
+    tokio::time::timeout(TIMEOUT, open).await.map_err(|_| SubscribeError::Timeout)?
 }
 
 /// Waits for a burst of events or a timeout, and returns `false` if the stream has ended. Node events only matter while

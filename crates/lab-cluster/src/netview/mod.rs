@@ -14,7 +14,7 @@ use clap::Parser;
 use serde_json::json;
 
 use crate::host_command::Format;
-use target::Target;
+use target::{Target, TargetError};
 
 /// Show the interfaces, bridges, VXLAN, forwarding and firewall rules of this node or one of its networks
 #[derive(Debug, Parser)]
@@ -64,7 +64,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
             let _ = std::io::Write::write_all(&mut std::io::stdout(), text.as_bytes());
             ExitCode::SUCCESS
         }
-        Err(why) => refuse(&why),
+        Err(why) => refuse(&why.to_string()),
     }
 }
 
@@ -73,7 +73,7 @@ fn refuse(why: &str) -> ExitCode {
     ExitCode::from(1)
 }
 
-async fn show(what: &What) -> Result<String, String> {
+async fn show(what: &What) -> Result<String, TargetError> {
     let target = Target::find(what).await?;
     let view = target.look().await?;
     Ok(match what.format {

@@ -20,6 +20,28 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The length of the network ID's prefix in a namespace name such as `1-x2mdqjzxy6`.
 const ID_IN_FILE: usize = 10;
 
+/// An error from finding or reading a target.
+#[derive(Debug, thiserror::Error)]
+pub enum TargetError {
+    #[error(transparent)]
+    Net(#[from] overlay_network::NetError),
+    #[error("couldn't inspect the network: {0}")]
+    InspectNetwork(ApiError),
+    #[error("{0} has no namespace on this node: none of its tasks runs here")]
+    NoNamespace(String),
+    #[error("{0} has neither a namespace nor a bridge of its own")]
+    UnsupportedDriver(String),
+    #[error("no network `{name}` on this node{suggestion}")]
+    NoSuchNetwork { name: String, suggestion: String },
+    /// Docker's own message, such as for an unknown container.
+    #[error("{0}")]
+    Refused(String),
+    #[error("couldn't inspect the container: {0}")]
+    InspectContainer(String),
+    #[error("container {0} isn't running, so it has no network")]
+    NotRunning(String),
+}
+
 /// A network namespace, or one bridge network in the node's namespace.
 pub struct Target {
     /// A description, such as `overlay network web`.
@@ -34,7 +56,7 @@ pub struct Target {
 
 impl Target {
     /// Resolves the target. The node's own namespace can be shown even if Docker isn't running.
-    pub async fn find(what: &What) -> Result<Self, String> {
+    pub async fn find(what: &What) -> Result<Self, TargetError> {
         if let Some(name) = &what.container {
             return container(name).await;
         }
@@ -50,12 +72,12 @@ impl Target {
     }
 
     /// Reads the target's network configuration.
-    pub async fn look(&self) -> Result<View, String> {
+    pub async fn look(&self) -> Result<View, TargetError> {
         let namespace = match &self.file {
             None => NetNamespace::current(),
             Some(file) => NetNamespace::at(file),
         };
-        let view = namespace.map_err(|error| error.to_string())?.look().await.map_err(|error| error.to_string())?;
+        let view = namespace?.look().await?;
         Ok(match &self.bridge {
             None => view,
             Some(bridge) => only(view, bridge),
@@ -79,7 +101,7 @@ async fn get(path: &str) -> Result<Value, ApiError> {
     api::get(Path::new(SOCKET), &lab::encode_query(path), TIMEOUT).await
 }
 
-async fn own() -> Result<Target, String> {
+async fn own() -> Result<Target, TargetError> {
     let host = nix::unistd::gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let mut files: Vec<String> = std::fs::read_dir(NAMESPACES)
         .into_iter()
@@ -129,11 +151,11 @@ fn pinned(id: &str) -> PathBuf {
     Path::new(NAMESPACES).join(format!("1-{short}"))
 }
 
-async fn network(wanted: &str) -> Result<Target, String> {
+async fn network(wanted: &str) -> Result<Target, TargetError> {
     let found = match get(&format!("/networks/{wanted}")).await {
         Ok(found) => found,
         Err(ApiError::Refused { status: 404, .. }) => return unlisted(wanted).await,
-        Err(error) => return Err(format!("couldn't inspect the network: {error}")),
+        Err(error) => return Err(TargetError::InspectNetwork(error)),
     };
     let (id, name) = (found["Id"].as_str().unwrap_or_default(), found["Name"].as_str().unwrap_or(wanted));
     let driver = found["Driver"].as_str().unwrap_or_default();
@@ -143,7 +165,7 @@ async fn network(wanted: &str) -> Result<Target, String> {
         "overlay" => {
             let file = pinned(id);
             if !file.exists() {
-                return Err(format!("{title} has no namespace on this node: none of its tasks runs here"));
+                return Err(TargetError::NoNamespace(title));
             }
             Ok(Target { title, file: Some(file), bridge: None, namespaces: none })
         }
@@ -157,12 +179,12 @@ async fn network(wanted: &str) -> Result<Target, String> {
             };
             Ok(Target { title, file: None, bridge: Some(option.map_or(usual, str::to_owned)), namespaces: none })
         }
-        _ => Err(format!("{title} has neither a namespace nor a bridge of its own")),
+        _ => Err(TargetError::UnsupportedDriver(title)),
     }
 }
 
 /// Finds a network that has a namespace on this node but isn't listed by it.
-async fn unlisted(wanted: &str) -> Result<Target, String> {
+async fn unlisted(wanted: &str) -> Result<Target, TargetError> {
     let names = networks().await.unwrap_or_default();
     let meant = names.iter().find(|(id, name)| *name == wanted || id.starts_with(wanted));
     match meant.map(|(id, name)| (pinned(id), name)).filter(|(file, _)| file.exists()) {
@@ -172,15 +194,15 @@ async fn unlisted(wanted: &str) -> Result<Target, String> {
         }
         None => {
             let names: Vec<&str> = names.values().map(String::as_str).collect();
-            Err(format!("no network `{wanted}` on this node{}", suggestion(wanted, &names)))
+            Err(TargetError::NoSuchNetwork { name: wanted.to_owned(), suggestion: suggestion(wanted, &names) })
         }
     }
 }
 
-async fn container(wanted: &str) -> Result<Target, String> {
+async fn container(wanted: &str) -> Result<Target, TargetError> {
     let found = get(&format!("/containers/{wanted}/json")).await.map_err(|error| match error {
-        ApiError::Refused { message, .. } => message,
-        ApiError::Transport(why) => format!("couldn't inspect the container: {why}"),
+        ApiError::Refused { message, .. } => TargetError::Refused(message),
+        ApiError::Transport(why) => TargetError::InspectContainer(why),
     })?;
     let name = found["Name"].as_str().unwrap_or(wanted).trim_start_matches('/').to_owned();
     let pid = found["State"]["Pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
@@ -191,6 +213,6 @@ async fn container(wanted: &str) -> Result<Target, String> {
             bridge: None,
             namespaces: Vec::new(),
         }),
-        None => Err(format!("container {name} isn't running, so it has no network")),
+        None => Err(TargetError::NotRunning(name)),
     }
 }

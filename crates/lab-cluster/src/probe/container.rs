@@ -11,6 +11,11 @@ use crate::engine::api::{self, ApiError};
 const SOCKET: &str = "/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(10);
 
+/// An error from entering a container's network namespace.
+#[derive(Debug, thiserror::Error)]
+#[error("enter the container's network: {0}")]
+pub struct EnterNetworkError(std::io::Error);
+
 /// A running container of this node.
 pub struct Container {
     pid: i32,
@@ -18,7 +23,7 @@ pub struct Container {
 
 impl Container {
     /// Looks up a container by ID. Returns `None` if it isn't running.
-    pub async fn find(id: &str) -> Result<Option<Self>, String> {
+    pub async fn find(id: &str) -> Result<Option<Self>, ApiError> {
         let path = lab::encode_query(&format!("/containers/{id}/json"));
         match api::get(Path::new(SOCKET), &path, TIMEOUT).await {
             Ok(details) => {
@@ -27,15 +32,15 @@ impl Container {
                 Ok(pid.and_then(container_runtime::process).map(|pid| Self { pid }))
             }
             Err(ApiError::Refused { status: 404, .. }) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error),
         }
     }
 
     /// Moves this process into the container's network namespace.
-    pub fn enter_network(&self) -> Result<(), String> {
+    pub fn enter_network(&self) -> Result<(), EnterNetworkError> {
         let path = format!("/proc/{}/ns/net", self.pid);
         let enter = || nix::sched::setns(File::open(&path)?, nix::sched::CloneFlags::CLONE_NEWNET).map_err(Into::into);
-        enter().map_err(|error: std::io::Error| format!("enter the container's network: {error}"))
+        enter().map_err(EnterNetworkError)
     }
 
     /// Returns `true` if the container has exited since it was found.

@@ -16,31 +16,67 @@ const MAX_BODY: usize = 64 << 10;
 /// The timeout for one request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// An error from resolving a URL. The first field is the URL or its host.
+#[derive(Debug, thiserror::Error)]
+pub enum ResolveError {
+    #[error("{0}: {1}")]
+    InvalidUrl(String, hyper::http::uri::InvalidUri),
+    #[error("{0}: no host")]
+    NoHost(String),
+    #[error("{0}: {1}")]
+    System(String, std::io::Error),
+    #[error("{0}: no address")]
+    NoAddress(String),
+    #[error("{0}: the container has no DNS server")]
+    NoDnsServer(String),
+    #[error("{0}: {1}")]
+    Dns(String, String),
+    #[error("{0}: the name doesn't resolve")]
+    NotFound(String),
+}
+
+/// An error from sending a request or reading its response.
+#[derive(Debug, thiserror::Error)]
+enum RequestError {
+    #[error(transparent)]
+    InvalidUrl(#[from] hyper::http::uri::InvalidUri),
+    #[error("{0}")]
+    Connect(std::io::ErrorKind),
+    #[error(transparent)]
+    Handshake(#[from] hyper::Error),
+    #[error(transparent)]
+    InvalidRequest(#[from] hyper::http::Error),
+    #[error("the connection ended without an HTTP reply")]
+    NoReply,
+    #[error("{0}")]
+    Body(Box<dyn std::error::Error + Send + Sync>),
+}
+
 /// Resolves a URL's host and port, using the container's hosts file and DNS server if one is given.
-pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr, String> {
-    let uri: hyper::Uri = url.parse().map_err(|error| format!("{url}: {error}"))?;
-    let host = uri.host().ok_or_else(|| format!("{url}: no host"))?.trim_matches(['[', ']']);
+pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr, ResolveError> {
+    let uri: hyper::Uri = url.parse().map_err(|error| ResolveError::InvalidUrl(url.into(), error))?;
+    let host = uri.host().ok_or_else(|| ResolveError::NoHost(url.into()))?.trim_matches(['[', ']']);
     let port = uri.port_u16().unwrap_or(80);
     if let Ok(ip) = host.parse() {
         return Ok(SocketAddr::new(ip, port));
     }
     let Some(container) = inside else {
         let found = tokio::net::lookup_host((host, port)).await;
-        let first = found.map_err(|error| format!("{host}: {error}"))?.next();
-        return first.ok_or_else(|| format!("{host}: no address"));
+        let first = found.map_err(|error| ResolveError::System(host.into(), error))?.next();
+        return first.ok_or_else(|| ResolveError::NoAddress(host.into()));
     };
     if let Some(ip) = container.host(host) {
         return Ok(SocketAddr::new(ip, port));
     }
-    let server = container.name_server().ok_or_else(|| format!("{host}: the container has no DNS server"))?;
+    let server = container.name_server().ok_or_else(|| ResolveError::NoDnsServer(host.into()))?;
     let server = SocketAddr::new(server, 53);
     for wanted in [Wanted::A, Wanted::Aaaa] {
-        let found = lookup(server, host, wanted).await.map_err(|why| format!("{host}: {why}"))?;
+        let found = lookup(server, host, wanted).await.map_err(|why| ResolveError::Dns(host.into(), why))?;
         if let Some(ip) = found.first().and_then(|text| text.parse::<IpAddr>().ok()) {
             return Ok(SocketAddr::new(ip, port));
         }
     }
-    Err(format!("{host}: the name doesn't resolve"))
+    Err(ResolveError::NotFound(host.into()))
 }
 
 /// Sends a GET request for `url` to the address `at`.
@@ -56,21 +92,19 @@ fn peer(at: SocketAddr) -> String {
     if at.ip().is_loopback() { format!("localhost:{}", at.port()) } else { at.to_string() }
 }
 
-async fn request(url: &str, at: SocketAddr) -> Result<Reply, String> {
-    let uri: hyper::Uri = url.parse().map_err(|error| format!("{error}"))?;
-    let stream = tokio::net::TcpStream::connect(at).await.map_err(|error| error.kind().to_string())?;
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| error.to_string())?;
+async fn request(url: &str, at: SocketAddr) -> Result<Reply, RequestError> {
+    let uri: hyper::Uri = url.parse()?;
+    let stream = tokio::net::TcpStream::connect(at).await.map_err(|error| RequestError::Connect(error.kind()))?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
     tokio::spawn(connection);
     let path = uri.path_and_query().map_or("/", |p| p.as_str());
     let authority = uri.authority().map_or("localhost", |a| a.as_str());
     let request = hyper::Request::get(path)
         .header("Host", authority)
         .header("User-Agent", "swarmlab")
-        .body(Empty::<Bytes>::new())
-        .map_err(|error| error.to_string())?;
-    let response = sender.send_request(request).await.map_err(|_| "the connection ended without an HTTP reply")?;
+        .body(Empty::<Bytes>::new())?;
+    let response = sender.send_request(request).await.map_err(|_| RequestError::NoReply)?;
     let status = response.status().as_u16();
-    let body = Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| error.to_string())?;
+    let body = Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(RequestError::Body)?;
     Ok(Reply::Ok { status, body: String::from_utf8_lossy(&body.to_bytes()).into_owned() })
 }

@@ -52,12 +52,14 @@ fn usage() -> ExitCode {
 
 /// Enters the container's network namespace, if one is given, and only then starts the runtime for the requests.
 fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) -> Option<()>) -> ExitCode {
-    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| e.to_string());
-    let prepared = id.map_or(Ok(None), |id| runtime()?.block_on(Container::find(id)).map(Some));
-    let container = match prepared {
-        Ok(Some(None)) => return ExitCode::from(NO_CONTAINER),
-        Ok(found) => found.flatten(),
-        Err(why) => return trouble(&why),
+    let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let found = id.map(|id| runtime().map(|runtime| runtime.block_on(Container::find(id))));
+    let container = match found {
+        None => None,
+        Some(Ok(Ok(None))) => return ExitCode::from(NO_CONTAINER),
+        Some(Ok(Ok(container))) => container,
+        Some(Ok(Err(why))) => return trouble(&why),
+        Some(Err(why)) => return trouble(&why),
     };
     let ended = |container: Option<&Container>| container.is_some_and(Container::ended);
     match container.as_ref().map(Container::enter_network) {
@@ -74,7 +76,7 @@ fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) ->
     }
 }
 
-fn trouble(why: &str) -> ExitCode {
+fn trouble(why: &(impl std::fmt::Display + ?Sized)) -> ExitCode {
     eprintln!("swarmlab probe: {why}");
     ExitCode::from(2)
 }
@@ -88,7 +90,7 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
     for _ in 0..count {
         let reply = match http::address(url, inside).await {
             Ok(at) => get(url, at).await,
-            Err(why) => Reply::Err(why),
+            Err(why) => Reply::Err(why.to_string()),
         };
         tell(&reply)?;
         if matches!(reply, Reply::Err(_)) {

@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::net::UnixListener;
 use tokio::sync::{Semaphore, oneshot};
 
+use super::error::RemoteError;
 use super::rules::{self, Kind, LABEL, MADE, Wish};
 use super::upstream::{Upstream, whole};
 
@@ -47,7 +48,7 @@ struct Open {
     /// Dropping this stops the proxy.
     hold: oneshot::Sender<()>,
     /// The proxy's thread, which exits after the cleanup.
-    keeper: JoinHandle<Result<(), String>>,
+    keeper: JoinHandle<Result<(), RemoteError>>,
 }
 
 struct State {
@@ -76,7 +77,7 @@ impl Gate {
         let (hold, let_go) = oneshot::channel::<()>();
         let keep = async move {
             for listener in listeners {
-                let listener = UnixListener::from_std(listener).map_err(|error| error.to_string())?;
+                let listener = UnixListener::from_std(listener).map_err(RemoteError::Listen)?;
                 tokio::spawn(serve(listener, state.clone()));
             }
             let _ = let_go.await;
@@ -91,16 +92,14 @@ impl Gate {
     ///
     /// # Errors
     /// Fails if objects remain. The message says how to find them.
-    pub fn close(&self) -> Result<(), String> {
+    pub fn close(&self) -> Result<(), RemoteError> {
         let Some(Open { hold, keeper }) = self.open.lock().unwrap_or_else(PoisonError::into_inner).take() else {
             return Ok(());
         };
         drop(hold);
-        let removed = keeper.join().unwrap_or_else(|_| Err("the cleanup thread panicked".into()));
+        let removed = keeper.join().unwrap_or(Err(RemoteError::CleanupPanicked));
         let kinds = MADE.map(Kind::word).join("|");
-        removed.map_err(|why| {
-            format!("{why}. To list the leftover objects: docker ({kinds}) ls --filter label={}", self.label)
-        })
+        removed.map_err(|error| RemoteError::Leftovers { error: Box::new(error), kinds, label: self.label.clone() })
     }
 }
 
@@ -141,7 +140,7 @@ fn text(status: StatusCode, value: &Value) -> Response<Body> {
     response
 }
 
-fn away(why: String) -> Refusal {
+fn away(why: impl std::fmt::Display) -> Refusal {
     (StatusCode::BAD_GATEWAY, format!("the swarm isn't responding: {why}"))
 }
 
@@ -180,7 +179,7 @@ impl State {
                     let _one_by_one = self.making.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
                 });
-                let (status, answer) = making.await.map_err(|error| away(error.to_string()))?.map_err(away)?;
+                let (status, answer) = making.await.map_err(away)?.map_err(away)?;
                 Ok(text(status, &answer))
             }
             Wish::Of(kind, name, rest) => {
@@ -246,7 +245,8 @@ impl State {
         let wrong = |why: String| (StatusCode::BAD_REQUEST, why);
         let body = Limited::new(body, MOST).collect().await.map_err(|error| wrong(error.to_string()))?;
         let body = serde_json::from_slice(&body.to_bytes()).map_err(|error| wrong(error.to_string()))?;
-        let (spec, networks) = rules::marked(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why))?;
+        let (spec, networks) =
+            rules::marked(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
         for network in networks {
             if ["..", "/", "%", "?", "#", " "].iter().any(|odd| network.contains(odd)) {
                 return Err(unknown(Kind::Network, &network));
@@ -261,12 +261,12 @@ impl State {
         Ok(Bytes::from(spec.to_string()))
     }
 
-    async fn own(&self, kind: Kind) -> Result<Vec<Value>, String> {
+    async fn own(&self, kind: Kind) -> Result<Vec<Value>, RemoteError> {
         let all = list(&self.swarm, kind).await?;
         Ok(all.into_iter().filter(|one| self.is_own(kind, one)).collect())
     }
 
-    async fn remove_all(&self) -> Result<(), String> {
+    async fn remove_all(&self) -> Result<(), RemoteError> {
         let deadline = Instant::now() + REMOVAL;
         for kind in MADE {
             loop {
@@ -285,12 +285,13 @@ impl State {
     }
 
     /// Deletes the objects at `paths`. If one is still in use, waits briefly and returns `false`.
-    async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, String> {
+    async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, RemoteError> {
         let mut used = None;
         for path in paths {
             let (status, answer) = self.swarm.ask(&Method::DELETE, path, Bytes::new()).await?;
             if !status.is_success() && status != StatusCode::NOT_FOUND {
-                used = Some(format!("{path} cannot be removed: {}", answer["message"].as_str().unwrap_or("refused")));
+                let message = answer["message"].as_str().unwrap_or("refused").to_owned();
+                used = Some(RemoteError::InUse { path: path.clone(), message });
             }
         }
         match used {
@@ -306,10 +307,12 @@ impl State {
 }
 
 /// Lists all objects of one kind in the swarm.
-pub async fn list(swarm: &Upstream, kind: Kind) -> Result<Vec<Value>, String> {
+pub async fn list(swarm: &Upstream, kind: Kind) -> Result<Vec<Value>, RemoteError> {
     let (status, all) = swarm.ask(&Method::GET, &format!("/{}", kind.path()), Bytes::new()).await?;
     match all {
         Value::Array(all) if status.is_success() => Ok(all),
-        refused => Err(refused["message"].as_str().unwrap_or("it didn't return a list of objects").to_owned()),
+        refused => Err(RemoteError::Refused(
+            refused["message"].as_str().unwrap_or("it didn't return a list of objects").to_owned(),
+        )),
     }
 }

@@ -18,10 +18,12 @@ use super::{
 };
 use lab_sandbox::state;
 
+mod error;
 mod gate;
 mod rules;
 mod upstream;
 
+use error::RemoteError;
 use gate::Gate;
 use rules::{LABEL, MADE};
 use upstream::Upstream;
@@ -52,15 +54,11 @@ impl Engine for Remote {
                     if kind.is_everybodys(&object) || !(words.contains(name) || words.contains(stack)) {
                         continue;
                     }
-                    let word = kind.word();
-                    let whose = match kind.run(&object) {
+                    let owner = match kind.run(&object) {
                         Some(run) => format!("It belongs to a run that was killed or is still running ({LABEL}={run})"),
                         None => "It doesn't belong to the lab, so it wasn't changed".to_owned(),
                     };
-                    return Err(format!(
-                        "the swarm has a {word} `{name}` already, and the chapter uses that name. {whose}: remove it \
-                         (`docker {word} rm {name}`), or use another swarm"
-                    ));
+                    return Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner });
                 }
             }
             Ok(())
@@ -104,7 +102,7 @@ fn find() -> Result<Upstream, EngineError> {
 }
 
 /// Blocks on requests to the swarm and adds that context to their error.
-fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineError> {
+fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| EngineError::Spec(format!("start an event loop: {error}")))?;
     runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` connects to: {why}")))
@@ -112,24 +110,21 @@ fn wait<T>(work: impl Future<Output = Result<T, String>>) -> Result<T, EngineErr
 
 /// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
 /// flag says whether it loaded them.
-async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), String> {
+async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
         let why = nodes["message"].as_str().unwrap_or("it didn't return a list of nodes");
-        return Err(format!("{why} (HTTP {status})"));
+        return Err(RemoteError::ListNodes { status, message: why.to_owned() });
     };
     let (status, _) = swarm.ask(&Method::GET, AN_IMAGE, Bytes::new()).await?;
     let lent = !status.is_success();
     if lent {
-        let archive = images::archive().map_err(|error| error.to_string())?;
+        let archive = images::archive()?;
         if nodes.len() > 1 {
-            let path = images::archive_path().map_err(|error| error.to_string())?;
-            return Err(format!(
-                "its nodes don't have the lab's images. Copy this file to each node and load it with `docker load -i`: {}",
-                path.display()
-            ));
+            let path = images::archive_path()?;
+            return Err(RemoteError::ImagesMissing(path));
         }
-        swarm.load(Bytes::from(archive)).await.map_err(|why| format!("load the lab's images: {why}"))?;
+        swarm.load(Bytes::from(archive)).await.map_err(|error| RemoteError::LoadImages(Box::new(error)))?;
     }
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
@@ -192,7 +187,7 @@ impl Cluster for Borrowed {
     fn shutdown(&self) -> Result<(), EngineError> {
         // Stop the commands first, so that nothing is created during the cleanup.
         let ended = self.sandbox.shutdown();
-        self.gate.close().map_err(EngineError::Spec)?;
+        self.gate.close().map_err(|error| EngineError::Spec(error.to_string()))?;
         ended
     }
 }

@@ -139,9 +139,20 @@ fn is_empty(value: &Value) -> bool {
     }
 }
 
+/// The reason why a spec is rejected.
+#[derive(Debug, thiserror::Error)]
+pub enum Forbidden {
+    #[error("the request body isn't a JSON object")]
+    NotAnObject,
+    #[error("on an external swarm, a lab can only create overlay networks: use `--driver overlay`")]
+    NetworkDriver,
+    #[error("on an external swarm, a lab can't use {0}")]
+    Feature(&'static str),
+}
+
 /// Returns the reason to reject a spec that asks for a node's files, privileges or too many replicas. Also collects the
 /// networks that it refers to.
-fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
+fn objection(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
     let entries = match value {
         Value::Array(all) => return all.iter().find_map(|one| objection(one, networks)),
         Value::Object(all) => all,
@@ -169,7 +180,7 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
             _ => None,
         };
         if let Some(what) = refused {
-            return Some(format!("on an external swarm, a lab can't use {what}"));
+            return Some(Forbidden::Feature(what));
         }
         // These maps have arbitrary keys and values.
         if matches!(key.as_str(), "labels" | "options" | "sysctls") {
@@ -191,13 +202,13 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<String> {
 ///
 /// # Errors
 /// Fails if the spec isn't allowed. The error is meant for the client.
-pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), String> {
-    let Value::Object(all) = body else { return Err("the request body isn't a JSON object".into()) };
+pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), Forbidden> {
+    let Value::Object(all) = body else { return Err(Forbidden::NotAnObject) };
     if kind == Kind::Network {
         let drivers: Vec<&Value> =
             all.iter().filter(|(key, _)| folded(key) == "driver").map(|(_, value)| value).collect();
         if drivers.is_empty() || drivers.iter().any(|driver| **driver != "overlay") {
-            return Err("on an external swarm, a lab can only create overlay networks: use `--driver overlay`".into());
+            return Err(Forbidden::NetworkDriver);
         }
     }
     let mut networks = Vec::new();

@@ -9,6 +9,8 @@ use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
+use super::error::RemoteError;
+
 /// How long to wait for a response to start.
 const PATIENCE: Duration = Duration::from_secs(30);
 /// The timeout for loading images, which can be hundreds of megabytes.
@@ -22,18 +24,20 @@ pub struct Upstream(pub Endpoint);
 
 impl Upstream {
     /// Sends a request on a new connection. The response body can stream indefinitely.
-    pub async fn send(&self, method: &Method, path: &str, body: Bytes) -> Result<Response<Incoming>, String> {
+    pub async fn send(&self, method: &Method, path: &str, body: Bytes) -> Result<Response<Incoming>, RemoteError> {
         self.send_within(PATIENCE, method, path, body).await
     }
 
     /// Loads an archive in the format of `docker save`.
-    pub async fn load(&self, archive: Bytes) -> Result<(), String> {
+    pub async fn load(&self, archive: Bytes) -> Result<(), RemoteError> {
         let answer = self.send_within(LOADING, &Method::POST, "/images/load?quiet=1", archive).await?;
         let status = answer.status();
         let said = whole(answer.into_body()).await?;
         match status.is_success() {
             true => Ok(()),
-            false => Err(said["message"].as_str().unwrap_or("the images were rejected").to_owned()),
+            false => {
+                Err(RemoteError::Refused(said["message"].as_str().unwrap_or("the images were rejected").to_owned()))
+            }
         }
     }
 
@@ -43,17 +47,17 @@ impl Upstream {
         method: &Method,
         path: &str,
         body: Bytes,
-    ) -> Result<Response<Incoming>, String> {
+    ) -> Result<Response<Incoming>, RemoteError> {
         let answer = async {
-            let stream = self.0.connect().await.map_err(|trouble| trouble.to_string())?;
+            let stream = self.0.connect().await.map_err(RemoteError::Connect)?;
             exchange(stream, method, path, body).await
         };
         let answer = tokio::time::timeout(patience, answer).await;
-        answer.unwrap_or_else(|_| Err(format!("no answer within {} s", patience.as_secs())))
+        answer.unwrap_or(Err(RemoteError::Timeout(patience)))
     }
 
     /// Sends a request and returns the status and the JSON body, or `null` if the body isn't JSON.
-    pub async fn ask(&self, method: &Method, path: &str, body: Bytes) -> Result<(StatusCode, Value), String> {
+    pub async fn ask(&self, method: &Method, path: &str, body: Bytes) -> Result<(StatusCode, Value), RemoteError> {
         let answer = self.send(method, path, body).await?;
         let status = answer.status();
         Ok((status, whole(answer.into_body()).await?))
@@ -61,9 +65,9 @@ impl Upstream {
 }
 
 /// Reads a response body as JSON.
-pub async fn whole(body: Incoming) -> Result<Value, String> {
+pub async fn whole(body: Incoming) -> Result<Value, RemoteError> {
     let bytes = tokio::time::timeout(PATIENCE, Limited::new(body, MOST).collect()).await;
-    let bytes = bytes.map_err(|_| "timed out reading the response".to_owned())?.map_err(|error| error.to_string())?;
+    let bytes = bytes.map_err(|_| RemoteError::BodyTimeout)?.map_err(RemoteError::Body)?;
     Ok(serde_json::from_slice(&bytes.to_bytes()).unwrap_or_default())
 }
 
@@ -72,12 +76,12 @@ async fn exchange(
     method: &Method,
     path: &str,
     body: Bytes,
-) -> Result<Response<Incoming>, String> {
-    let failed = |error: hyper::Error| docker_endpoint::reason(&error);
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
+) -> Result<Response<Incoming>, RemoteError> {
+    let (mut sender, connection) =
+        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(RemoteError::Http)?;
     // The task exits when the response is complete.
     tokio::spawn(connection);
     let request = Request::builder().method(method).uri(path).header("Host", "docker");
     let request = request.header("Content-Type", "application/json").body(Full::new(body));
-    sender.send_request(request.map_err(|error| error.to_string())?).await.map_err(failed)
+    sender.send_request(request?).await.map_err(RemoteError::Http)
 }

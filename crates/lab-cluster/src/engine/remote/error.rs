@@ -1,0 +1,48 @@
+//! The error type for requests to an external swarm.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use lab_sandbox::SandboxError;
+
+/// An error from using an external swarm.
+#[derive(Debug, thiserror::Error)]
+pub enum RemoteError {
+    #[error("{0}")]
+    Connect(docker_endpoint::ConnectError),
+    #[error("{}", docker_endpoint::reason(.0))]
+    Http(hyper::Error),
+    #[error(transparent)]
+    InvalidRequest(#[from] hyper::http::Error),
+    #[error("no answer within {} s", .0.as_secs())]
+    Timeout(Duration),
+    #[error("timed out reading the response")]
+    BodyTimeout,
+    #[error("{0}")]
+    Body(Box<dyn std::error::Error + Send + Sync>),
+    /// The swarm's own message for a rejected request.
+    #[error("{0}")]
+    Refused(String),
+    #[error("{message} (HTTP {status})")]
+    ListNodes { status: StatusCode, message: String },
+    #[error(
+        "the swarm has a {kind} `{name}` already, and the chapter uses that name. {owner}: remove it \
+             (`docker {kind} rm {name}`), or use another swarm"
+    )]
+    NameTaken { kind: &'static str, name: String, owner: String },
+    #[error(transparent)]
+    PackImages(#[from] SandboxError),
+    #[error("its nodes don't have the lab's images. Copy this file to each node and load it with `docker load -i`: {}", .0.display())]
+    ImagesMissing(PathBuf),
+    #[error("load the lab's images: {0}")]
+    LoadImages(Box<Self>),
+    #[error(transparent)]
+    Listen(std::io::Error),
+    #[error("{path} cannot be removed: {message}")]
+    InUse { path: String, message: String },
+    #[error("the cleanup thread panicked")]
+    CleanupPanicked,
+    #[error("{error}. To list the leftover objects: docker ({kinds}) ls --filter label={label}")]
+    Leftovers { error: Box<Self>, kinds: String, label: String },
+}
