@@ -137,6 +137,17 @@ impl Call {
             other => Err(unexpected(&other)),
         }
     }
+
+    /// Returns the content type of an output stream. Clients before API 1.42 only know the raw type, and inspect the
+    /// container to see whether it has a TTY.
+    pub fn stream_content_type(&self, tty: bool) -> &'static str {
+        const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
+        if tty || self.version < MULTIPLEXED_SINCE {
+            "application/vnd.docker.raw-stream"
+        } else {
+            "application/vnd.docker.multiplexed-stream"
+        }
+    }
 }
 
 /// Returns an ID as a string, without its object kind.

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use container_runtime::{Attached, Input, Output};
-use docker_api::ApiVersion;
 use docker_api::frame::{Stream, encode};
 use docker_api::query::AttachContainer;
 use futures_util::StreamExt;
@@ -37,7 +36,7 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
     };
     if !query.stream {
         let body = futures_util::stream::once(std::future::ready(Bytes::from(past)));
-        return Ok(reply::stream(content_type(&call, tty), body));
+        return Ok(reply::stream(call.stream_content_type(tty), body));
     }
     let attached = engine.attach(&id, stdin, query.stdout, query.stderr).await?;
     Ok(hijack(&mut call, Source::Pending(attached), past, tty, stdin))
@@ -60,17 +59,6 @@ impl Source {
     }
 }
 
-/// Returns the content type of an output stream. Clients before API 1.42 only know the raw type, and inspect the
-/// container to see whether it has a TTY.
-pub(crate) fn content_type(call: &Call, tty: bool) -> &'static str {
-    const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
-    if tty || call.version < MULTIPLEXED_SINCE {
-        "application/vnd.docker.raw-stream"
-    } else {
-        "application/vnd.docker.multiplexed-stream"
-    }
-}
-
 /// Responds with 101 and proxies both directions. If the client didn't request an upgrade, responds with 200 and
 /// streams only the output.
 pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
@@ -79,7 +67,7 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
             .filter_map(std::future::ready)
             .flat_map(move |attached| output(attached, tty));
         let past = futures_util::stream::iter((!past.is_empty()).then(|| Bytes::from(past)));
-        return reply::stream(content_type(call, tty), past.chain(output));
+        return reply::stream(call.stream_content_type(tty), past.chain(output));
     }
     let unread = call.parts.extensions.get().cloned();
     // hyper finds the pending upgrade in the request's extensions.
@@ -96,7 +84,7 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
     });
     let mut answer = reply::empty(StatusCode::SWITCHING_PROTOCOLS);
     let headers = answer.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(call, tty)));
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(call.stream_content_type(tty)));
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("tcp"));
     answer

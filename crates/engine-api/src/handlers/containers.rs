@@ -12,7 +12,7 @@ use futures_util::StreamExt;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::prune::PruneFilter;
+use super::filters::PruneFilter;
 use crate::call::{Call, blocking};
 use crate::convert::container::{grace_of, read_create, read_update};
 use crate::convert::container_inspect::{Shown, stamp};

@@ -21,7 +21,7 @@ pub(crate) fn list(call: &Call) -> Result {
         filters.get(key).last().map(|name| Ok(created(&store.inspect(name)?))).transpose()
     };
     let (before, since) = (created("before")?, created("since")?);
-    let until = super::prune::until(filters)?.map(|until| until.seconds);
+    let until = super::filters::until(filters)?.map(|until| until.seconds);
     let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
     let mut images = store.list();
     images.retain(|one| {

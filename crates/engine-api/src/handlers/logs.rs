@@ -11,7 +11,6 @@ use futures_util::StreamExt;
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
 use swarm_types::{LogMessage, LogRequest, LogSource, Object, Timestamp};
 
-use super::attach::content_type;
 use crate::call::{Call, unexpected};
 use crate::convert::log_notes::notes;
 use crate::reply::{self, ApiError, Result};
@@ -75,7 +74,7 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
             let bytes = framed(line, timestamps && !continued, &details, tty);
             Some((bytes, (lines, partial, details)))
         });
-    Ok(reply::stream(content_type(call, tty), body))
+    Ok(reply::stream(call.stream_content_type(tty), body))
 }
 
 fn framed(line: container_runtime::Result<LogLine>, timestamp: bool, details: &str, tty: bool) -> Bytes {
@@ -165,7 +164,7 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
     let (timestamps, details) = (log_query.query.timestamps, log_query.query.details);
     let body = futures_util::stream::unfold(lines, |mut lines| async move { Some((lines.recv().await?, lines)) })
         .map(move |message| swarm_line(&message, timestamps, details, tty));
-    Ok(reply::stream(content_type(call, tty), body))
+    Ok(reply::stream(call.stream_content_type(tty), body))
 }
 
 /// Encodes one line of a task's log. The details hold the node, service and task IDs, which the client shows as

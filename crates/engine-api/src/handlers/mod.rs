@@ -7,6 +7,7 @@ pub(crate) mod containers;
 pub(crate) mod events;
 pub(crate) mod exec;
 pub(crate) mod files;
+mod filters;
 pub(crate) mod images;
 pub(crate) mod logs;
 pub(crate) mod networks;

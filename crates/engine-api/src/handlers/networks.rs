@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters};
 use swarm_types::{IpamConfig, Labels, Network, Object};
 
-use super::prune::PruneFilter;
+use super::filters::PruneFilter;
 use crate::call::Call;
 use crate::convert::container::read_endpoint;
 use crate::convert::network::{network, read_network_create};

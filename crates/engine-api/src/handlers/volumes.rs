@@ -6,7 +6,7 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::prune::PruneFilter;
+use super::filters::PruneFilter;
 use crate::call::{Call, blocking};
 use crate::convert::Fields;
 use crate::reply::{self, ApiError, Result};

@@ -1,0 +1,41 @@
+//! The filters that all `prune` endpoints share. Image listings use `until` too.
+
+use container_runtime::now_nanos;
+use docker_api::Filters;
+use docker_api::query::ListFiltered;
+use docker_api::time::{UnixTime, parse_since};
+
+use crate::call::Call;
+use crate::reply::{ApiError, Result};
+
+/// The filters that select which unused objects a prune removes.
+pub(crate) struct PruneFilter {
+    /// All filters, including those specific to one kind of object.
+    pub filters: Filters,
+    until: Option<UnixTime>,
+}
+
+impl PruneFilter {
+    /// Parses a request's filters. `known` lists the filters that are valid for this kind of object.
+    pub fn read(call: &Call, known: &[&str]) -> Result<Self> {
+        let ListFiltered { filters } = call.query()?;
+        filters.validate(known)?;
+        Ok(Self { until: until(&filters)?, filters })
+    }
+
+    /// Returns whether an object with this creation time and these labels should be removed.
+    pub fn has<'a>(&self, created: UnixTime, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let young = self.until.is_some_and(|until| created > until);
+        let spared = self.filters.contains("label!") && self.filters.matches_labels("label!", &label);
+        !young && !spared && self.filters.matches_labels("label", label)
+    }
+}
+
+/// Parses the `until` filter, which is a duration or a time, such as `240h` or `2026-01-31`.
+pub(crate) fn until(filters: &Filters) -> Result<Option<UnixTime>> {
+    match filters.get("until").collect::<Vec<_>>()[..] {
+        [] => Ok(None),
+        [until] => Ok(Some(parse_since(until, UnixTime::from_nanos(now_nanos().into()))?)),
+        _ => Err(ApiError::bad_request("more than one until filter specified")),
+    }
+}
