@@ -20,7 +20,7 @@ mod top;
 mod update;
 mod wait;
 
-pub use commit::repository_and_tag;
+pub use super::image::tag::repository_and_tag;
 
 use crate::client::path;
 use crate::command::{Arity, Command};

@@ -2,7 +2,7 @@
 //! [`crate::flags`].
 
 use super::authority::{self, Authority};
-use super::networks::{self, NetworkRequest};
+use super::network_request::{self, NetworkRequest};
 use super::{addresses, ports, values};
 use crate::flags::{Pairs, pair};
 use image_reference::ImageReference;
@@ -36,7 +36,7 @@ crate::kinds! {
     /// Service ports in Engine API format.
     many Port: Vec<Value>, "port", ports::service_ports;
     /// Networks to join.
-    many Network: Vec<NetworkRequest>, "network", |text| Ok([networks::network(text)?]);
+    many Network: Vec<NetworkRequest>, "network", |text| Ok([network_request::network(text)?]);
     /// Ulimits in Engine API format.
     many Ulimit: Vec<Value>, "ulimit", |text| Ok([values::ulimit(text)?]);
     /// Secret names and their references, without IDs.

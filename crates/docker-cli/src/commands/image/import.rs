@@ -1,9 +1,9 @@
 //! `docker import`
 
+use super::tag::repository_and_tag;
 use super::transfer;
 use crate::client::{Body, JsonLines};
 use crate::command::{Arity, Command};
-use crate::commands::container::repository_and_tag;
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use crate::flags::List;

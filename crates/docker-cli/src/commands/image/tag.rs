@@ -13,6 +13,19 @@ pub fn command() -> Command {
         .also(&["docker image tag", "docker tag"])
 }
 
+/// Splits an image name into repository and tag. Like the Docker CLI, this validates the name client-side.
+pub fn repository_and_tag(name: &str) -> Result<(String, String)> {
+    if name.is_empty() {
+        return Ok(Default::default());
+    }
+    let reference: ImageReference = name.parse().map_err(|error| CliError::new(format!("{error}")))?;
+    if reference.digest.is_some() {
+        return Err(CliError::new("refusing to create a tag with a digest reference"));
+    }
+    let ImageReference { domain, path, tag, .. } = reference.with_default_tag();
+    Ok((format!("{domain}/{path}"), tag.unwrap_or_default()))
+}
+
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
     let (source, target) = (&args[0], &args[1]);
     let parsed = target.parse::<ImageReference>();
