@@ -5,7 +5,7 @@ use std::io::IsTerminal;
 use lab_runner::error::Failure;
 
 /// The maximum number of objects that the prompt lists.
-const SHOWN: usize = 8;
+const MAX_LISTED: usize = 8;
 
 /// The `--yes` flag.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
@@ -19,7 +19,7 @@ pub struct Consent {
 pub const AGREED: &str = "SWARMLAB_AGREED";
 
 /// The last sentence of the error that is returned when confirmation is needed and there is no terminal.
-pub const MAY_GO: &str = "Pass `--yes` to discard them.";
+pub const DISCARD_HINT: &str = "Pass `--yes` to discard them.";
 
 impl Consent {
     /// Asks for confirmation before the objects in `own` are lost. Without a terminal, fails unless `--yes` was passed.
@@ -27,13 +27,13 @@ impl Consent {
         if self.yes || own.is_empty() || std::env::var_os(AGREED).is_some() {
             return Ok(());
         }
-        let shown = own.iter().take(SHOWN).map(|one| format!("\n  {one}")).collect::<String>();
-        let more = own.len().saturating_sub(SHOWN);
+        let shown = own.iter().take(MAX_LISTED).map(|one| format!("\n  {one}")).collect::<String>();
+        let more = own.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
         let what =
             format!("This needs a fresh cluster. You would lose what you created outside the steps:{shown}{more}");
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-            return Err(Failure::usage(format!("{what}\nThe lab wasn't changed. {MAY_GO}")));
+            return Err(Failure::usage(format!("{what}\nThe lab wasn't changed. {DISCARD_HINT}")));
         }
         Self::ask(&what)
     }

@@ -25,10 +25,10 @@ pub mod student;
 /// The current version of the file format.
 const FORMAT_VERSION: u32 = 1;
 /// The lock file used by [`Session::alone`].
-const ALONE: &str = "open.lock";
+const LAB_LOCK: &str = "open.lock";
 const FILE: &str = "progress.json";
 /// Whether this process has ever taken [`Session::alone`]'s lock.
-static OWN: AtomicBool = AtomicBool::new(false);
+static HAS_LOCKED: AtomicBool = AtomicBool::new(false);
 
 impl From<SessionError> for lab_runner::error::Failure {
     fn from(error: SessionError) -> Self {
@@ -209,17 +209,17 @@ impl Session {
 
     /// Takes the lock that serializes opening, closing and preparing a lab. Blocks until it is available.
     pub fn alone() -> Result<Flock<fs::File>, SessionError> {
-        let alone = lock(&folder()?, ALONE)?;
-        OWN.store(true, Ordering::SeqCst);
+        let alone = lock(&folder()?, LAB_LOCK)?;
+        HAS_LOCKED.store(true, Ordering::SeqCst);
         Ok(alone)
     }
 
     /// Returns whether another process holds the lock of [`Session::alone`]. Always false once this process has taken
     /// that lock.
     pub fn is_busy() -> bool {
-        let file = folder().ok().and_then(|folder| fs::File::open(folder.join(ALONE)).ok());
+        let file = folder().ok().and_then(|folder| fs::File::open(folder.join(LAB_LOCK)).ok());
         let free = |file| Flock::lock(file, FlockArg::LockSharedNonblock).is_ok();
-        !OWN.load(Ordering::SeqCst) && file.is_some_and(|file| !free(file))
+        !HAS_LOCKED.load(Ordering::SeqCst) && file.is_some_and(|file| !free(file))
     }
 
     /// Replaces the file atomically, so that readers never see a partial write.
@@ -350,7 +350,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_survives_and_damage_is_told_not_dropped() {
+    fn progress_round_trips_and_damage_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep/progress.json");
         let mut session = Session::read(&path).unwrap();

@@ -2,14 +2,14 @@
 
 use ratatui::layout::{Position, Rect};
 
-use crate::model::{Hands, Model};
+use crate::model::{Focus, Model};
 
 /// The minimum window size (columns, rows).
-pub const SMALLEST: (u16, u16) = (56, 14);
+pub const MIN_SIZE: (u16, u16) = (56, 14);
 /// The minimum width for showing the text and the shell side by side.
-const WIDE: u16 = 126;
+const MIN_SIDE_BY_SIDE_WIDTH: u16 = 126;
 /// The minimum height for showing the text above the shell.
-const HIGH: u16 = 30;
+const MIN_STACKED_HEIGHT: u16 = 30;
 
 /// The regions of the window. An empty region is hidden.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Areas {
     /// The vertical divider between the text and the shell.
     pub between: Rect,
     /// The footer, with key hints and progress.
-    pub foot: Rect,
+    pub footer: Rect,
 }
 
 /// Lays out the window. `step` is the number of rows that the step panel needs.
@@ -37,40 +37,40 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     }
     let Rect { width, height, .. } = window;
     let row = |x, y, width, height| Rect::new(window.x + x, window.y + y, width, height);
-    let foot = row(0, height - 1, width, 1);
+    let footer = row(0, height - 1, width, 1);
     let height = height - 1;
     let book = |x, y, width, height: u16| {
         let step = step.min(height.saturating_sub(1) / 2).max(2);
         (row(x, y, width, 1), row(x, y + 1, width, height - 1 - step), row(x, y + height - step, width, step))
     };
-    if !model.zoomed && width >= WIDE {
+    if !model.zoomed && width >= MIN_SIDE_BY_SIDE_WIDTH {
         let left = (width * 2 / 5).clamp(50, 72);
         let (title, text, step) = book(0, 0, left, height);
         // One column is for the divider and one for padding.
         let right = width - left - 2;
         let (tabs, shell) = (row(left + 2, 0, right, 1), row(left + 2, 1, right, height - 1));
         let between = row(left, 0, 1, height);
-        return Areas { title, text, step, tabs, shell, between, foot };
+        return Areas { title, text, step, tabs, shell, between, footer };
     }
-    if !model.zoomed && height + 1 >= HIGH {
+    if !model.zoomed && height + 1 >= MIN_STACKED_HEIGHT {
         let upper = height / 2;
         let (title, text, step) = book(0, 0, width, upper);
         let (tabs, shell) = (row(0, upper, width, 1), row(0, upper + 1, width, height - upper - 1));
-        return Areas { title, text, step, tabs, shell, foot, ..Areas::default() };
+        return Areas { title, text, step, tabs, shell, footer, ..Areas::default() };
     }
-    if model.hands == Hands::Book {
+    if model.focus == Focus::Book {
         let (title, text, step) = book(0, 0, width, height);
-        return Areas { title, text, step, foot, ..Areas::default() };
+        return Areas { title, text, step, footer, ..Areas::default() };
     }
     // The step's summary line stays visible above the shell.
     let (step, tabs, shell) = (row(0, 0, width, 1), row(0, 1, width, 1), row(0, 2, width, height - 2));
-    Areas { step, tabs, shell, foot, ..Areas::default() }
+    Areas { step, tabs, shell, footer, ..Areas::default() }
 }
 
 impl Areas {
     /// Returns whether the window is below the minimum size.
     pub fn too_small(window: Rect) -> bool {
-        window.width < SMALLEST.0 || window.height < SMALLEST.1
+        window.width < MIN_SIZE.0 || window.height < MIN_SIZE.1
     }
 
     /// Converts window coordinates to shell coordinates, or returns `None` outside the shell.

@@ -7,18 +7,18 @@ use ratatui::text::{Line, Span};
 
 use crate::areas::{self, Areas};
 use crate::emulator::Emulator;
-use crate::model::{Hands, Model};
-use crate::theme::{self, Signs};
+use crate::model::{Focus, Model};
+use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut};
 use crate::{overlay, panel};
 use lab_learner::terminal::tab::Kind;
 use lab_runner::report::count;
 
 /// The columns reserved for the scroll indicator, such as `↑ 5000 lines back`.
-const BESIDE_TABS: usize = 18;
+const SCROLL_INDICATOR_WIDTH: usize = 18;
 
 /// The minimum width at which the footer also shows points.
-const ROOMY: u16 = 96;
+const MIN_WIDTH_FOR_POINTS: u16 = 96;
 
 /// The inputs to rendering that aren't part of the model.
 pub struct View<'v> {
@@ -29,7 +29,7 @@ pub struct View<'v> {
     /// The emulator of the active shell.
     pub shell: Option<&'v Emulator>,
     /// The symbols that the terminal supports.
-    pub signs: &'v Signs,
+    pub symbols: &'v Symbols,
     /// Whether to use colours.
     pub colours: bool,
 }
@@ -41,31 +41,31 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
         too_small(window, buffer);
         return None;
     }
-    let signs = view.signs;
-    title(model, areas.title, signs, buffer);
+    let symbols = view.symbols;
+    title(model, areas.title, symbols, buffer);
     for (line, row) in view.text.iter().skip(model.top).zip(areas.text.rows()) {
         buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
     }
     step(model, areas, view, buffer);
     for cell in areas.between.positions() {
         if let Some(cell) = buffer.cell_mut(cell) {
-            cell.set_symbol(signs.down).set_style(theme::FAINT);
+            cell.set_symbol(symbols.down).set_style(theme::FAINT);
         }
     }
     tabs(model, areas.tabs, view, buffer);
     let cursor = view.shell.filter(|_| !areas.shell.is_empty()).and_then(|shell| shell.draw(areas.shell, buffer));
-    foot(model, areas.foot, signs, buffer);
-    let covered = overlay::draw(model, signs, buffer);
+    footer(model, areas.footer, symbols, buffer);
+    let covered = overlay::draw(model, symbols, buffer);
     if !view.colours {
         for cell in &mut buffer.content {
             (cell.fg, cell.bg) = (Color::Reset, Color::Reset);
         }
     }
-    cursor.filter(|_| model.hands == Hands::Shell && !covered)
+    cursor.filter(|_| model.focus == Focus::Shell && !covered)
 }
 
 fn too_small(window: Rect, buffer: &mut Buffer) {
-    let (columns, rows) = areas::SMALLEST;
+    let (columns, rows) = areas::MIN_SIZE;
     let text = format!(
         "This window has {} columns and {} rows; the workbook needs {columns} and {rows}. Make it larger, or quit with \
          Ctrl-G q. The lab keeps running.",
@@ -98,7 +98,7 @@ pub fn ends(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut 
     buffer.set_line(x, area.y, &right, area.width);
 }
 
-fn title(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
+fn title(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
     if area.is_empty() {
         return;
     }
@@ -106,33 +106,33 @@ fn title(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
     if !model.step().section.is_empty() {
         left.push(Span::styled(format!("  {}", model.step().section), theme::FAINT));
     }
-    let above = if model.top > 0 { format!("{} more ", signs.above) } else { String::new() };
-    ends(area, Line::from(left), Line::styled(above, theme::FAINT), buffer, signs.cut);
-    if model.hands == Hands::Book {
+    let above = if model.top > 0 { format!("{} more ", symbols.above) } else { String::new() };
+    ends(area, Line::from(left), Line::styled(above, theme::FAINT), buffer, symbols.cut);
+    if model.focus == Focus::Book {
         buffer.set_style(area, theme::ACTIVE.remove_modifier(Modifier::DIM));
     }
 }
 
 fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
-    let (area, signs) = (areas.step, view.signs);
+    let (area, symbols) = (areas.step, view.symbols);
     if area.is_empty() {
         return;
     }
     let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
     if rest.is_empty() {
         // A small window has room for only a summary line above the shell.
-        ends(first, panel::short(model, signs), panel::marks(model, signs), buffer, signs.cut);
+        ends(first, panel::short(model, symbols), panel::marks(model, symbols), buffer, symbols.cut);
         return;
     }
     let below = model.top + model.page.seen < model.page.lines;
-    let below = if below { format!(" {} more ", signs.below) } else { String::new() };
+    let below = if below { format!(" {} more ", symbols.below) } else { String::new() };
     let room = usize::from(first.width).saturating_sub(columns(&below) + 4);
-    let heading = format!(" {} ", cut(&panel::heading(model), room, signs.cut));
+    let heading = format!(" {} ", cut(&panel::heading(model), room, symbols.cut));
     let rule = usize::from(first.width).saturating_sub(columns(&heading) + columns(&below) + 1);
     let line = Line::from(vec![
-        Span::styled(signs.across, theme::FAINT),
+        Span::styled(symbols.across, theme::FAINT),
         Span::styled(heading, theme::STRONG),
-        Span::styled(signs.across.repeat(rule), theme::FAINT),
+        Span::styled(symbols.across.repeat(rule), theme::FAINT),
         Span::styled(below, theme::FAINT),
     ]);
     buffer.set_line(first.x, first.y, &line, first.width);
@@ -140,7 +140,7 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
     }
     if view.step.len() > usize::from(rest.height) {
-        let more = format!("{} {}", signs.cut, count(view.step.len() + 1 - usize::from(rest.height), "more line"));
+        let more = format!("{} {}", symbols.cut, count(view.step.len() + 1 - usize::from(rest.height), "more line"));
         let last = rest.bottom() - 1;
         buffer.set_string(rest.x, last, " ".repeat(rest.width.into()), theme::PLAIN);
         buffer.set_string(rest.x + 1, last, more, theme::FAINT);
@@ -151,9 +151,9 @@ fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
     if area.is_empty() {
         return;
     }
-    let signs = view.signs;
-    let style = |at: usize| match (at == model.tab, model.hands) {
-        (true, Hands::Book) => theme::TITLE,
+    let symbols = view.symbols;
+    let style = |at: usize| match (at == model.tab, model.focus) {
+        (true, Focus::Book) => theme::TITLE,
         (true, _) => theme::ACTIVE.patch(theme::STRONG),
         _ if model.tabs[at].ended.is_some() => theme::FAINT,
         _ => Style::new(),
@@ -161,15 +161,15 @@ fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
     let (from, to) = tabs_in_view(model, area);
     let mut spans = Vec::new();
     if from > 0 {
-        spans.push(Span::styled(signs.cut, theme::FAINT));
+        spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
     spans.extend((from..to).map(|at| Span::styled(tab_name(model, at), style(at))));
     if to < model.tabs.len() {
-        spans.push(Span::styled(signs.cut, theme::FAINT));
+        spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
     let back = view.shell.map_or(0, Emulator::back);
-    let right = if back > 0 { format!("{} {} back ", signs.above, count(back, "line")) } else { String::new() };
-    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, signs.cut);
+    let right = if back > 0 { format!("{} {} back ", symbols.above, count(back, "line")) } else { String::new() };
+    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
 }
 
 fn tab_name(model: &Model, at: usize) -> String {
@@ -179,7 +179,7 @@ fn tab_name(model: &Model, at: usize) -> String {
 /// Returns the range of tabs around the active one that fit, always leaving room for the scroll indicator.
 fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
     let width = |from: usize, to: usize| (from..to).map(|at| columns(&tab_name(model, at))).sum::<usize>() + 2;
-    let room = usize::from(area.width).saturating_sub(BESIDE_TABS);
+    let room = usize::from(area.width).saturating_sub(SCROLL_INDICATOR_WIDTH);
     let (mut from, mut to) = (0, model.tabs.len());
     while width(from, to) > room && to - from > 1 {
         if model.tab - from > to - 1 - model.tab { from += 1 } else { to -= 1 }
@@ -198,9 +198,9 @@ pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
 }
 
 /// Draws the footer: as many key hints as fit, and the learner's progress.
-fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
+fn footer(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
     let (earned, possible) = model.points();
-    let points = match possible > 0 && area.width >= ROOMY {
+    let points = match possible > 0 && area.width >= MIN_WIDTH_FOR_POINTS {
         true => format!(", {earned} of {possible} points"),
         false => String::new(),
     };
@@ -208,17 +208,17 @@ fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
     let ended = model.tabs.get(model.tab).filter(|tab| tab.ended.is_some());
     let command = model.next_command();
     let command = command.as_deref().map(|command| ("Enter", command));
-    let fixed: &[(&str, &str)] = match (model.hands, ended) {
-        (Hands::Earlier, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
-        (Hands::Shell, Some(tab)) if matches!(tab.kind, Kind::Work(..)) => &[("Enter", "back to the step")],
-        (Hands::Shell, Some(_)) => &[("Enter", "new shell"), ("Ctrl-G", "the book")],
-        (Hands::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
-        (Hands::Book, _) => {
+    let fixed: &[(&str, &str)] = match (model.focus, ended) {
+        (Focus::Scrollback, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
+        (Focus::Shell, Some(tab)) if matches!(tab.kind, Kind::Work(..)) => &[("Enter", "back to the step")],
+        (Focus::Shell, Some(_)) => &[("Enter", "new shell"), ("Ctrl-G", "the book")],
+        (Focus::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
+        (Focus::Book, _) => {
             &[("n p", "next, previous"), ("?", "keys"), ("Esc", "to the shell"), ("h", "hint"), ("Up Down", "scroll")]
         }
     };
-    let lead = (model.hands == Hands::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
-    let command = command.filter(|_| lead.is_some() || model.hands == Hands::Book);
+    let lead = (model.focus == Focus::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
+    let command = command.filter(|_| lead.is_some() || model.focus == Focus::Book);
     let keys = lead.into_iter().chain(command).chain(fixed.iter().copied());
     let mut room = usize::from(area.width).saturating_sub(columns(&right) + 1);
     let mut spans = Vec::new();
@@ -231,5 +231,5 @@ fn foot(model: &Model, area: Rect, signs: &Signs, buffer: &mut Buffer) {
         spans.push(Span::styled(format!(" {does} "), theme::PLAIN));
         room = room.saturating_sub(takes);
     }
-    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, signs.cut);
+    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
 }

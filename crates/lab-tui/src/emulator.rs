@@ -18,12 +18,12 @@ use ratatui::buffer::Buffer;
 use ratatui::layout::{Position, Rect};
 use ratatui::style::{Color, Modifier, Style};
 
-use crate::key_bytes::Asked;
+use crate::key_bytes::Modes;
 
 /// The number of scrollback lines.
-const HISTORY: usize = 5_000;
+const SCROLLBACK_LINES: usize = 5_000;
 /// The minimum size (rows, columns). Neither programs nor the emulator handle smaller ones.
-const SMALLEST: (u16, u16) = (2, 10);
+const MIN_SIZE: (u16, u16) = (2, 10);
 
 thread_local! {
     static GUARDED: ThreadCell<bool> = const { ThreadCell::new(false) };
@@ -36,15 +36,15 @@ pub fn is_guarded() -> bool {
 
 /// A terminal emulator.
 pub struct Emulator {
-    term: Term<Answers>,
-    parser: Processor<AtOnce>,
+    term: Term<Responder>,
+    parser: Processor<NoSyncUpdates>,
     answers: Sender<Vec<u8>>,
 }
 
 /// Forwards the terminal's responses to a program's queries.
-struct Answers(Sender<Vec<u8>>);
+struct Responder(Sender<Vec<u8>>);
 
-impl EventListener for Answers {
+impl EventListener for Responder {
     fn send_event(&self, event: Event) {
         if let Event::PtyWrite(text) = event {
             // Sending fails only if the shell has exited.
@@ -55,9 +55,9 @@ impl EventListener for Answers {
 
 /// Disables synchronized updates, because a program that exits in the middle of one would freeze the screen.
 #[derive(Default)]
-struct AtOnce;
+struct NoSyncUpdates;
 
-impl Timeout for AtOnce {
+impl Timeout for NoSyncUpdates {
     fn set_timeout(&mut self, _: std::time::Duration) {}
 
     fn clear_timeout(&mut self) {}
@@ -74,7 +74,7 @@ struct Size {
 
 impl Size {
     fn of((rows, columns): (u16, u16)) -> Self {
-        Self { rows: rows.max(SMALLEST.0).into(), columns: columns.max(SMALLEST.1).into() }
+        Self { rows: rows.max(MIN_SIZE.0).into(), columns: columns.max(MIN_SIZE.1).into() }
     }
 }
 
@@ -95,8 +95,8 @@ impl Dimensions for Size {
 impl Emulator {
     /// Creates an emulator of `size` (rows, columns). Responses to programs' queries are sent to `answers`.
     pub fn new(size: (u16, u16), answers: Sender<Vec<u8>>) -> Self {
-        let config = Config { scrolling_history: HISTORY, ..Config::default() };
-        let term = Term::new(config, &Size::of(size), Answers(answers.clone()));
+        let config = Config { scrolling_history: SCROLLBACK_LINES, ..Config::default() };
+        let term = Term::new(config, &Size::of(size), Responder(answers.clone()));
         Self { term, parser: Processor::new(), answers }
     }
 
@@ -130,12 +130,12 @@ impl Emulator {
     }
 
     /// Returns the terminal modes that programs have enabled.
-    pub fn asked(&self) -> Asked {
+    pub fn modes(&self) -> Modes {
         let mode = *self.term.mode();
-        Asked {
+        Modes {
             application_cursor: mode.contains(TermMode::APP_CURSOR),
             bracketed_paste: mode.contains(TermMode::BRACKETED_PASTE),
-            whole_screen: mode.contains(TermMode::ALT_SCREEN),
+            alternate_screen: mode.contains(TermMode::ALT_SCREEN),
             mouse: mode.intersects(TermMode::MOUSE_MODE) && mode.contains(TermMode::SGR_MOUSE),
         }
     }
@@ -147,7 +147,7 @@ impl Emulator {
 
     /// Scrolls by `lines`. Positive values scroll back.
     pub fn scroll(&mut self, lines: i32) {
-        let most = i32::try_from(HISTORY).unwrap_or(i32::MAX);
+        let most = i32::try_from(SCROLLBACK_LINES).unwrap_or(i32::MAX);
         self.term.scroll_display(Scroll::Delta(lines.clamp(-most, most)));
     }
 
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_line_is_whole_again_on_a_wider_terminal() {
+    fn lines_reflow_on_resize() {
         let (mut emulator, _) = emulator((4, 10));
         emulator.print(b"0123456789abcd\r\n$ ");
         assert_eq!(drawn(&emulator, 10, 4), ["0123456789", "abcd", "$", ""]);
@@ -286,21 +286,21 @@ mod tests {
     fn an_editor_leaves_the_screen_as_it_was() {
         let (mut emulator, _) = emulator((3, 20));
         emulator.print("$ vim\r\n\x1b[?1049h\x1b[H\x1b[2J~ 世界".as_bytes());
-        assert!(emulator.asked().whole_screen);
+        assert!(emulator.modes().alternate_screen);
         assert_eq!(drawn(&emulator, 20, 3)[0], "~ 世 界");
         emulator.print(b"\x1b[?1049l$ ");
         assert_eq!(drawn(&emulator, 20, 3), ["$ vim", "$", ""]);
     }
 
     #[test]
-    fn programs_are_answered() {
+    fn cursor_position_queries_are_answered() {
         let (mut emulator, answered) = emulator((3, 20));
         emulator.print(b"ab\x1b[6n");
         assert_eq!(answered.try_recv().unwrap(), b"\x1b[1;3R");
     }
 
     #[test]
-    fn what_is_selected_has_no_breaks_that_the_terminal_made() {
+    fn a_selection_omits_soft_line_breaks() {
         let (mut emulator, _) = emulator((3, 10));
         emulator.print(b"SWMTKN-1-0123456789 ok");
         emulator.select_from((0, 0));
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_bring_it_down() {
+    fn random_input_does_not_crash_the_emulator() {
         // A fixed seed keeps the test deterministic.
         let mut seed = 7u64;
         let mut next = |below: u64| {

@@ -4,19 +4,19 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers, MouseButton, Mo
 
 /// The terminal modes that a program has enabled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Asked {
+pub struct Modes {
     /// Application cursor keys.
     pub application_cursor: bool,
     /// Bracketed paste.
     pub bracketed_paste: bool,
     /// The alternate screen, as used by editors and pagers.
-    pub whole_screen: bool,
+    pub alternate_screen: bool,
     /// Mouse reporting.
     pub mouse: bool,
 }
 
 /// Encodes a key press. Returns nothing for keys that xterm doesn't encode.
-pub fn key(event: &KeyEvent, asked: Asked) -> Vec<u8> {
+pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
     let held = event.modifiers;
     // xterm's modifier parameter is 1 plus 1 for Shift, 2 for Alt and 4 for Ctrl.
     let number = 1
@@ -24,7 +24,7 @@ pub fn key(event: &KeyEvent, asked: Asked) -> Vec<u8> {
         + 2 * u8::from(held.contains(KeyModifiers::ALT))
         + 4 * u8::from(held.contains(KeyModifiers::CONTROL));
     let letter = |last: char| match number {
-        1 if asked.application_cursor => format!("\x1bO{last}"),
+        1 if modes.application_cursor => format!("\x1bO{last}"),
         1 => format!("\x1b[{last}"),
         _ => format!("\x1b[1;{number}{last}"),
     };
@@ -87,22 +87,22 @@ fn with_alt(mut bytes: Vec<u8>, held: KeyModifiers) -> Vec<u8> {
 }
 
 /// Encodes pasted text. With bracketed paste, the program doesn't run any of it until the user presses Enter.
-pub fn paste(text: &str, asked: Asked) -> Vec<u8> {
+pub fn paste(text: &str, modes: Modes) -> Vec<u8> {
     // Remove control characters, so that the text can't end the bracketed paste early.
     let text: String = text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect();
-    match asked.bracketed_paste {
+    match modes.bracketed_paste {
         true => format!("\x1b[200~{text}\x1b[201~").into_bytes(),
         false => text.replace('\n', "\r").into_bytes(),
     }
 }
 
 /// Encodes the input that replaces the shell's current line with a command, without running it.
-pub fn command(line: &str, asked: Asked) -> Vec<u8> {
+pub fn command(line: &str, modes: Modes) -> Vec<u8> {
     let mut bytes = vec![0x15];
-    match asked.bracketed_paste {
-        true => bytes.extend(paste(line, asked)),
+    match modes.bracketed_paste {
+        true => bytes.extend(paste(line, modes)),
         // Without bracketed paste, each newline would submit the line before it.
-        false => bytes.extend(paste(&joined(line), asked)),
+        false => bytes.extend(paste(&joined(line), modes)),
     }
     bytes
 }
@@ -120,7 +120,7 @@ fn joined(line: &str) -> String {
 
 /// Encodes a mouse event at a zero-based cell of the terminal. If the program hasn't enabled mouse reporting, the wheel
 /// is sent as arrow keys.
-pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), asked: Asked) -> Vec<u8> {
+pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), modes: Modes) -> Vec<u8> {
     let button = |button: MouseButton| match button {
         MouseButton::Left => 0,
         MouseButton::Middle => 1,
@@ -134,12 +134,12 @@ pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), asked: Asked) -> Vec
         MouseEventKind::ScrollDown => (65, 'M'),
         _ => return Vec::new(),
     };
-    if asked.mouse {
+    if modes.mouse {
         return format!("\x1b[<{code};{};{}{last}", column + 1, row + 1).into_bytes();
     }
     match code {
-        64 => key(&KeyEvent::from(KeyCode::Up), asked).repeat(3),
-        65 => key(&KeyEvent::from(KeyCode::Down), asked).repeat(3),
+        64 => key(&KeyEvent::from(KeyCode::Up), modes).repeat(3),
+        65 => key(&KeyEvent::from(KeyCode::Down), modes).repeat(3),
         _ => Vec::new(),
     }
 }
@@ -149,13 +149,13 @@ mod tests {
     use super::*;
 
     fn bytes(code: KeyCode, held: KeyModifiers) -> Vec<u8> {
-        key(&KeyEvent::new(code, held), Asked::default())
+        key(&KeyEvent::new(code, held), Modes::default())
     }
 
     #[test]
     fn keys_are_what_xterm_sends() {
         let none = KeyModifiers::NONE;
-        for (code, held, told) in [
+        for (code, held, expected) in [
             (KeyCode::Char('a'), none, "a"),
             (KeyCode::Char('é'), none, "é"),
             (KeyCode::Char('c'), KeyModifiers::CONTROL, "\x03"),
@@ -172,33 +172,33 @@ mod tests {
             (KeyCode::F(5), none, "\x1b[15~"),
             (KeyCode::F(12), none, "\x1b[24~"),
         ] {
-            assert_eq!(String::from_utf8_lossy(&bytes(code, held)), told, "{code:?} {held:?}");
+            assert_eq!(String::from_utf8_lossy(&bytes(code, held)), expected, "{code:?} {held:?}");
         }
-        let asked = Asked { application_cursor: true, ..Asked::default() };
-        assert_eq!(key(&KeyEvent::from(KeyCode::Up), asked), b"\x1bOA");
+        let modes = Modes { application_cursor: true, ..Modes::default() };
+        assert_eq!(key(&KeyEvent::from(KeyCode::Up), modes), b"\x1bOA");
     }
 
     #[test]
-    fn a_command_is_put_in_but_not_run() {
+    fn a_command_is_typed_but_not_run() {
         let line = "docker service create \\\n  --name web nginx";
-        let plain = command(line, Asked::default());
+        let plain = command(line, Modes::default());
         assert_eq!(String::from_utf8_lossy(&plain), "\x15docker service create --name web nginx");
-        let marked = command(line, Asked { bracketed_paste: true, ..Asked::default() });
+        let marked = command(line, Modes { bracketed_paste: true, ..Modes::default() });
         assert_eq!(String::from_utf8_lossy(&marked), format!("\x15\x1b[200~{line}\x1b[201~"));
     }
 
     #[test]
-    fn what_is_pasted_cannot_end_its_mark() {
-        let asked = Asked { bracketed_paste: true, ..Asked::default() };
-        assert_eq!(paste("a\x1b[201~\nb", asked), b"\x1b[200~a[201~\nb\x1b[201~");
+    fn pasted_text_cannot_end_bracketed_paste() {
+        let modes = Modes { bracketed_paste: true, ..Modes::default() };
+        assert_eq!(paste("a\x1b[201~\nb", modes), b"\x1b[200~a[201~\nb\x1b[201~");
     }
 
     #[test]
-    fn the_wheel_moves_a_pager_that_knows_no_mouse() {
+    fn the_wheel_sends_arrow_keys_without_mouse_reporting() {
         let wheel = MouseEvent { kind: MouseEventKind::ScrollUp, column: 9, row: 9, modifiers: KeyModifiers::NONE };
-        let pager = Asked { whole_screen: true, ..Asked::default() };
+        let pager = Modes { alternate_screen: true, ..Modes::default() };
         assert_eq!(mouse(&wheel, (0, 0), pager), b"\x1b[A\x1b[A\x1b[A");
-        let editor = Asked { mouse: true, ..pager };
+        let editor = Modes { mouse: true, ..pager };
         assert_eq!(mouse(&wheel, (4, 2), editor), b"\x1b[<64;5;3M");
     }
 }

@@ -5,7 +5,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 /// An action that is bound to a key in the book pane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Act {
+pub enum Action {
     /// Types the step's next command into the shell.
     Type,
     /// Goes to the next step.
@@ -25,7 +25,7 @@ pub enum Act {
     /// Switches to a shell by its 1-based number.
     ShellNumber(usize),
     /// Enters the shell's scrollback.
-    Earlier,
+    Scrollback,
     /// Toggles whether the focused pane fills the window.
     Zoom,
     /// Shows or hides the answers of the quiz.
@@ -37,7 +37,7 @@ pub enum Act {
     /// Shows the key bindings.
     Help,
     /// Quits, leaving the lab running.
-    Leave,
+    Quit,
     /// Returns the focus to the shell.
     Back,
     /// Sends a literal Ctrl-G to the shell.
@@ -45,10 +45,10 @@ pub enum Act {
 }
 
 /// A help entry: the keys and their description.
-type Told = (&'static str, &'static str);
+type HelpEntry = (&'static str, &'static str);
 
 /// The help entries, in titled groups.
-pub const HELP: [(&str, &[Told]); 4] = [
+pub const HELP: [(&str, &[HelpEntry]); 4] = [
     (
         "The step",
         &[
@@ -93,34 +93,34 @@ pub fn is_stop(key: &KeyEvent) -> bool {
 }
 
 /// Returns the action that `key` triggers while the book has the focus.
-pub fn act(key: &KeyEvent) -> Option<Act> {
+pub fn action(key: &KeyEvent) -> Option<Action> {
     if key.modifiers.intersects(KeyModifiers::CONTROL | KeyModifiers::ALT) {
         return None;
     }
     Some(match key.code {
-        KeyCode::Enter => Act::Type,
-        KeyCode::Char('n') | KeyCode::Right => Act::Next,
-        KeyCode::Char('p') | KeyCode::Left => Act::Previous,
-        KeyCode::Char('h') => Act::Hint,
-        KeyCode::Char('o') => Act::Steps,
-        KeyCode::Up => Act::Lines(-1),
-        KeyCode::Down => Act::Lines(1),
-        KeyCode::PageUp => Act::Pages(-1),
-        KeyCode::PageDown | KeyCode::Char(' ') => Act::Pages(1),
-        KeyCode::Home => Act::Lines(i32::MIN),
-        KeyCode::End => Act::Lines(i32::MAX),
-        KeyCode::Tab => Act::Shell(1),
-        KeyCode::BackTab => Act::Shell(-1),
-        KeyCode::Char(digit @ '1'..='9') => Act::ShellNumber(digit as usize - '0' as usize),
-        KeyCode::Char('b') => Act::Earlier,
-        KeyCode::Char('z') => Act::Zoom,
-        KeyCode::Char('a') => Act::Answers,
-        KeyCode::Char('S') => Act::Solve,
-        KeyCode::Char('R') => Act::Reset,
-        KeyCode::Char('?') | KeyCode::F(1) => Act::Help,
-        KeyCode::Char('q') => Act::Leave,
-        KeyCode::Char('g') => Act::Switch,
-        KeyCode::Esc => Act::Back,
+        KeyCode::Enter => Action::Type,
+        KeyCode::Char('n') | KeyCode::Right => Action::Next,
+        KeyCode::Char('p') | KeyCode::Left => Action::Previous,
+        KeyCode::Char('h') => Action::Hint,
+        KeyCode::Char('o') => Action::Steps,
+        KeyCode::Up => Action::Lines(-1),
+        KeyCode::Down => Action::Lines(1),
+        KeyCode::PageUp => Action::Pages(-1),
+        KeyCode::PageDown | KeyCode::Char(' ') => Action::Pages(1),
+        KeyCode::Home => Action::Lines(i32::MIN),
+        KeyCode::End => Action::Lines(i32::MAX),
+        KeyCode::Tab => Action::Shell(1),
+        KeyCode::BackTab => Action::Shell(-1),
+        KeyCode::Char(digit @ '1'..='9') => Action::ShellNumber(digit as usize - '0' as usize),
+        KeyCode::Char('b') => Action::Scrollback,
+        KeyCode::Char('z') => Action::Zoom,
+        KeyCode::Char('a') => Action::Answers,
+        KeyCode::Char('S') => Action::Solve,
+        KeyCode::Char('R') => Action::Reset,
+        KeyCode::Char('?') | KeyCode::F(1) => Action::Help,
+        KeyCode::Char('q') => Action::Quit,
+        KeyCode::Char('g') => Action::Switch,
+        KeyCode::Esc => Action::Back,
         _ => return None,
     })
 }

@@ -1,4 +1,4 @@
-//! The workbook's state machine. It does no I/O: [`Model::key`] and [`Model::news`] update the state, and side effects
+//! The workbook's state machine. It does no I/O: [`Model::key`] and [`Model::event`] update the state, and side effects
 //! are returned for the caller to perform.
 
 use std::sync::Arc;
@@ -7,21 +7,21 @@ use lab::report::CheckReport;
 use lab::{Lab, Step, StepKind};
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 
-use crate::keys::{self, Act};
+use crate::keys::{self, Action};
 use crate::prose::StepLines;
 use lab_learner::session::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
-use lab_learner::watcher::event::{News, for_nothing, holds};
+use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
 
 /// The pane that has the keyboard focus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Hands {
+pub enum Focus {
     /// All keys except Ctrl-G go to the shell.
     Shell,
     /// Keys scroll the text and act on the step.
     Book,
     /// Keys scroll through the shell's earlier output.
-    Earlier,
+    Scrollback,
 }
 
 /// The severity of a note, which determines its style.
@@ -37,7 +37,7 @@ pub enum Tone {
 
 /// A dialog that is drawn over the workbook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Over {
+pub enum Dialog {
     /// The key bindings.
     Help,
     /// The list of steps, with the index of the selected one.
@@ -48,7 +48,7 @@ pub enum Over {
 
 /// A side effect that the event loop performs for the model.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Deed {
+pub enum Effect {
     /// Sends a key to the active shell.
     Key(KeyEvent),
     /// Types a command into the active shell, given the step's index and the command's index.
@@ -60,7 +60,7 @@ pub enum Deed {
     /// Removes this tab, which is the last one.
     Close(usize),
     /// Sets the step that the watcher evaluates.
-    LookAt(Option<usize>),
+    Watch(Option<usize>),
     /// Requests this step's next hint.
     Hint(usize),
     /// Records that the learner moved past this demo while its checks passed.
@@ -70,7 +70,7 @@ pub enum Deed {
     /// Scrolls the active shell to its latest output.
     ScrollToEnd,
     /// Quits.
-    Leave,
+    Quit,
 }
 
 /// The dimensions of the laid-out text, which scrolling needs.
@@ -88,7 +88,7 @@ pub struct Page {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hint {
     /// The number of the author's hints to show.
-    pub told: usize,
+    pub shown: usize,
 }
 
 /// The state of the workbook.
@@ -116,9 +116,9 @@ pub struct Model {
     /// The index of the active tab.
     pub tab: usize,
     /// The pane that has the keyboard focus.
-    pub hands: Hands,
+    pub focus: Focus,
     /// The open dialog.
-    pub over: Option<Over>,
+    pub dialog: Option<Dialog>,
     /// Whether the focused pane fills the window.
     pub zoomed: bool,
     /// Whether the quiz answers are shown.
@@ -133,7 +133,7 @@ impl Model {
     /// Creates the initial state, with the step at index `at` as the current one.
     pub fn new(lab: Arc<Lab>, progress: Vec<StepProgress>, at: usize) -> Self {
         let nodes = lab.cluster.nodes().into_iter().map(|node| Tab::new(Kind::Node(node)));
-        let tabs: Vec<Tab> = nodes.chain([Tab::new(Kind::Own)]).collect();
+        let tabs: Vec<Tab> = nodes.chain([Tab::new(Kind::Host)]).collect();
         let first = progress.iter().all(|step| step.state == StepState::Open);
         let welcome = "This is a real shell. Type the book's commands, or press Ctrl-G Enter to have them typed.";
         let mut model = Self {
@@ -148,8 +148,8 @@ impl Model {
             typed: None,
             tabs,
             tab: 0,
-            hands: Hands::Shell,
-            over: None,
+            focus: Focus::Shell,
+            dialog: None,
             zoomed: false,
             answers: false,
             top: 0,
@@ -177,30 +177,30 @@ impl Model {
     }
 
     /// Handles a key press.
-    pub fn key(&mut self, key: &KeyEvent) -> Vec<Deed> {
-        if let Some(over) = self.over {
-            return self.key_over(over, key);
+    pub fn key(&mut self, key: &KeyEvent) -> Vec<Effect> {
+        if let Some(dialog) = self.dialog {
+            return self.key_in_dialog(dialog, key);
         }
         if keys::is_switch(key) {
             // Ctrl-G isn't a toggle, so the keys that follow it always mean the same.
-            let from = std::mem::replace(&mut self.hands, Hands::Book);
-            return if from == Hands::Earlier { vec![Deed::ScrollToEnd] } else { Vec::new() };
+            let from = std::mem::replace(&mut self.focus, Focus::Book);
+            return if from == Focus::Scrollback { vec![Effect::ScrollToEnd] } else { Vec::new() };
         }
-        match self.hands {
-            Hands::Shell => self.key_for_shell(key),
-            Hands::Earlier => self.key_earlier(key),
-            Hands::Book => match keys::act(key) {
+        match self.focus {
+            Focus::Shell => self.key_for_shell(key),
+            Focus::Scrollback => self.key_in_scrollback(key),
+            Focus::Book => match keys::action(key) {
                 Some(act) => self.act(act),
                 // A key without a binding was probably meant for the shell.
                 None => {
-                    self.hands = Hands::Shell;
+                    self.focus = Focus::Shell;
                     self.key_for_shell(key)
                 }
             },
         }
     }
 
-    fn key_for_shell(&mut self, key: &KeyEvent) -> Vec<Deed> {
+    fn key_for_shell(&mut self, key: &KeyEvent) -> Vec<Effect> {
         let enter = key.code == KeyCode::Enter;
         if (enter || keys::is_stop(key)) && self.typed == Some(self.tab) {
             self.typed = None;
@@ -211,32 +211,32 @@ impl Model {
             Some(Tab { ended: Some(_), .. }) => Vec::new(),
             // `solve` and `reset` take no input, but can be interrupted.
             Some(Tab { kind: Kind::Work(..), .. }) if !keys::is_stop(key) => Vec::new(),
-            _ => vec![Deed::Key(*key)],
+            _ => vec![Effect::Key(*key)],
         }
     }
 
-    fn key_earlier(&mut self, key: &KeyEvent) -> Vec<Deed> {
+    fn key_in_scrollback(&mut self, key: &KeyEvent) -> Vec<Effect> {
         match key.code {
-            KeyCode::Up => vec![Deed::Scroll(1)],
-            KeyCode::Down => vec![Deed::Scroll(-1)],
-            KeyCode::PageUp | KeyCode::Char('b') => vec![Deed::Scroll(10)],
-            KeyCode::PageDown | KeyCode::Char(' ') => vec![Deed::Scroll(-10)],
-            KeyCode::Home => vec![Deed::Scroll(i32::MAX)],
+            KeyCode::Up => vec![Effect::Scroll(1)],
+            KeyCode::Down => vec![Effect::Scroll(-1)],
+            KeyCode::PageUp | KeyCode::Char('b') => vec![Effect::Scroll(10)],
+            KeyCode::PageDown | KeyCode::Char(' ') => vec![Effect::Scroll(-10)],
+            KeyCode::Home => vec![Effect::Scroll(i32::MAX)],
             _ => {
-                self.hands = Hands::Shell;
-                vec![Deed::ScrollToEnd]
+                self.focus = Focus::Shell;
+                vec![Effect::ScrollToEnd]
             }
         }
     }
 
-    fn key_over(&mut self, over: Over, key: &KeyEvent) -> Vec<Deed> {
-        self.over = None;
-        match (over, key.code) {
-            (Over::Help, _) => {}
-            (Over::Ask(work), KeyCode::Char('y' | 'Y')) => return self.work(work),
-            (Over::Ask(_), _) => {}
-            (Over::Steps(at), KeyCode::Enter) => return self.go_to(at),
-            (Over::Steps(at), code) => {
+    fn key_in_dialog(&mut self, dialog: Dialog, key: &KeyEvent) -> Vec<Effect> {
+        self.dialog = None;
+        match (dialog, key.code) {
+            (Dialog::Help, _) => {}
+            (Dialog::Ask(work), KeyCode::Char('y' | 'Y')) => return self.work(work),
+            (Dialog::Ask(_), _) => {}
+            (Dialog::Steps(at), KeyCode::Enter) => return self.go_to(at),
+            (Dialog::Steps(at), code) => {
                 let last = self.lab.steps.len() - 1;
                 let at = match code {
                     KeyCode::Up | KeyCode::Char('p') => at.saturating_sub(1),
@@ -247,55 +247,55 @@ impl Model {
                     KeyCode::End => last,
                     _ => return Vec::new(),
                 };
-                self.over = Some(Over::Steps(at.min(last)));
+                self.dialog = Some(Dialog::Steps(at.min(last)));
             }
         }
         Vec::new()
     }
 
-    fn act(&mut self, act: Act) -> Vec<Deed> {
+    fn act(&mut self, act: Action) -> Vec<Effect> {
         match act {
-            Act::Type => return self.type_command(),
-            Act::Next if self.at + 1 < self.lab.steps.len() => {
+            Action::Type => return self.type_command(),
+            Action::Next if self.at + 1 < self.lab.steps.len() => {
                 let passed = self.passed();
                 return passed.into_iter().chain(self.go_to(self.at + 1)).collect();
             }
-            Act::Next => {
+            Action::Next => {
                 self.note = Some(("This is the last step.".to_owned(), Tone::Plain));
                 return self.passed().into_iter().collect();
             }
-            Act::Previous => return self.go_to(self.at.saturating_sub(1)),
-            Act::Hint => return vec![Deed::Hint(self.at)],
-            Act::Steps => self.over = Some(Over::Steps(self.at)),
-            Act::Lines(lines) => self.scroll(lines),
-            Act::Pages(pages) => {
+            Action::Previous => return self.go_to(self.at.saturating_sub(1)),
+            Action::Hint => return vec![Effect::Hint(self.at)],
+            Action::Steps => self.dialog = Some(Dialog::Steps(self.at)),
+            Action::Lines(lines) => self.scroll(lines),
+            Action::Pages(pages) => {
                 // Keep two lines of overlap for context.
                 let page = i32::try_from(self.page.seen.saturating_sub(2).max(1)).unwrap_or(1);
                 self.scroll(pages * page);
             }
-            Act::Shell(by) => {
+            Action::Shell(by) => {
                 let count = self.tabs.len();
                 let back = if by < 0 { count - 1 } else { 1 };
                 return self.go_to_tab((self.tab + back) % count);
             }
-            Act::ShellNumber(number) if number <= self.tabs.len() => {
+            Action::ShellNumber(number) if number <= self.tabs.len() => {
                 return self.go_to_tab(number - 1);
             }
-            Act::ShellNumber(_) => {}
-            Act::Earlier => {
-                self.hands = Hands::Earlier;
-                return vec![Deed::Scroll(10)];
+            Action::ShellNumber(_) => {}
+            Action::Scrollback => {
+                self.focus = Focus::Scrollback;
+                return vec![Effect::Scroll(10)];
             }
-            Act::Zoom => self.zoomed = !self.zoomed,
-            Act::Answers => self.answers = !self.answers,
-            Act::Solve => self.over = Some(Over::Ask(Work::Solve)),
-            Act::Reset => self.over = Some(Over::Ask(Work::Reset)),
-            Act::Help => self.over = Some(Over::Help),
-            Act::Leave => return vec![Deed::Leave],
-            Act::Back => self.hands = Hands::Shell,
-            Act::Switch => {
-                self.hands = Hands::Shell;
-                return vec![Deed::Key(keys::switch())];
+            Action::Zoom => self.zoomed = !self.zoomed,
+            Action::Answers => self.answers = !self.answers,
+            Action::Solve => self.dialog = Some(Dialog::Ask(Work::Solve)),
+            Action::Reset => self.dialog = Some(Dialog::Ask(Work::Reset)),
+            Action::Help => self.dialog = Some(Dialog::Help),
+            Action::Quit => return vec![Effect::Quit],
+            Action::Back => self.focus = Focus::Shell,
+            Action::Switch => {
+                self.focus = Focus::Shell;
+                return vec![Effect::Key(keys::switch())];
             }
         }
         Vec::new()
@@ -316,23 +316,23 @@ impl Model {
         }
     }
 
-    fn go_to(&mut self, at: usize) -> Vec<Deed> {
+    fn go_to(&mut self, at: usize) -> Vec<Effect> {
         self.at = at.min(self.lab.steps.len() - 1);
         self.checks = Vec::new();
         (self.busy, self.note, self.hint, self.command, self.typed) = (None, None, None, 0, None);
         self.show_step();
-        vec![self.look()]
+        vec![self.watch_effect()]
     }
 
     /// Selects the step to watch. Watching pauses during `solve` and `reset`, so that their work isn't credited to the
     /// learner.
-    fn look(&self) -> Deed {
+    fn watch_effect(&self) -> Effect {
         let works = self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..)) && tab.ended.is_none());
-        Deed::LookAt((!works).then_some(self.at))
+        Effect::Watch((!works).then_some(self.at))
     }
 
     /// Handles moving past a demo whose checks pass. It counts as done only if the shell history shows its commands.
-    fn passed(&mut self) -> Option<Deed> {
+    fn passed(&mut self) -> Option<Effect> {
         let holds = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;
         if !holds || !open(self.at) || (0..self.at).any(open) {
@@ -341,7 +341,7 @@ impl Model {
         if let Some(progress) = self.progress.get_mut(self.at) {
             progress.state = StepState::PassedBy;
         }
-        Some(Deed::Passed(self.at))
+        Some(Effect::Passed(self.at))
     }
 
     /// Returns the tab in which the step's next command is typed.
@@ -363,11 +363,11 @@ impl Model {
         }
     }
 
-    fn type_command(&mut self) -> Vec<Deed> {
+    fn type_command(&mut self) -> Vec<Effect> {
         if let Some(tab) = self.typed.take() {
-            let mut deeds = self.go_to_tab(tab);
-            deeds.push(Deed::Key(KeyCode::Enter.into()));
-            return deeds;
+            let mut effects = self.go_to_tab(tab);
+            effects.push(Effect::Key(KeyCode::Enter.into()));
+            return effects;
         }
         if self.step().commands.is_empty() {
             let text = "An exercise has no command to type. Press h for a hint.";
@@ -375,81 +375,81 @@ impl Model {
             return Vec::new();
         }
         if self.command >= self.step().commands.len() {
-            return self.act(Act::Next);
+            return self.act(Action::Next);
         }
         let tab = self.tab_of_step();
-        self.hands = Hands::Shell;
-        let mut deeds = self.show(tab);
-        deeds.push(Deed::Type(self.at, self.command));
+        self.focus = Focus::Shell;
+        let mut effects = self.show(tab);
+        effects.push(Effect::Type(self.at, self.command));
         self.command += 1;
         self.typed = Some(tab);
         self.note = Some(("Enter runs the command. You can edit it first.".to_owned(), Tone::Plain));
-        deeds
+        effects
     }
 
-    fn show(&mut self, tab: usize) -> Vec<Deed> {
+    fn show(&mut self, tab: usize) -> Vec<Effect> {
         self.tab = tab;
         match self.tabs.get(tab) {
-            Some(Tab { ended: Some(_), kind: Kind::Node(_) | Kind::Own }) => self.renew(),
-            _ => vec![Deed::Open(tab)],
+            Some(Tab { ended: Some(_), kind: Kind::Node(_) | Kind::Host }) => self.renew(),
+            _ => vec![Effect::Open(tab)],
         }
     }
 
     /// Restarts the active shell.
-    fn renew(&mut self) -> Vec<Deed> {
+    fn renew(&mut self) -> Vec<Effect> {
         if let Some(tab) = self.tabs.get_mut(self.tab) {
             tab.ended = None;
         }
-        vec![Deed::Renew(self.tab)]
+        vec![Effect::Renew(self.tab)]
     }
 
-    fn work(&mut self, work: Work) -> Vec<Deed> {
+    fn work(&mut self, work: Work) -> Vec<Effect> {
         if self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..))) {
             self.note = Some(("A solve or reset tab is still open. Finish that one first.".to_owned(), Tone::Plain));
             return Vec::new();
         }
         self.tabs.push(Tab::new(Kind::Work(work, self.at)));
         self.tab = self.tabs.len() - 1;
-        self.hands = Hands::Shell;
-        vec![self.look(), Deed::Open(self.tab)]
+        self.focus = Focus::Shell;
+        vec![self.watch_effect(), Effect::Open(self.tab)]
     }
 
     /// Closes the tab of a finished `solve` or `reset`, and switches to the step's shell.
-    fn close_work(&mut self) -> Vec<Deed> {
+    fn close_work(&mut self) -> Vec<Effect> {
         let gone = self.tab;
         self.tabs.remove(gone);
         self.tab = 0;
         self.command = 0;
         let tab = self.tab_of_step();
-        let mut deeds = vec![Deed::Close(gone)];
-        deeds.extend(self.show(tab));
-        deeds
+        let mut effects = vec![Effect::Close(gone)];
+        effects.extend(self.show(tab));
+        effects
     }
 
     /// Switches to a tab and focuses its shell.
-    pub fn go_to_tab(&mut self, tab: usize) -> Vec<Deed> {
-        self.hands = Hands::Shell;
+    pub fn go_to_tab(&mut self, tab: usize) -> Vec<Effect> {
+        self.focus = Focus::Shell;
         self.show(tab)
     }
 
     /// Handles the exit of a tab's shell.
-    pub fn ended(&mut self, tab: usize, code: Ended) -> Vec<Deed> {
+    pub fn ended(&mut self, tab: usize, code: Ended) -> Vec<Effect> {
         let Some(tab) = self.tabs.get_mut(tab) else { return Vec::new() };
         tab.ended = Some(code);
-        if matches!(tab.kind, Kind::Work(..)) { vec![self.look()] } else { Vec::new() }
+        if matches!(tab.kind, Kind::Work(..)) { vec![self.watch_effect()] } else { Vec::new() }
     }
 
     /// Sets the number of hints to show for a step.
-    pub fn hinted(&mut self, step: usize, told: usize) {
+    pub fn hinted(&mut self, step: usize, shown: usize) {
         if step == self.at {
-            self.hint = Some(Hint { told });
+            self.hint = Some(Hint { shown });
         }
     }
 
     /// Handles an event from the watcher.
-    pub fn news(&mut self, news: News) {
-        match news {
-            News::Progress(progress) => {
+    pub fn on_watch_event(&mut self, event: WatchEvent) {
+        match event {
+            WatchEvent::Progress(progress) => {
                 let before = self.state(self.at);
                 self.progress = progress;
                 if before != StepState::Open && self.state(self.at) == StepState::Open {
@@ -457,25 +457,25 @@ impl Model {
                     self.note = None;
                 }
             }
-            News::Checks(step, checks, busy) if step == self.at => {
+            WatchEvent::Checks(step, checks, busy) if step == self.at => {
                 (self.checks, self.busy) = (checks, busy.map(|what| format!("in progress: {what}")));
             }
-            News::Done(step) if step == self.at => {
+            WatchEvent::Done(step) if step == self.at => {
                 let next = self.lab.steps.get(step + 1).map(|next| format!(" Ctrl-G n goes to {}.", next.title));
                 let next = next.unwrap_or_else(|| " That was the last step.".to_owned());
                 let word = if self.step().kind == StepKind::Exercise { "Well done!" } else { "Done." };
                 (self.note, self.hint) = (Some((format!("{word}{next}"), Tone::Good)), None);
             }
-            News::ForNothing(step, missing) if step == self.at => {
+            WatchEvent::NotSetUp(step, missing) if step == self.at => {
                 let text = format!(
                     "{} Do the earlier steps, or press Ctrl-G R to have them run for you.",
-                    for_nothing(&missing)
+                    not_set_up_message(&missing)
                 );
                 self.note = Some((text, Tone::Alert));
             }
-            News::Trouble(why) => (self.busy, self.checks) = (Some(why), Vec::new()),
+            WatchEvent::Error(why) => (self.busy, self.checks) = (Some(why), Vec::new()),
             // These events are for a step that is no longer the current one.
-            News::Checks(..) | News::Done(_) | News::ForNothing(..) => {}
+            WatchEvent::Checks(..) | WatchEvent::Done(_) | WatchEvent::NotSetUp(..) => {}
         }
     }
 }

@@ -6,24 +6,24 @@ use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
 use crate::keys;
-use crate::model::{Model, Over};
-use crate::theme::{self, Signs};
+use crate::model::{Dialog, Model};
+use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut, wrap};
 use lab_learner::session::StepState;
 use lab_learner::terminal::tab::Work;
 
 /// Draws the open dialog. Returns whether there was one.
-pub fn draw(model: &Model, signs: &Signs, buffer: &mut Buffer) -> bool {
+pub fn draw(model: &Model, symbols: &Symbols, buffer: &mut Buffer) -> bool {
     let window = buffer.area;
     let room = usize::from(window.height.saturating_sub(4));
     let width = usize::from(window.width.saturating_sub(8)).min(72);
-    let (title, lines) = match model.over {
+    let (title, lines) = match model.dialog {
         None => return false,
-        Some(Over::Help) => ("Keys", help()),
-        Some(Over::Steps(at)) => ("Steps: Enter to select", steps(model, at, width, room, signs)),
-        Some(Over::Ask(work)) => ("Are you sure?", ask(model, work, width)),
+        Some(Dialog::Help) => ("Keys", help()),
+        Some(Dialog::Steps(at)) => ("Steps: Enter to select", steps(model, at, width, room, symbols)),
+        Some(Dialog::Ask(work)) => ("Are you sure?", ask(model, work, width)),
     };
-    frame(title, &lines, signs, buffer);
+    frame(title, &lines, symbols, buffer);
     true
 }
 
@@ -39,18 +39,18 @@ fn help() -> Vec<Line<'static>> {
     lines
 }
 
-fn steps(model: &Model, chosen: usize, width: usize, room: usize, signs: &Signs) -> Vec<Line<'static>> {
+fn steps(model: &Model, chosen: usize, width: usize, room: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let mut line_of_chosen = 0;
     let mut section = "";
     for (at, step) in model.lab.steps.iter().enumerate() {
         if step.section != section {
             section = &step.section;
-            lines.push(Line::styled(cut(section, width, signs.cut), theme::STRONG));
+            lines.push(Line::styled(cut(section, width, symbols.cut), theme::STRONG));
         }
         let sign = match model.state(at) {
-            StepState::Done => signs.done,
-            StepState::Skipped => signs.skipped,
+            StepState::Done => symbols.done,
+            StepState::Skipped => symbols.skipped,
             StepState::Open | StepState::PassedBy => " ",
         };
         let points = if step.points > 0 {
@@ -58,7 +58,7 @@ fn steps(model: &Model, chosen: usize, width: usize, room: usize, signs: &Signs)
         } else {
             String::new()
         };
-        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, step.title), width, signs.cut);
+        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, step.title), width, symbols.cut);
         if at == chosen {
             line_of_chosen = lines.len();
         }
@@ -95,7 +95,7 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
 }
 
 /// Draws a centred box that fits `lines`.
-fn frame(title: &str, lines: &[Line<'_>], signs: &Signs, buffer: &mut Buffer) {
+fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer) {
     let window = buffer.area;
     let inner = lines.iter().map(Line::width).max().unwrap_or(0).max(columns(title) + 2);
     let width = u16::try_from(inner + 4).unwrap_or(u16::MAX).min(window.width);
@@ -106,20 +106,20 @@ fn frame(title: &str, lines: &[Line<'_>], signs: &Signs, buffer: &mut Buffer) {
             cell.reset();
         }
     }
-    let across = signs.across.repeat(usize::from(width).saturating_sub(2));
-    let corners = if signs.down == "|" { ["+", "+", "+", "+"] } else { ["┌", "┐", "└", "┘"] };
+    let across = symbols.across.repeat(usize::from(width).saturating_sub(2));
+    let corners = if symbols.down == "|" { ["+", "+", "+", "+"] } else { ["┌", "┐", "└", "┘"] };
     let bottom = area.bottom() - 1;
     buffer.set_string(area.x, area.y, format!("{}{across}{}", corners[0], corners[1]), theme::FAINT);
     buffer.set_string(area.x, bottom, format!("{}{across}{}", corners[2], corners[3]), theme::FAINT);
     buffer.set_string(area.x + 2, area.y, format!(" {title} "), theme::STRONG);
     for y in area.y + 1..bottom {
-        buffer.set_string(area.x, y, signs.down, theme::FAINT);
-        buffer.set_string(area.right() - 1, y, signs.down, theme::FAINT);
+        buffer.set_string(area.x, y, symbols.down, theme::FAINT);
+        buffer.set_string(area.right() - 1, y, symbols.down, theme::FAINT);
     }
     for (line, y) in lines.iter().zip(area.y + 1..bottom) {
         buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
     }
     if lines.len() > usize::from(height).saturating_sub(2) {
-        buffer.set_string(area.x + 2, bottom, format!(" {} enlarge the window for more ", signs.cut), theme::FAINT);
+        buffer.set_string(area.x + 2, bottom, format!(" {} enlarge the window for more ", symbols.cut), theme::FAINT);
     }
 }

@@ -12,12 +12,12 @@ pub struct Run {
     /// Its text.
     pub text: String,
     /// Its style.
-    pub look: Look,
+    pub look: TextStyle,
 }
 
 /// The inline style of a span of text.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Look {
+pub enum TextStyle {
     /// Regular text.
     #[default]
     Plain,
@@ -112,10 +112,10 @@ impl Reader {
         match event {
             Event::Text(text) => match &mut self.code {
                 Some(code) => code.push_str(&text),
-                None => self.say(&text, self.look()),
+                None => self.push_text(&text, self.look()),
             },
-            Event::Code(text) => self.say(&text, Look::Code),
-            Event::SoftBreak | Event::HardBreak => self.say(" ", self.look()),
+            Event::Code(text) => self.push_text(&text, TextStyle::Code),
+            Event::SoftBreak | Event::HardBreak => self.push_text(" ", self.look()),
             Event::Html(text) => self.html.push_str(&text),
             Event::Start(tag) => self.start(&tag, step),
             Event::End(tag) => self.end(tag),
@@ -131,7 +131,7 @@ impl Reader {
                 self.quotes += 1;
                 if let Some(kind) = kind {
                     // This is an mdBook admonition, such as `> [!NOTE]`.
-                    self.say(&format!("{kind:?}. "), Look::Strong);
+                    self.push_text(&format!("{kind:?}. "), TextStyle::Strong);
                 }
             }
             Tag::List(first) => {
@@ -206,17 +206,17 @@ impl Reader {
         }
     }
 
-    fn look(&self) -> Look {
+    fn look(&self) -> TextStyle {
         match (self.strong, self.emphasis) {
-            (0, 0) => Look::Plain,
-            (0, _) => Look::Emphasis,
-            _ => Look::Strong,
+            (0, 0) => TextStyle::Plain,
+            (0, _) => TextStyle::Emphasis,
+            _ => TextStyle::Strong,
         }
     }
 
-    fn say(&mut self, text: &str, look: Look) {
+    fn push_text(&mut self, text: &str, look: TextStyle) {
         match self.runs.last_mut() {
-            Some(last) if last.look == look && look != Look::Code => last.text.push_str(text),
+            Some(last) if last.look == look && look != TextStyle::Code => last.text.push_str(text),
             _ => self.runs.push(Run { text: text.to_owned(), look }),
         }
     }
@@ -246,15 +246,15 @@ impl Reader {
         let mut rest = html.as_str();
         while let Some((before, after)) = rest.split_once('<') {
             if self.folded && !before.trim().is_empty() {
-                self.put(Block::Text(vec![Run { text: plain(before), look: Look::Plain }]));
+                self.put(Block::Text(vec![Run { text: plain(before), look: TextStyle::Plain }]));
             }
             rest = after;
             if after.starts_with("/details") {
                 self.folded = false;
             } else if after.starts_with("summary") {
-                let told = between(after, "<summary>", "</summary>").or_else(|| between(after, ">", "</summary>"));
+                let summary = between(after, "<summary>", "</summary>").or_else(|| between(after, ">", "</summary>"));
                 self.folded = false;
-                self.put(Block::Fold(inline(told.unwrap_or_default())));
+                self.put(Block::Fold(inline(summary.unwrap_or_default())));
                 self.folded = true;
                 rest = after.split_once("</summary>").map_or("", |(_, rest)| rest);
             } else if after.starts_with("figure") {
@@ -285,7 +285,7 @@ fn inline(html: &str) -> Vec<Run> {
             Some((code, text)) if at > 0 => (code, text),
             _ => ("", part),
         };
-        for (text, look) in [(code, Look::Code), (text, Look::Plain)] {
+        for (text, look) in [(code, TextStyle::Code), (text, TextStyle::Plain)] {
             if !text.is_empty() {
                 runs.push(Run { text: plain(text), look });
             }
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn lists_keep_their_numbers_and_their_depth() {
         let items = piece("Before:\n\n1. one\n2. two\n   - inner `x`\n\nAfter.\n");
-        let told: Vec<_> = items
+        let actual: Vec<_> = items
             .iter()
             .map(|item| match &item.block {
                 Block::Text(runs) => (item.depth, item.marker.as_deref().unwrap_or(""), item.close, text(runs)),
@@ -332,7 +332,7 @@ mod tests {
             .collect();
         let line = |depth, marker, close, text: &str| (depth, marker, close, text.to_owned());
         assert_eq!(
-            told,
+            actual,
             [
                 line(0, "", false, "Before:"),
                 line(1, "1.", false, "one"),
@@ -344,19 +344,19 @@ mod tests {
     }
 
     #[test]
-    fn what_is_folded_is_known_to_be() {
+    fn details_content_is_marked_as_folded() {
         let items = piece(
             "<details><summary>1. What does <code>ps</code> do?</summary>\n\nIt lists.\n</details>\n\
              <details><summary>2. Why?</summary>\n\nBecause.\n</details>\n\nText.\n",
         );
-        let told: Vec<_> = items.iter().map(|item| (item.folded, matches!(item.block, Block::Fold(_)))).collect();
-        assert_eq!(told, [(false, true), (true, false), (false, true), (true, false), (false, false)]);
+        let actual: Vec<_> = items.iter().map(|item| (item.folded, matches!(item.block, Block::Fold(_)))).collect();
+        assert_eq!(actual, [(false, true), (true, false), (false, true), (true, false), (false, false)]);
         let Block::Fold(runs) = &items[0].block else { panic!("{items:?}") };
-        assert_eq!((text(runs).as_str(), runs[1].look), ("1. What does ps do?", Look::Code));
+        assert_eq!((text(runs).as_str(), runs[1].look), ("1. What does ps do?", TextStyle::Code));
     }
 
     #[test]
-    fn a_figure_is_told_in_words() {
+    fn a_figure_becomes_its_description() {
         let items = piece(
             "<figure>\n<svg aria-label=\"A box &amp; a line\"><path/></svg>\n<figcaption>So.</figcaption></figure>\n",
         );

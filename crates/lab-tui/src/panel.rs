@@ -7,7 +7,7 @@ use ratatui::text::{Line, Span};
 use crate::model::{Model, Tone};
 use crate::page::{self, Block};
 use crate::prose;
-use crate::theme::{self, Signs};
+use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, wrap};
 use lab_learner::session::StepState;
 use lab_learner::watcher::event::{holds, is_unseen};
@@ -23,33 +23,33 @@ pub fn heading(model: &Model) -> String {
 }
 
 /// Returns the one-line summary that replaces the panel in a small window.
-pub fn short(model: &Model, signs: &Signs) -> Line<'static> {
+pub fn short(model: &Model, symbols: &Symbols) -> Line<'static> {
     match (&model.note, &model.busy) {
-        (Some((note, tone)), _) => Line::styled(format!(" {}", mark(note, *tone, signs)), style(*tone)),
+        (Some((note, tone)), _) => Line::styled(format!(" {}", mark(note, *tone, symbols)), style(*tone)),
         (None, Some(busy)) => Line::styled(format!(" {}; {busy}", heading(model)), theme::PLAIN),
         (None, None) => Line::styled(format!(" {}", heading(model)), theme::STRONG),
     }
 }
 
 /// Returns a status symbol for each check.
-pub fn marks(model: &Model, signs: &Signs) -> Line<'static> {
+pub fn marks(model: &Model, symbols: &Symbols) -> Line<'static> {
     let marks = model.checks.iter().flat_map(|check| {
-        let (sign, style) = sign(check.status, signs);
+        let (sign, style) = sign(check.status, symbols);
         [Span::styled(sign, style), Span::raw(" ")]
     });
     Line::from(marks.collect::<Vec<_>>())
 }
 
 /// Returns the lines of the panel.
-pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     let step = model.step();
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
     for (at, check) in step.checks.iter().enumerate() {
         let status = model.checks.get(at).map_or(Status::Fail, |report| report.status);
         let status = if is_unseen(step, model.state(model.at)) { Status::Fail } else { status };
-        let (sign, style) = sign(status, signs);
-        lines.extend(wrap(&inline(&check.words, signs), width, &vec![(format!("{sign} "), style)], &indent()));
+        let (sign, style) = sign(status, symbols);
+        lines.extend(wrap(&inline(&check.words, symbols), width, &vec![(format!("{sign} "), style)], &indent()));
     }
     if step.checks.is_empty() {
         lines.push(Line::styled("This step has no checks.", theme::FAINT));
@@ -60,17 +60,17 @@ pub fn lines(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     if model.state(model.at) == StepState::Done && !model.checks.iter().all(holds) && model.busy.is_none() {
         lines.extend(wrap(&[(MOVED_ON.to_owned(), theme::FAINT)], width, &indent(), &indent()));
     }
-    lines.extend(hint(model, width, signs));
+    lines.extend(hint(model, width, symbols));
     if let Some((note, tone)) = &model.note {
         lines.push(Line::default());
         let next = if *tone == Tone::Good { indent() } else { Vec::new() };
-        lines.extend(wrap(&[(mark(note, *tone, signs), style(*tone))], width, &Vec::new(), &next));
+        lines.extend(wrap(&[(mark(note, *tone, symbols), style(*tone))], width, &Vec::new(), &next));
     }
     lines
 }
 
 /// Returns the hint lines: the details of the first failing check, then the author's hints that were requested.
-fn hint(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let Some(hint) = &model.hint else { return Vec::new() };
     let step = model.step();
     let mut lines = vec![Line::default()];
@@ -79,33 +79,33 @@ fn hint(model: &Model, width: usize, signs: &Signs) -> Vec<Line<'static>> {
         let next = vec![(" ".repeat(8), theme::PLAIN)];
         lines.extend(wrap(&[(line.trim().to_owned(), theme::PLAIN)], width, &Vec::new(), &next));
     }
-    if wrong.is_some() && hint.told > 0 {
+    if wrong.is_some() && hint.shown > 0 {
         lines.push(Line::default());
     }
-    for (at, text) in step.hints.iter().enumerate().take(hint.told) {
+    for (at, text) in step.hints.iter().enumerate().take(hint.shown) {
         let lead = format!("**Hint {} of {}.** {text}", at + 1, step.hints.len());
-        lines.extend(prose::piece(&lead, width, signs));
+        lines.extend(prose::piece(&lead, width, symbols));
     }
     let more = match step.kind {
         StepKind::Demo if step.hints.is_empty() => "Enter types the step's command into the shell.",
-        _ if hint.told < step.hints.len() => "Ctrl-G h shows the next hint.",
+        _ if hint.shown < step.hints.len() => "Ctrl-G h shows the next hint.",
         _ => "Ctrl-G S solves it for you.",
     };
     lines.push(Line::styled(more, theme::FAINT));
     lines
 }
 
-fn sign(status: Status, signs: &Signs) -> (&'static str, Style) {
+fn sign(status: Status, symbols: &Symbols) -> (&'static str, Style) {
     match status {
-        Status::Pass => (signs.done, theme::GOOD),
-        Status::Skip => (signs.skipped, theme::FAINT),
-        Status::Fail => (signs.open, theme::PLAIN),
+        Status::Pass => (symbols.done, theme::GOOD),
+        Status::Skip => (symbols.skipped, theme::FAINT),
+        Status::Fail => (symbols.open, theme::PLAIN),
         Status::Error => ("?", theme::ALERT),
     }
 }
 
-fn mark(note: &str, tone: Tone, signs: &Signs) -> String {
-    if tone == Tone::Good { format!("{} {note}", signs.done) } else { note.to_owned() }
+fn mark(note: &str, tone: Tone, symbols: &Symbols) -> String {
+    if tone == Tone::Good { format!("{} {note}", symbols.done) } else { note.to_owned() }
 }
 
 fn style(tone: Tone) -> Style {
@@ -117,8 +117,8 @@ fn style(tone: Tone) -> Style {
 }
 
 /// Converts a line of Markdown to styled text.
-fn inline(text: &str, signs: &Signs) -> Pieces {
+fn inline(text: &str, symbols: &Symbols) -> Pieces {
     let items = page::piece(text);
     let runs = items.iter().filter_map(|item| if let Block::Text(runs) = &item.block { Some(runs) } else { None });
-    runs.flat_map(|runs| prose::pieces(runs, theme::PLAIN, signs)).collect()
+    runs.flat_map(|runs| prose::pieces(runs, theme::PLAIN, symbols)).collect()
 }

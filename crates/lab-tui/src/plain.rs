@@ -8,23 +8,23 @@ use lab::report::CheckReport;
 use lab::{Step, StepKind};
 
 use crate::page::{self, Block, Item};
-use crate::prose::{self, Setting};
-use crate::theme::TYPED;
+use crate::prose::{self, LayoutOptions};
+use crate::theme::ASCII;
 use lab_learner::active_lab::{Lesson, heading};
 use lab_learner::session::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::{News, for_nothing, holds};
+use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
 use lab_runner::error::Failure;
 use lab_runner::steps::find_step;
 
 /// The text width, in columns.
 const WIDTH: usize = 80;
-const WORDS: &str = "next, back, step NUMBER, check, hint, solve, reset, shell NODE, answers, quit";
+const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, shell NODE, answers, quit";
 
 enum Event {
-    News(News),
+    Watch(WatchEvent),
     /// A line of input, or `None` at end of input.
     Line(Option<String>),
 }
@@ -42,17 +42,17 @@ struct Reader {
 
 /// Runs the workbook from the step at index `at` until the learner quits.
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
-    let (events, happened) = channel();
-    let tell = events.clone();
-    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let (events, receiver) = channel();
+    let sender = events.clone();
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
     let chapter = page::chapter(chapter, &lesson.lab);
     let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
-    say(&format!("{}. Type one of: {WORDS}.", reader.lesson.lab.title));
-    reader.tell();
-    reader.listen(&events, &happened)
+    print_line(&format!("{}. Type one of: {COMMANDS}.", reader.lesson.lab.title));
+    reader.print_step();
+    reader.listen(&events, &receiver)
 }
 
-fn say(text: &str) {
+fn print_line(text: &str) {
     // Ignore write errors, because the reader may have closed the pipe early.
     let _ = writeln!(stdout(), "{text}");
 }
@@ -70,17 +70,17 @@ fn read_line(events: Sender<Event>) {
 }
 
 impl Reader {
-    fn listen(&mut self, events: &Sender<Event>, happened: &Receiver<Event>) -> Result<(), Failure> {
+    fn listen(&mut self, events: &Sender<Event>, receiver: &Receiver<Event>) -> Result<(), Failure> {
         read_line(events.clone());
-        while let Ok(event) = happened.recv() {
+        while let Ok(event) = receiver.recv() {
             match event {
-                Event::News(news) => self.news(news),
+                Event::Watch(news) => self.on_watch_event(news),
                 Event::Line(None) => return Ok(()),
                 Event::Line(Some(line)) => {
-                    match self.obey(&line) {
+                    match self.execute(&line) {
                         Ok(true) => {}
                         Ok(false) => return Ok(()),
-                        Err(failure) => say(&failure.to_string()),
+                        Err(failure) => print_line(&failure.to_string()),
                     }
                     read_line(events.clone());
                 }
@@ -94,12 +94,12 @@ impl Reader {
     }
 
     /// Runs a command line. Returns `false` to quit.
-    fn obey(&mut self, line: &str) -> Result<bool, Failure> {
+    fn execute(&mut self, line: &str) -> Result<bool, Failure> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let id = self.step().id.clone();
         match word {
             "" => {}
-            "next" | "n" if self.at + 1 == self.lesson.lab.steps.len() => say("This is the last step."),
+            "next" | "n" if self.at + 1 == self.lesson.lab.steps.len() => print_line("This is the last step."),
             "next" | "n" => {
                 let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
                 if all && self.step().kind == StepKind::Demo {
@@ -111,103 +111,110 @@ impl Reader {
             "back" | "b" => self.go_to(self.at.saturating_sub(1)),
             "step" => self.go_to(find_step(&self.lesson.lab, rest)?.number - 1),
             "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.asked = true,
-            "check" => self.tell_checks(),
+            "check" => self.print_checks(),
             "hint" => self.run("hint", &id),
             "solve" => self.work(Work::Solve, &id),
             "reset" => self.work(Work::Reset, &id),
             "shell" => {
                 let node = if rest.is_empty() { "manager1" } else { rest };
-                say(&format!("Opening a shell on {node}. Type `exit` to return."));
+                print_line(&format!("Opening a shell on {node}. Type `exit` to return."));
                 self.lesson.cluster()?.shell(node)?;
-                say("Back in the book.");
+                print_line("Back in the book.");
             }
             "answers" => self.answers(),
             "quit" | "q" | "exit" => return Ok(false),
-            _ => say(&format!("Type one of: {WORDS}.")),
+            _ => print_line(&format!("Type one of: {COMMANDS}.")),
         }
         Ok(true)
     }
 
     /// Runs a swarmlab subcommand, which prints its own output.
     fn run(&self, command: &str, step: &str) {
-        if let Err(error) = host_shell::own(command, step).status() {
-            say(&format!("swarmlab {command}: {error}"));
+        if let Err(error) = host_shell::subcommand(command, step).status() {
+            print_line(&format!("swarmlab {command}: {error}"));
         }
     }
 
     /// Like [`run`](Self::run), but pauses the watcher so that the result isn't credited to the learner.
     fn work(&self, work: Work, step: &str) {
-        self.watcher.look_at(None);
+        self.watcher.watch_step(None);
         self.run(work.name(), step);
-        self.watcher.look_at(Some(self.at));
+        self.watcher.watch_step(Some(self.at));
     }
 
     fn go_to(&mut self, at: usize) {
         (self.at, self.checks, self.busy) = (at, Vec::new(), None);
-        self.watcher.look_at(Some(at));
-        self.tell();
+        self.watcher.watch_step(Some(at));
+        self.print_step();
     }
 
     /// Prints the current step and the text that introduces it.
-    fn tell(&self) {
+    fn print_step(&self) {
         let state = |_: &Step| StepState::Open;
-        let how =
-            Setting { width: WIDTH, signs: &TYPED.colourless(), fold: Some("type answers"), at: None, state: &state };
-        let sheet = prose::set(&self.chapter, &self.lesson.lab, &how);
+        let how = LayoutOptions {
+            width: WIDTH,
+            symbols: &ASCII.colourless(),
+            fold: Some("type answers"),
+            at: None,
+            state: &state,
+        };
+        let sheet = prose::lay_out(&self.chapter, &self.lesson.lab, &how);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
-        say("");
+        print_line("");
         for line in sheet.lines.get(lines.from..lines.head).unwrap_or_default() {
-            say(line.to_string().trim_end());
+            print_line(line.to_string().trim_end());
         }
         let step = self.step();
-        say(&heading(step));
+        print_line(&heading(step));
         match step.kind {
             StepKind::Demo => {
                 for command in &step.commands {
-                    say(&format!("  {}$ {}", command.node, command.line.replace('\n', "\n  > ")));
+                    print_line(&format!("  {}$ {}", command.node, command.line.replace('\n', "\n  > ")));
                 }
             }
-            StepKind::Exercise => say(&step.task),
+            StepKind::Exercise => print_line(&step.task),
         }
     }
 
-    fn tell_checks(&self) {
+    fn print_checks(&self) {
         for check in &self.checks {
-            say(&format!("{}: {}", if holds(check) { "passed" } else { "not yet" }, check.words));
+            print_line(&format!("{}: {}", if holds(check) { "passed" } else { "not yet" }, check.words));
         }
         if let Some(busy) = &self.busy {
-            say(&format!("in progress: {busy}"));
+            print_line(&format!("in progress: {busy}"));
         }
     }
 
     fn answers(&self) {
         for item in self.chapter.iter().filter(|item| item.folded) {
             if let Block::Text(runs) = &item.block {
-                say(&runs.iter().map(|run| run.text.as_str()).collect::<String>());
+                print_line(&runs.iter().map(|run| run.text.as_str()).collect::<String>());
             }
         }
     }
 
-    fn news(&mut self, news: News) {
+    fn on_watch_event(&mut self, news: WatchEvent) {
         match news {
-            News::Checks(at, checks, busy) if at == self.at => {
+            WatchEvent::Checks(at, checks, busy) if at == self.at => {
                 for (before, now) in self.checks.iter().zip(&checks) {
                     if !holds(before) && holds(now) {
-                        say(&format!("Passes now: {}", now.words));
+                        print_line(&format!("Passes now: {}", now.words));
                     }
                 }
                 (self.checks, self.busy) = (checks, busy);
                 if std::mem::take(&mut self.asked) {
-                    self.tell_checks();
+                    self.print_checks();
                 }
             }
-            News::Done(at) if at == self.at => say(&format!("Done: {}. Type next to continue.", self.step().title)),
-            News::ForNothing(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
-                say(&for_nothing(&missing));
+            WatchEvent::Done(at) if at == self.at => {
+                print_line(&format!("Done: {}. Type next to continue.", self.step().title))
+            }
+            WatchEvent::NotSetUp(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
+                print_line(&not_set_up_message(&missing));
                 self.busy = Some(missing);
             }
-            News::Trouble(why) if self.busy.as_ref() != Some(&why) => {
-                say(&why);
+            WatchEvent::Error(why) if self.busy.as_ref() != Some(&why) => {
+                print_line(&why);
                 self.busy = Some(why);
             }
             _ => {}

@@ -4,23 +4,23 @@ use lab::{Command, Lab, Step, StepKind};
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
-use crate::page::{self, Block, Item, Look, Run};
-use crate::theme::{self, Signs};
+use crate::page::{self, Block, Item, Run, TextStyle};
+use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, columns, cut, wrap};
 use lab_learner::session::StepState;
 use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.
-const WIDEST: usize = 92;
+const MAX_WIDTH: usize = 92;
 /// The number of lines of recorded output to show. The shell shows the real output.
 const OUTPUT_LINES: usize = 10;
 
 /// The layout options.
-pub struct Setting<'s> {
+pub struct LayoutOptions<'s> {
     /// The width, in columns.
     pub width: usize,
     /// The symbols that the terminal supports.
-    pub signs: &'s Signs,
+    pub symbols: &'s Symbols,
     /// The hint that says how to expand collapsed text, or `None` to show that text.
     pub fold: Option<&'s str>,
     /// The index of the current step.
@@ -50,9 +50,9 @@ pub struct StepLines {
 }
 
 /// Lays out a chapter.
-pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
+pub fn lay_out(items: &[Item], lab: &Lab, how: &LayoutOptions<'_>) -> Sheet {
     let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
-    let width = how.width.min(WIDEST);
+    let width = how.width.min(MAX_WIDTH);
     let mut from = 0;
     for item in items.iter().filter(|item| how.fold.is_none() || !item.folded) {
         if !item.close && !sheet.lines.is_empty() {
@@ -67,7 +67,7 @@ pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
             }
             from = end + 1;
         } else {
-            sheet.lines.extend(block(item, width, how.signs));
+            sheet.lines.extend(block(item, width, how.symbols));
         }
         if let (Block::Fold(_), Some(fold), Some(line)) = (&item.block, how.fold, sheet.lines.last_mut()) {
             line.spans.push(Span::styled(format!(": {fold}"), theme::FAINT));
@@ -77,27 +77,27 @@ pub fn set(items: &[Item], lab: &Lab, how: &Setting<'_>) -> Sheet {
 }
 
 /// Lays out a Markdown fragment, such as a hint.
-pub fn piece(text: &str, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+pub fn piece(text: &str, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for item in page::piece(text) {
         if !item.close && !lines.is_empty() {
             lines.push(Line::default());
         }
-        lines.extend(block(&item, width, signs));
+        lines.extend(block(&item, width, symbols));
     }
     lines
 }
 
 /// Converts Markdown spans to styled text, applying `style` on top of their own.
-pub fn pieces(runs: &[Run], style: Style, signs: &Signs) -> Pieces {
+pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
     let text = |run: &Run| match run.look {
-        Look::Code => format!("{0}{1}{0}", signs.code, run.text),
+        TextStyle::Code => format!("{0}{1}{0}", symbols.code, run.text),
         _ => run.text.clone(),
     };
     runs.iter().map(|run| (text(run), theme::of(run.look).patch(style))).collect()
 }
 
-fn block(item: &Item, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let depth = item.depth.saturating_sub(1) * 2 + if item.quoted { 2 } else { 0 };
     let marker = item.marker.as_ref().map_or_else(String::new, |marker| format!("{marker} "));
     let hang = if item.depth > 0 { columns(&marker).max(2) } else { 0 };
@@ -106,27 +106,28 @@ fn block(item: &Item, width: usize, signs: &Signs) -> Vec<Line<'static>> {
     match &item.block {
         Block::Heading(level, runs) => {
             let style = if *level <= 2 { theme::TITLE } else { theme::STRONG };
-            wrap(&pieces(runs, style, signs), width, &first, &next)
+            wrap(&pieces(runs, style, symbols), width, &first, &next)
         }
-        Block::Text(runs) => wrap(&pieces(runs, theme::PLAIN, signs), width, &first, &next),
-        Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, signs), width, &first, &next),
+        Block::Text(runs) => wrap(&pieces(runs, theme::PLAIN, symbols), width, &first, &next),
+        Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, symbols), width, &first, &next),
         Block::Picture(words) => wrap(&[(format!("[{words}]"), theme::FAINT)], width, &first, &next),
         Block::Code(code) => {
             let indent = depth + hang + 2;
             let line = |line: &str| {
-                let text = cut(line, width.saturating_sub(indent), signs.cut);
+                let text = cut(line, width.saturating_sub(indent), symbols.cut);
                 Line::from(vec![Span::raw(" ".repeat(indent)), Span::styled(text, theme::TYPED_TEXT)])
             };
             code.lines().map(line).collect()
         }
-        Block::Table(rows) => table(rows, width, signs),
+        Block::Table(rows) => table(rows, width, symbols),
         Block::Step(_) => Vec::new(),
     }
 }
 
 /// Lays out a table. If it is too wide, the widest columns are narrowed and their cells wrap.
-fn table(rows: &[Vec<Vec<Run>>], width: usize, signs: &Signs) -> Vec<Line<'static>> {
-    let long = |cell: &Vec<Run>| pieces(cell, theme::PLAIN, signs).iter().map(|(text, _)| columns(text)).sum::<usize>();
+fn table(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let long =
+        |cell: &Vec<Run>| pieces(cell, theme::PLAIN, symbols).iter().map(|(text, _)| columns(text)).sum::<usize>();
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let mut widths: Vec<usize> =
         (0..count).map(|at| rows.iter().filter_map(|row| row.get(at)).map(long).max().unwrap_or(0)).collect();
@@ -141,7 +142,7 @@ fn table(rows: &[Vec<Vec<Run>>], width: usize, signs: &Signs) -> Vec<Line<'stati
         let cells: Vec<Vec<Line<'static>>> = (row.iter().zip(&widths))
             .map(|(cell, width)| {
                 let style = if number == 0 { theme::STRONG } else { theme::PLAIN };
-                wrap(&pieces(cell, style, signs), *width, &Vec::new(), &Vec::new())
+                wrap(&pieces(cell, style, symbols), *width, &Vec::new(), &Vec::new())
             })
             .collect();
         for at in 0..cells.iter().map(Vec::len).max().unwrap_or(0) {
@@ -155,18 +156,18 @@ fn table(rows: &[Vec<Vec<Run>>], width: usize, signs: &Signs) -> Vec<Line<'stati
             lines.push(Line::from(spans));
         }
         if number == 0 {
-            let rule = widths.iter().map(|width| signs.across.repeat(*width)).collect::<Vec<_>>().join("  ");
+            let rule = widths.iter().map(|width| symbols.across.repeat(*width)).collect::<Vec<_>>().join("  ");
             lines.push(Line::styled(rule, theme::FAINT));
         }
     }
     lines
 }
 
-fn step(step: &Step, at: usize, width: usize, how: &Setting<'_>) -> Vec<Line<'static>> {
+fn step(step: &Step, at: usize, width: usize, how: &LayoutOptions<'_>) -> Vec<Line<'static>> {
     let here = how.at == Some(at);
     let bar = match here {
-        true => Span::styled(format!("{} ", how.signs.here), theme::STRONG),
-        false => Span::styled(format!("{} ", how.signs.bar), theme::FAINT),
+        true => Span::styled(format!("{} ", how.symbols.here), theme::STRONG),
+        false => Span::styled(format!("{} ", how.symbols.bar), theme::FAINT),
     };
     let width = width.saturating_sub(2);
     let mut lines = wrap(&head(step, how), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
@@ -174,10 +175,10 @@ fn step(step: &Step, at: usize, width: usize, how: &Setting<'_>) -> Vec<Line<'st
         StepKind::Demo => {
             for command in &step.commands {
                 lines.extend(self::command(command, width));
-                lines.extend(output(command, width, how.signs));
+                lines.extend(output(command, width, how.symbols));
             }
         }
-        StepKind::Exercise => lines.extend(piece(&step.task, width, how.signs)),
+        StepKind::Exercise => lines.extend(piece(&step.task, width, how.symbols)),
     }
     for line in &mut lines {
         line.spans.insert(0, bar.clone());
@@ -186,7 +187,7 @@ fn step(step: &Step, at: usize, width: usize, how: &Setting<'_>) -> Vec<Line<'st
 }
 
 /// Formats a step's heading, such as `Exercise 14: Eight at once (2 points) ✓ done`.
-pub fn head(step: &Step, how: &Setting<'_>) -> Pieces {
+pub fn head(step: &Step, how: &LayoutOptions<'_>) -> Pieces {
     let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
     let mut head = vec![(format!("{kind} {}: {}", step.number, step.title), theme::STRONG)];
     if step.points > 0 {
@@ -194,8 +195,8 @@ pub fn head(step: &Step, how: &Setting<'_>) -> Pieces {
     }
     match (how.state)(step) {
         StepState::Open | StepState::PassedBy => {}
-        StepState::Done => head.push((format!(" {} done", how.signs.done), theme::GOOD)),
-        StepState::Skipped => head.push((format!(" {} skipped", how.signs.skipped), theme::FAINT)),
+        StepState::Done => head.push((format!(" {} done", how.symbols.done), theme::GOOD)),
+        StepState::Skipped => head.push((format!(" {} skipped", how.symbols.skipped), theme::FAINT)),
     }
     head
 }
@@ -216,17 +217,17 @@ pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
     lines
 }
 
-fn output(command: &Command, width: usize, signs: &Signs) -> Vec<Line<'static>> {
+fn output(command: &Command, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let text = command.recording.as_ref().map(|recording| recording.text.as_str()).unwrap_or_default();
     let shown = if text.lines().count() > OUTPUT_LINES + 1 { OUTPUT_LINES } else { OUTPUT_LINES + 1 };
     let line = |line: &str| {
-        let text = line.replace("[..]", signs.cut).replace('\t', "  ");
-        Line::from(Span::styled(cut(&text, width, signs.cut), theme::FAINT))
+        let text = line.replace("[..]", symbols.cut).replace('\t', "  ");
+        Line::from(Span::styled(cut(&text, width, symbols.cut), theme::FAINT))
     };
     let mut lines: Vec<Line<'static>> = text.lines().take(shown).map(line).collect();
     let left = text.lines().count().saturating_sub(shown);
     if left > 0 {
-        lines.push(Line::from(Span::styled(format!("{} {}", signs.cut, count(left, "more line")), theme::FAINT)));
+        lines.push(Line::from(Span::styled(format!("{} {}", symbols.cut, count(left, "more line")), theme::FAINT)));
     }
     lines
 }
@@ -242,13 +243,13 @@ mod tests {
         let lab =
             lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap_or_else(|wrong| panic!("{wrong:?}"));
         let state = |_: &Step| StepState::Open;
-        let how = Setting { width, signs: &theme::DRAWN, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
-        let sheet = set(&page::chapter(CHAPTER, &lab), &lab, &how);
+        let how = LayoutOptions { width, symbols: &theme::UNICODE, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
+        let sheet = lay_out(&page::chapter(CHAPTER, &lab), &lab, &how);
         (lab, sheet)
     }
 
     #[test]
-    fn every_step_stands_where_the_sheet_says() {
+    fn step_positions_match_the_layout() {
         let (lab, sheet) = sheet(60);
         for (step, lines) in lab.steps.iter().zip(&sheet.steps) {
             let head = sheet.lines[lines.head].to_string();
@@ -269,8 +270,8 @@ mod tests {
 
     #[test]
     fn a_table_that_is_too_wide_breaks_its_cells() {
-        let lines = piece("| a | long one |\n|---|---|\n| x | one two three four |\n", 12, &theme::DRAWN);
-        let told: Vec<String> = lines.iter().map(|line| line.to_string().trim_end().to_owned()).collect();
-        assert_eq!(told, ["a  long one", "─  ─────────", "x  one two", "   three", "   four"]);
+        let lines = piece("| a | long one |\n|---|---|\n| x | one two three four |\n", 12, &theme::UNICODE);
+        let actual: Vec<String> = lines.iter().map(|line| line.to_string().trim_end().to_owned()).collect();
+        assert_eq!(actual, ["a  long one", "─  ─────────", "x  one two", "   three", "   four"]);
     }
 }

@@ -28,10 +28,10 @@ impl Shell {
         let (typed, keys) = channel();
         let emulator = Arc::new(Mutex::new(Emulator::new(size, typed.clone())));
         let fresh = Arc::new(AtomicBool::new(false));
-        let (screen, is_told) = (Arc::clone(&emulator), Arc::clone(&fresh));
+        let (screen, notified) = (Arc::clone(&emulator), Arc::clone(&fresh));
         let print = move |bytes: &[u8]| {
             lock(&screen).print(bytes);
-            if !is_told.swap(true, Ordering::SeqCst) {
+            if !notified.swap(true, Ordering::SeqCst) {
                 news();
             }
         };
@@ -45,8 +45,8 @@ impl Shell {
     }
 
     /// Sends input to the shell.
-    pub fn types(&self, bytes: Vec<u8>) {
-        self.terminal.types(bytes);
+    pub fn send_input(&self, bytes: Vec<u8>) {
+        self.terminal.send_input(bytes);
     }
 
     /// Resizes the shell to `size` (rows, columns).

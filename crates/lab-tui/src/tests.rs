@@ -14,13 +14,13 @@ use ratatui::layout::Rect;
 use crate::areas::{self, Areas};
 use crate::draw::{View, draw};
 use crate::emulator::Emulator;
-use crate::model::{Deed, Hands, Model, Over, Page};
-use crate::prose::{self, Setting};
-use crate::theme::{DRAWN, Signs, TYPED};
+use crate::model::{Dialog, Effect, Focus, Model, Page};
+use crate::prose::{self, LayoutOptions};
+use crate::theme::{ASCII, Symbols, UNICODE};
 use crate::{page, panel};
 use lab_learner::session::{StepProgress, StepState};
 use lab_learner::terminal::tab::Work;
-use lab_learner::watcher::event::News;
+use lab_learner::watcher::event::WatchEvent;
 
 const CHAPTER: &str = include_str!("../../lab/tests/fixtures/sample/chapter.md");
 const LAB: &str = include_str!("../../lab/tests/fixtures/sample/lab.toml");
@@ -35,8 +35,8 @@ fn model() -> Model {
     Model::new(Arc::new(lab), progress, 0)
 }
 
-fn presses(model: &mut Model, keys: &str) -> Vec<Deed> {
-    let mut deeds = Vec::new();
+fn presses(model: &mut Model, keys: &str) -> Vec<Effect> {
+    let mut effects = Vec::new();
     for word in keys.split(' ') {
         let key = match word {
             "^G" => KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL),
@@ -47,9 +47,9 @@ fn presses(model: &mut Model, keys: &str) -> Vec<Deed> {
             "PgUp" => KeyCode::PageUp.into(),
             letter => KeyCode::Char(letter.chars().next().unwrap()).into(),
         };
-        deeds.extend(model.key(&key));
+        effects.extend(model.key(&key));
     }
-    deeds
+    effects
 }
 
 fn report(model: &Model, check: usize, status: Status) -> CheckReport {
@@ -61,29 +61,29 @@ fn report(model: &Model, check: usize, status: Status) -> CheckReport {
 /// Reports `status` for all checks of the current step.
 fn sees(model: &mut Model, status: Status) {
     let checks = (0..model.step().checks.len()).map(|at| report(model, at, status)).collect();
-    model.news(News::Checks(model.at, checks, None));
+    model.on_watch_event(WatchEvent::Checks(model.at, checks, None));
 }
 
 /// Renders the window as text.
-fn shows(model: &mut Model, (width, height): (u16, u16), signs: &Signs) -> String {
+fn shows(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> String {
     let window = Rect::new(0, 0, width, height);
     let state = |_: &Step| StepState::Open;
     let step_width = areas::divide(window, model, 2).step.width;
-    let step = panel::lines(model, usize::from(step_width).saturating_sub(2), signs);
+    let step = panel::lines(model, usize::from(step_width).saturating_sub(2), symbols);
     let areas = areas::divide(window, model, step.len() as u16 + 1);
-    let setting = Setting {
+    let setting = LayoutOptions {
         width: usize::from(areas.text.width).saturating_sub(2),
-        signs,
+        symbols,
         fold: None,
         at: Some(model.at),
         state: &state,
     };
-    let sheet = prose::set(&page::chapter(CHAPTER, &model.lab), &model.lab, &setting);
+    let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &setting);
     model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
     let (answers, _answered) = std::sync::mpsc::channel();
     let mut shell = Emulator::new((areas.shell.height, areas.shell.width), answers);
     shell.print(b"manager1$ docker ps\r\n\x1b[31mred\x1b[m");
-    let view = View { text: &sheet.lines, step: &step, shell: Some(&shell), signs, colours: true };
+    let view = View { text: &sheet.lines, step: &step, shell: Some(&shell), symbols, colours: true };
     let mut terminal = Terminal::new(TestBackend::new(width, height)).unwrap();
     let draw = |frame: &mut ratatui::Frame<'_>| {
         draw(model, &areas, &view, frame.buffer_mut());
@@ -93,43 +93,43 @@ fn shows(model: &mut Model, (width, height): (u16, u16), signs: &Signs) -> Strin
 }
 
 #[test]
-fn one_key_brings_the_others_to_the_book() {
+fn ctrl_g_focuses_the_book() {
     let mut model = model();
     let typed = KeyEvent::from(KeyCode::Char('n'));
-    assert_eq!(model.key(&typed), [Deed::Key(typed)]);
-    assert_eq!(presses(&mut model, "^G n"), [Deed::LookAt(Some(1))]);
-    assert_eq!((model.at, model.hands), (1, Hands::Book));
+    assert_eq!(model.key(&typed), [Effect::Key(typed)]);
+    assert_eq!(presses(&mut model, "^G n"), [Effect::Watch(Some(1))]);
+    assert_eq!((model.at, model.focus), (1, Focus::Book));
     // Typing a command returns the focus to the shell.
     assert_eq!(
         presses(&mut model, "d o"),
-        [Deed::Key(KeyCode::Char('d').into()), Deed::Key(KeyCode::Char('o').into())]
+        [Effect::Key(KeyCode::Char('d').into()), Effect::Key(KeyCode::Char('o').into())]
     );
-    assert_eq!(model.hands, Hands::Shell);
+    assert_eq!(model.focus, Focus::Shell);
     // Ctrl-G focuses the book even if it already has the focus.
     presses(&mut model, "^G ^G");
-    assert_eq!(model.hands, Hands::Book);
-    assert_eq!(presses(&mut model, "g"), [Deed::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
+    assert_eq!(model.focus, Focus::Book);
+    assert_eq!(presses(&mut model, "g"), [Effect::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
 }
 
 #[test]
 fn a_command_is_typed_on_its_own_node() {
     let mut model = model();
-    assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(1)), Deed::Open(1), Deed::Type(1, 0)]);
-    assert_eq!((model.tabs[model.tab].name(), model.hands), ("worker1", Hands::Shell));
+    assert_eq!(presses(&mut model, "^G n Enter"), [Effect::Watch(Some(1)), Effect::Open(1), Effect::Type(1, 0)]);
+    assert_eq!((model.tabs[model.tab].name(), model.focus), ("worker1", Focus::Shell));
     // Pressing the same keys again runs the command instead of replacing it with the next one.
-    assert_eq!(presses(&mut model, "^G Enter"), [Deed::Open(1), Deed::Key(KeyCode::Enter.into())]);
+    assert_eq!(presses(&mut model, "^G Enter"), [Effect::Open(1), Effect::Key(KeyCode::Enter.into())]);
     // An exercise has no command to type.
-    assert_eq!(presses(&mut model, "^G n Enter"), [Deed::LookAt(Some(2))]);
+    assert_eq!(presses(&mut model, "^G n Enter"), [Effect::Watch(Some(2))]);
     assert!(model.note.is_some());
 }
 
 #[test]
-fn a_demo_whose_checks_hold_is_behind_its_reader_who_goes_on() {
+fn leaving_a_passing_demo_marks_it_as_passed_by() {
     let mut model = model();
     sees(&mut model, Status::Fail);
-    assert_eq!(presses(&mut model, "^G n p"), [Deed::LookAt(Some(1)), Deed::LookAt(Some(0))]);
+    assert_eq!(presses(&mut model, "^G n p"), [Effect::Watch(Some(1)), Effect::Watch(Some(0))]);
     sees(&mut model, Status::Pass);
-    assert_eq!(presses(&mut model, "n"), [Deed::Passed(0), Deed::LookAt(Some(1))]);
+    assert_eq!(presses(&mut model, "n"), [Effect::Passed(0), Effect::Watch(Some(1))]);
     assert_eq!(model.state(0), StepState::PassedBy, "the demo is read-only");
 }
 
@@ -138,47 +138,47 @@ fn nothing_is_solved_or_undone_without_a_yes() {
     let mut model = model();
     assert_eq!(presses(&mut model, "^G S w"), []);
     assert_eq!(presses(&mut model, "R"), []);
-    assert_eq!(model.over, Some(Over::Ask(Work::Reset)));
+    assert_eq!(model.dialog, Some(Dialog::Ask(Work::Reset)));
     // The watcher pauses, so that the reset isn't credited to the learner.
-    assert_eq!(presses(&mut model, "y"), [Deed::LookAt(None), Deed::Open(3)]);
+    assert_eq!(presses(&mut model, "y"), [Effect::Watch(None), Effect::Open(3)]);
     assert_eq!(model.tabs[3].name(), "reset");
-    assert_eq!(presses(&mut model, "Enter ^G n"), [Deed::LookAt(None)]);
-    assert_eq!(model.ended(3, Some(0)), [Deed::LookAt(Some(1))]);
-    assert_eq!(presses(&mut model, "Esc Enter"), [Deed::Close(3), Deed::Open(1)]);
+    assert_eq!(presses(&mut model, "Enter ^G n"), [Effect::Watch(None)]);
+    assert_eq!(model.ended(3, Some(0)), [Effect::Watch(Some(1))]);
+    assert_eq!(presses(&mut model, "Esc Enter"), [Effect::Close(3), Effect::Open(1)]);
 }
 
 #[test]
 fn a_shell_that_has_ended_is_opened_again() {
     let mut model = model();
     model.ended(0, None);
-    assert_eq!(presses(&mut model, "x Enter"), [Deed::Renew(0)]);
+    assert_eq!(presses(&mut model, "x Enter"), [Effect::Renew(0)]);
     model.ended(1, None);
-    assert_eq!(presses(&mut model, "^G 2"), [Deed::Renew(1)]);
+    assert_eq!(presses(&mut model, "^G 2"), [Effect::Renew(1)]);
 }
 
 #[test]
-fn what_comes_true_is_told_and_moves_nothing() {
+fn completing_a_step_shows_a_note_without_scrolling() {
     let mut model = model();
     presses(&mut model, "^G n n Esc");
     sees(&mut model, Status::Fail);
     let before = (model.at, model.top);
     sees(&mut model, Status::Pass);
-    model.news(News::Done(2));
+    model.on_watch_event(WatchEvent::Done(2));
     assert_eq!((model.at, model.top), before);
     assert!(model.note.as_ref().unwrap().0.starts_with("Well done!"), "{:?}", model.note);
     // Events for a step other than the current one are ignored.
     presses(&mut model, "^G p");
-    model.news(News::Done(2));
+    model.on_watch_event(WatchEvent::Done(2));
     assert_eq!(model.note, None);
 }
 
 #[test]
-fn text_and_shell_stand_side_by_side_where_there_is_room() {
+fn a_wide_window_shows_text_and_shell_side_by_side() {
     let mut model = model();
     sees(&mut model, Status::Pass);
-    assert!(!shows(&mut model, (140, 30), &DRAWN).contains('✓'), "a read-only demo isn't ticked before it is run");
+    assert!(!shows(&mut model, (140, 30), &UNICODE).contains('✓'), "a read-only demo isn't ticked before it is run");
     model.progress[0].state = StepState::Done;
-    let shown = shows(&mut model, (140, 30), &DRAWN);
+    let shown = shows(&mut model, (140, 30), &UNICODE);
     for part in
         ["A sample", "Step 1 of 3", "✓ ", "manager1  worker1  lab", "manager1$ docker ps", "step 1 of 3, 0 of 2 points"]
     {
@@ -191,23 +191,23 @@ fn text_and_shell_stand_side_by_side_where_there_is_room() {
 #[test]
 fn a_small_window_shows_one_side_at_a_time() {
     let mut model = model();
-    let shown = shows(&mut model, (80, 24), &DRAWN);
+    let shown = shows(&mut model, (80, 24), &UNICODE);
     assert!(shown.contains("manager1$ docker ps") && !shown.contains("First we look"), "{shown}");
     presses(&mut model, "^G");
-    let shown = shows(&mut model, (80, 24), &DRAWN);
+    let shown = shows(&mut model, (80, 24), &UNICODE);
     assert!(!shown.contains("docker ps") && shown.contains("First we look"), "{shown}");
 }
 
 #[test]
-fn every_size_can_be_drawn_with_everything_over_it() {
-    for over in [None, Some(Over::Help), Some(Over::Steps(2)), Some(Over::Ask(Work::Solve))] {
-        for hands in [Hands::Shell, Hands::Book, Hands::Earlier] {
+fn every_dialog_renders_at_every_size() {
+    for dialog in [None, Some(Dialog::Help), Some(Dialog::Steps(2)), Some(Dialog::Ask(Work::Solve))] {
+        for focus in [Focus::Shell, Focus::Book, Focus::Scrollback] {
             for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
                 let mut model = model();
-                (model.over, model.hands) = (over, hands);
+                (model.dialog, model.focus) = (dialog, focus);
                 sees(&mut model, Status::Error);
                 model.hinted(0, 3);
-                let shown = shows(&mut model, size, &TYPED);
+                let shown = shows(&mut model, size, &ASCII);
                 assert!(shown.is_ascii(), "{shown}");
                 let small = Areas::too_small(Rect::new(0, 0, size.0, size.1));
                 assert_eq!(shown.contains("This window"), small && size.0 > 11, "{shown}");

@@ -3,11 +3,11 @@
 
 use ratatui::style::{Color, Modifier, Style};
 
-use crate::page::Look;
+use crate::page::TextStyle;
 
 /// The symbols used for status marks and borders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Signs {
+pub struct Symbols {
     /// Marks a passing check or a completed step.
     pub done: &'static str,
     /// Marks a check that doesn't pass yet.
@@ -33,7 +33,7 @@ pub struct Signs {
 }
 
 /// The symbols for terminals that support Unicode.
-pub const DRAWN: Signs = Signs {
+pub const UNICODE: Symbols = Symbols {
     done: "✓",
     open: "○",
     skipped: "–",
@@ -48,7 +48,7 @@ pub const DRAWN: Signs = Signs {
 };
 
 /// The ASCII fallback symbols.
-pub const TYPED: Signs = Signs {
+pub const ASCII: Symbols = Symbols {
     done: "+",
     open: "o",
     skipped: "-",
@@ -62,19 +62,19 @@ pub const TYPED: Signs = Signs {
     below: "v",
 };
 
-impl Signs {
+impl Symbols {
     /// Adapts the symbols for output without colours.
     pub fn colourless(self) -> Self {
         Self { code: "`", ..self }
     }
 
     /// Selects the symbols for this terminal from the locale and `TERM`.
-    pub fn here() -> Self {
+    pub fn detect() -> Self {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let locale = set("LC_ALL").or_else(|| set("LC_CTYPE")).or_else(|| set("LANG")).unwrap_or_default();
         let unicode = locale.to_ascii_lowercase().replace('-', "").contains("utf8");
         // The Linux console's font has few glyphs.
-        if unicode && set("TERM").as_deref() != Some("linux") { DRAWN } else { TYPED }
+        if unicode && set("TERM").as_deref() != Some("linux") { UNICODE } else { ASCII }
     }
 }
 
@@ -96,11 +96,11 @@ pub const GOOD: Style = Style::new().fg(Color::Green);
 pub const ALERT: Style = Style::new().fg(Color::Magenta);
 
 /// Returns the style for a span of a chapter's text.
-pub fn of(look: Look) -> Style {
+pub fn of(look: TextStyle) -> Style {
     match look {
-        Look::Plain => PLAIN,
-        Look::Strong => STRONG,
-        Look::Emphasis => PLAIN.add_modifier(Modifier::ITALIC),
-        Look::Code => TYPED_TEXT,
+        TextStyle::Plain => PLAIN,
+        TextStyle::Strong => STRONG,
+        TextStyle::Emphasis => PLAIN.add_modifier(Modifier::ITALIC),
+        TextStyle::Code => TYPED_TEXT,
     }
 }

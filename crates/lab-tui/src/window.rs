@@ -26,31 +26,31 @@ static HOOK: Once = Once::new();
 pub struct Window(Terminal<CrosstermBackend<BufWriter<Stdout>>>);
 
 /// The size of the output buffer. A full redraw takes tens of kilobytes, and should be a single write.
-const SCREEN: usize = 1 << 16;
+const BUFFER_SIZE: usize = 1 << 16;
 
 impl Window {
     /// Switches the terminal to raw mode and the alternate screen.
     pub fn open() -> io::Result<Self> {
         HOOK.call_once(|| {
-            let told = std::panic::take_hook();
+            let previous_hook = std::panic::take_hook();
             std::panic::set_hook(Box::new(move |info| {
                 if emulator::is_guarded() {
                     return;
                 }
-                give_back();
-                told(info);
+                restore();
+                previous_hook(info);
                 // The workbook can't continue after one of its threads has panicked.
                 std::process::exit(101);
             }));
         });
         TAKEN.store(true, Ordering::SeqCst);
-        Self::take().inspect_err(|_| give_back())
+        Self::take().inspect_err(|_| restore())
     }
 
     fn take() -> io::Result<Self> {
         enable_raw_mode()?;
         execute!(stdout(), EnterAlternateScreen, EnableBracketedPaste, EnableMouseCapture)?;
-        Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(SCREEN, stdout()))).map(Self)
+        Terminal::new(CrosstermBackend::new(BufWriter::with_capacity(BUFFER_SIZE, stdout()))).map(Self)
     }
 
     /// Draws a frame, writing only the cells that changed. `draw` returns the cursor position.
@@ -81,7 +81,7 @@ impl Window {
 
 impl Drop for Window {
     fn drop(&mut self) {
-        give_back();
+        restore();
     }
 }
 
@@ -117,7 +117,7 @@ impl Signals {
 }
 
 /// Restores the terminal, at most once. Errors are ignored, because it may have been closed.
-pub fn give_back() {
+pub fn restore() {
     if TAKEN.swap(false, Ordering::SeqCst) {
         let _ = disable_raw_mode();
         let _ = execute!(

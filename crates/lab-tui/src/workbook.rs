@@ -12,11 +12,11 @@ use ratatui::layout::Rect;
 
 use crate::areas::{self, Areas};
 use crate::draw::{View, draw};
-use crate::model::{Deed, Hands, Model, Page};
+use crate::model::{Effect, Focus, Model, Page};
 use crate::page::{self, Block, Item};
-use crate::prose::{self, Setting, Sheet};
+use crate::prose::{self, LayoutOptions, Sheet};
 use crate::shell::Shell;
-use crate::theme::Signs;
+use crate::theme::Symbols;
 use crate::window::{self, Signals, Window};
 use crate::{key_bytes, panel};
 use lab_learner::active_lab::Lesson;
@@ -25,22 +25,22 @@ use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
 use lab_learner::terminal::{OpenError, Opened};
 use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::News;
+use lab_learner::watcher::event::WatchEvent;
 use lab_runner::error::Failure;
 
 mod typing;
 
-use typing::Waiting;
+use typing::PendingCommand;
 
 /// The minimum interval between frames. Output that arrives in between is drawn together.
-const PICTURE: Duration = Duration::from_millis(15);
+const FRAME_INTERVAL: Duration = Duration::from_millis(15);
 
 /// An input to the event loop.
 enum Event {
     /// A key press, mouse event, paste or resize.
     Input(Input),
     /// An event from the watcher.
-    News(News),
+    Watch(WatchEvent),
     /// A step's index and the number of its hints to show.
     Hint(usize, usize),
     /// The final text of the pending command.
@@ -63,19 +63,19 @@ struct Workbook {
     chapter: Vec<Item>,
     sheet: Sheet,
     /// The inputs that `sheet` was laid out for.
-    set_for: Option<SetFor>,
-    signs: Signs,
+    layout_key: Option<LayoutKey>,
+    symbols: Symbols,
     colours: bool,
     tools: PathBuf,
     areas: Areas,
     /// A command that is about to be typed.
-    waiting: Option<Waiting>,
+    waiting: Option<PendingCommand>,
     /// The most recently selected text.
     copied: Option<String>,
 }
 
 #[derive(Clone, PartialEq)]
-struct SetFor {
+struct LayoutKey {
     width: u16,
     at: usize,
     answers: bool,
@@ -84,9 +84,9 @@ struct SetFor {
 
 /// Runs the workbook until the learner quits.
 pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
-    let (events, happened) = channel();
-    let tell = events.clone();
-    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(tell.send(Event::News(news))));
+    let (events, receiver) = channel();
+    let sender = events.clone();
+    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
     let progress = lesson.lab.steps.iter().map(|step| lesson.session.step(&lesson.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let model = Model::new(Arc::clone(&lesson.lab), progress, at);
@@ -99,8 +99,8 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
         watcher,
         events,
         sheet: Sheet::default(),
-        set_for: None,
-        signs: if colours { Signs::here() } else { Signs::here().colourless() },
+        layout_key: None,
+        symbols: if colours { Symbols::detect() } else { Symbols::detect().colourless() },
         colours,
         tools: Session::tools_dir()?,
         areas: Areas::default(),
@@ -113,11 +113,11 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     let mut window = Window::open().map_err(Failure::io("set up the terminal"))?;
     if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
         // If only one pane fits, start with the book.
-        workbook.model.hands = Hands::Book;
+        workbook.model.focus = Focus::Book;
     }
     workbook.listen(signals);
-    workbook.act(&mut window, vec![Deed::Open(workbook.model.tab)]);
-    let ended = workbook.show(&mut window, &happened);
+    workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
+    let ended = workbook.show(&mut window, &receiver);
     drop(window);
     ended.map_err(Failure::io("draw on the terminal"))
 }
@@ -140,23 +140,23 @@ impl Workbook {
             let _ = events.send(Event::Stop);
             // A terminal that has stopped reading blocks drawing, so exit anyway after a grace period.
             std::thread::sleep(Duration::from_secs(1));
-            window::give_back();
+            window::restore();
             std::process::exit(0);
         });
     }
 
-    fn show(&mut self, window: &mut Window, happened: &Receiver<Event>) -> std::io::Result<()> {
+    fn show(&mut self, window: &mut Window, receiver: &Receiver<Event>) -> std::io::Result<()> {
         let mut drawn = Instant::now();
         self.draw(window)?;
         loop {
-            let Ok(first) = happened.recv() else { return Ok(()) };
+            let Ok(first) = receiver.recv() else { return Ok(()) };
             let mut next = Some(first);
             while let Some(event) = next {
-                if !self.take_in(window, event) {
+                if !self.handle(window, event) {
                     return Ok(());
                 }
                 // Batch the events that arrive within one frame interval.
-                next = match happened.recv_timeout(PICTURE.saturating_sub(drawn.elapsed())) {
+                next = match receiver.recv_timeout(FRAME_INTERVAL.saturating_sub(drawn.elapsed())) {
                     Ok(event) => Some(event),
                     Err(RecvTimeoutError::Timeout) => None,
                     Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -168,24 +168,24 @@ impl Workbook {
     }
 
     /// Handles an event. Returns `false` to quit.
-    fn take_in(&mut self, window: &mut Window, event: Event) -> bool {
-        let deeds = match event {
+    fn handle(&mut self, window: &mut Window, event: Event) -> bool {
+        let effects = match event {
             Event::Input(Input::Key(key)) if key.kind != KeyEventKind::Release => self.model.key(&key),
             Event::Input(Input::Paste(text)) => {
                 if let Some(shell) = self.shell() {
-                    let asked = shell.emulator().asked();
-                    shell.types(key_bytes::paste(&text, asked));
+                    let modes = shell.emulator().modes();
+                    shell.send_input(key_bytes::paste(&text, modes));
                 }
                 Vec::new()
             }
             Event::Input(Input::Mouse(mouse)) => self.mouse(window, &mouse),
             Event::Input(_) => Vec::new(),
-            Event::News(news) => {
-                self.model.news(news);
+            Event::Watch(news) => {
+                self.model.on_watch_event(news);
                 Vec::new()
             }
-            Event::Hint(step, told) => {
-                self.model.hinted(step, told);
+            Event::Hint(step, shown) => {
+                self.model.hinted(step, shown);
                 Vec::new()
             }
             Event::Command(line) => {
@@ -197,50 +197,50 @@ impl Workbook {
             Event::Printed => Vec::new(),
             Event::Ended(tab, code) => {
                 if let Some(shell) = self.shells.get(tab).and_then(Option::as_ref) {
-                    shell.emulator().print(self.model.tabs[tab].last_words().as_bytes());
+                    shell.emulator().print(self.model.tabs[tab].exit_notice().as_bytes());
                 }
                 self.model.ended(tab, code)
             }
             Event::Stop => return false,
         };
-        let goes_on = self.act(window, deeds);
-        self.type_waiting();
-        goes_on
+        let keep_running = self.act(window, effects);
+        self.type_pending();
+        keep_running
     }
 
     /// Performs the model's side effects. Returns `false` to quit.
-    fn act(&mut self, window: &mut Window, deeds: Vec<Deed>) -> bool {
-        for deed in deeds {
-            match deed {
-                Deed::Key(key) => match &mut self.waiting {
+    fn act(&mut self, window: &mut Window, effects: Vec<Effect>) -> bool {
+        for effect in effects {
+            match effect {
+                Effect::Key(key) => match &mut self.waiting {
                     Some(waiting) if waiting.tab == self.model.tab => waiting.keys.push(key),
                     _ => self.key(self.model.tab, &key),
                 },
-                Deed::Type(step, command) => self.command(step, command),
-                Deed::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
-                Deed::Open(tab) | Deed::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
-                Deed::Close(tab) => self.shells.truncate(tab),
-                Deed::LookAt(step) => self.watcher.look_at(step),
-                Deed::Hint(step) => self.aside(move |lesson| {
+                Effect::Type(step, command) => self.command(step, command),
+                Effect::Open(tab) if self.shells.get(tab).is_some_and(Option::is_some) => {}
+                Effect::Open(tab) | Effect::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
+                Effect::Close(tab) => self.shells.truncate(tab),
+                Effect::Watch(step) => self.watcher.watch_step(step),
+                Effect::Hint(step) => self.in_background(move |lesson| {
                     let wanted = lesson.lab.steps.get(step).cloned()?;
-                    lesson.next_hint(&wanted).ok().map(|told| Event::Hint(step, told))
+                    lesson.next_hint(&wanted).ok().map(|shown| Event::Hint(step, shown))
                 }),
-                Deed::Passed(step) => self.aside(move |lesson| {
+                Effect::Passed(step) => self.in_background(move |lesson| {
                     let passed = lesson.lab.steps.get(step).cloned()?;
                     lesson.move_past(&passed).ok()?;
                     None
                 }),
-                Deed::Scroll(lines) => {
+                Effect::Scroll(lines) => {
                     if let Some(shell) = self.shell() {
                         shell.emulator().scroll(lines);
                     }
                 }
-                Deed::ScrollToEnd => {
+                Effect::ScrollToEnd => {
                     if let Some(shell) = self.shell() {
                         shell.emulator().scroll_to_end();
                     }
                 }
-                Deed::Leave => return false,
+                Effect::Quit => return false,
             }
         }
         true
@@ -251,7 +251,7 @@ impl Workbook {
     }
 
     /// Runs `work` on another thread and sends its result to the event loop.
-    fn aside(&self, work: impl FnOnce(&mut Lesson) -> Option<Event> + Send + 'static) {
+    fn in_background(&self, work: impl FnOnce(&mut Lesson) -> Option<Event> + Send + 'static) {
         let (mut lesson, events) = (self.lesson.clone(), self.events.clone());
         std::thread::spawn(move || {
             if let Some(event) = work(&mut lesson) {
@@ -270,10 +270,10 @@ impl Workbook {
                 let shell = cluster.open_shell(&node, size, &host_shell::environment())?;
                 Opened::on_node(shell).map_err(OpenError::Io)
             }
-            Kind::Own => Opened::here(host_shell::shell(&tools), size).map_err(OpenError::Io),
+            Kind::Host => Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io),
             Kind::Work(work, step) => {
                 let step = lesson.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
-                Opened::here(host_shell::work(work, &step), size).map_err(OpenError::Io)
+                Opened::on_host(host_shell::work(work, &step), size).map_err(OpenError::Io)
             }
         };
         let shell = areas::divide(window, &self.model, 2).shell;
@@ -294,10 +294,10 @@ impl Workbook {
     fn draw(&mut self, window: &mut Window) -> std::io::Result<()> {
         let area = window.area()?;
         let width = areas::divide(area, &self.model, 2).step.width;
-        let step = panel::lines(&self.model, usize::from(width.saturating_sub(2)), &self.signs);
+        let step = panel::lines(&self.model, usize::from(width.saturating_sub(2)), &self.symbols);
         let rows = u16::try_from(step.len() + 1).unwrap_or(u16::MAX);
         self.areas = areas::divide(area, &self.model, rows);
-        self.set(self.areas.text);
+        self.lay_out(self.areas.text);
         if !self.areas.shell.is_empty()
             && let Some(shell) = self.shells.get_mut(self.model.tab).and_then(Option::as_mut)
         {
@@ -308,34 +308,34 @@ impl Workbook {
             text: &self.sheet.lines,
             step: &step,
             shell: emulator.as_deref(),
-            signs: &self.signs,
+            symbols: &self.symbols,
             colours: self.colours,
         };
         window.draw(|buffer| draw(&self.model, &self.areas, &view, buffer))
     }
 
     /// Lays out the chapter again if its area or any other input has changed.
-    fn set(&mut self, area: Rect) {
+    fn lay_out(&mut self, area: Rect) {
         if area.is_empty() {
             return;
         }
-        let now = SetFor {
+        let now = LayoutKey {
             width: area.width.saturating_sub(2),
             at: self.model.at,
             answers: self.model.answers,
             progress: self.model.progress.clone(),
         };
-        let before = self.set_for.as_ref().map(|before| before.width);
-        if self.set_for.as_ref() != Some(&now) {
+        let before = self.layout_key.as_ref().map(|before| before.width);
+        if self.layout_key.as_ref() != Some(&now) {
             let state = |step: &lab::Step| now.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
-            let how = Setting {
+            let how = LayoutOptions {
                 width: now.width.into(),
-                signs: &self.signs,
+                symbols: &self.symbols,
                 fold: (!now.answers).then_some("Ctrl-G a"),
                 at: Some(now.at),
                 state: &state,
             };
-            self.sheet = prose::set(&self.chapter, &self.lesson.lab, &how);
+            self.sheet = prose::lay_out(&self.chapter, &self.lesson.lab, &how);
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
@@ -343,7 +343,7 @@ impl Workbook {
         if before != Some(now.width) {
             self.model.show_step();
         }
-        self.set_for = Some(now);
+        self.layout_key = Some(now);
         self.model.scroll(0);
     }
 }

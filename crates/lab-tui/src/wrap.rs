@@ -158,7 +158,7 @@ mod tests {
     fn a_word_of_two_styles_stays_together() {
         let bold = Style::new().add_modifier(ratatui::style::Modifier::BOLD);
         let pieces = vec![("ab ".to_owned(), Style::new()), ("cd".to_owned(), bold), (",".to_owned(), Style::new())];
-        let told: Vec<String> = wrap(&pieces, 5, &Vec::new(), &Vec::new()).iter().map(Line::to_string).collect();
-        assert_eq!(told, ["ab", "cd,"]);
+        let actual: Vec<String> = wrap(&pieces, 5, &Vec::new(), &Vec::new()).iter().map(Line::to_string).collect();
+        assert_eq!(actual, ["ab", "cd,"]);
     }
 }

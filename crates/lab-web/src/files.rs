@@ -10,7 +10,7 @@ use hyper::body::Bytes;
 /// The pages that get no lab scripts: the sidebar and the print view.
 const PLAIN: [&str; 2] = ["toc.html", "print.html"];
 /// The script that connects a page to the lab.
-pub const WAY: &str = "live/way.js";
+pub const TRANSPORT_SCRIPT: &str = "live/way.js";
 /// The extra files that pages load. Their sources are in `src/page`.
 pub const LIVE: [(&str, &str); 11] = [
     ("live/live.css", include_str!("page/live.css")),
@@ -18,7 +18,7 @@ pub const LIVE: [(&str, &str); 11] = [
     ("live/old.js", include_str!("page/old.js")),
     ("live/elements.js", lab_programs::ELEMENTS),
     ("live/link.js", include_str!("page/link.js")),
-    (WAY, include_str!("page/way.js")),
+    (TRANSPORT_SCRIPT, include_str!("page/way.js")),
     ("live/steps.js", include_str!("page/steps.js")),
     ("live/dock.js", include_str!("page/dock.js")),
     ("live/xterm.js", xterm_js::SCRIPT),
@@ -59,7 +59,7 @@ fn collect(folder: &Path, stem: &str, files: &mut BTreeMap<String, Bytes>) -> io
             collect(&entry.path(), &format!("{name}/"), files)?;
         } else {
             let bytes = fs::read(entry.path())?;
-            let bytes = if is_page(&name) { bring_to_life(bytes) } else { bytes };
+            let bytes = if is_page(&name) { inject_scripts(bytes) } else { bytes };
             files.insert(name, bytes.into());
         }
     }
@@ -72,7 +72,7 @@ pub fn is_page(name: &str) -> bool {
 }
 
 /// Injects the lab scripts into a page.
-pub fn bring_to_life(page: Vec<u8>) -> Vec<u8> {
+pub fn inject_scripts(page: Vec<u8>) -> Vec<u8> {
     match String::from_utf8(page) {
         Ok(text) => text.replacen("</head>", HEAD, 1).into_bytes(),
         Err(other) => other.into_bytes(),
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_are_brought_to_life_and_nothing_else_is_reached() {
+    fn pages_get_scripts_and_other_paths_are_not_served() {
         let book = tempfile::tempdir().unwrap();
         fs::create_dir(book.path().join("images")).unwrap();
         for (name, text) in [("index.html", "<head></head>"), ("toc.html", "<head></head>"), ("images/a.svg", "<svg/>")]

@@ -33,8 +33,8 @@ use tokio::net::TcpListener;
 
 pub use files::Files;
 use server::Served;
+use state::AppState;
 pub use state::Source;
-use state::Workplace;
 
 /// The default port.
 pub const PORT: u16 = 7789;
@@ -48,23 +48,23 @@ pub fn listen(port: Option<u16>) -> std::io::Result<TcpListener> {
 /// Serves a book and its labs under the path `/KEY/`, forever. `port` must be the listener's port, because `Host`
 /// headers are checked against it.
 pub async fn serve((listener, port): (TcpListener, u16), files: Files, source: Source, key: String) {
-    let workplace = open(source);
-    server::serve(listener, Arc::new(Served { files, workplace, key, port })).await;
+    let app = open(source);
+    server::serve(listener, Arc::new(Served { files, app, key, port })).await;
 }
 
 /// Serves a single page over a serial line. That page is the one that emulates this machine.
 pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
-    let workplace = open(source);
+    let app = open(source);
     serial::await_page(&line).await?;
-    server::attend(line, &workplace).await;
+    server::serve_page(line, &app).await;
     Ok(())
 }
 
-fn open(source: Source) -> Arc<Workplace> {
-    let (poke, woken) = std::sync::mpsc::channel();
-    let workplace = Workplace::new(source, poke);
-    let kept = Arc::clone(&workplace);
-    std::thread::spawn(move || poller::keep(&kept, &woken));
-    workplace
+fn open(source: Source) -> Arc<AppState> {
+    let (wake_poller, woken) = std::sync::mpsc::channel();
+    let app = AppState::new(source, wake_poller);
+    let polled = Arc::clone(&app);
+    std::thread::spawn(move || poller::run(&polled, &woken));
+    app
 }

@@ -1,6 +1,6 @@
 //! The WebSocket protocol between pages and the server.
 //!
-//! Text frames are JSON. A page sends a [`Word`], and the server sends the changed entries of the
+//! Text frames are JSON. A page sends a [`ClientMessage`], and the server sends the changed entries of the
 //! [`Board`](lab_programs::Board). Binary frames carry terminal input and output after a header with the terminal's
 //! number and, for output, an offset. Integers are little-endian.
 
@@ -11,7 +11,7 @@ use lab_learner::terminal::tab::Work;
 /// A request from a page.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(tag = "do", rename_all = "lowercase")]
-pub enum Word {
+pub enum ClientMessage {
     /// Reports the chapter and step that the reader is viewing.
     Look {
         /// The chapter, such as `chapter-3`, or `None` on pages without a lab.
@@ -118,11 +118,11 @@ impl Notice {
 }
 
 /// The size of an input frame's header, in bytes.
-const TYPED: usize = 4;
+const INPUT_HEADER_LEN: usize = 4;
 
 /// Decodes an input frame into the terminal's number and the typed bytes.
 pub fn typed(frame: &[u8]) -> Option<(u32, &[u8])> {
-    let (head, keys) = frame.split_first_chunk::<TYPED>()?;
+    let (head, keys) = frame.split_first_chunk::<INPUT_HEADER_LEN>()?;
     Some((u32::from_le_bytes(*head), keys))
 }
 
@@ -142,12 +142,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_are_read_and_others_refused() {
-        let word = |text: &str| serde_json::from_str::<Word>(text);
+    fn valid_messages_parse_and_invalid_ones_are_rejected() {
+        let word = |text: &str| serde_json::from_str::<ClientMessage>(text);
         let run = word(r#"{ "do": "run", "chapter": "chapter-2", "step": "look", "command": 1 }"#).unwrap();
         let open = Open { chapter: "chapter-2".into(), ..Open::default() };
-        assert_eq!(run, Word::Run { open, step: "look".into(), command: 1 });
-        assert_eq!(word(r#"{ "do": "close" }"#).unwrap(), Word::Close);
+        assert_eq!(run, ClientMessage::Run { open, step: "look".into(), command: 1 });
+        assert_eq!(word(r#"{ "do": "close" }"#).unwrap(), ClientMessage::Close);
         assert!(word(r#"{ "do": "format the disk" }"#).is_err());
         assert!(word(r#"{ "do": "size", "terminal": 1, "rows": -4, "columns": 80 }"#).is_err());
     }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::files::{self, LIVE, WAY};
+use crate::files::{self, LIVE, TRANSPORT_SCRIPT};
 
 /// The manifest of a machine's files.
 const LIST: &str = "machine.json";
@@ -21,12 +21,12 @@ pub fn bring(book: &Path, machine: &Path) -> io::Result<()> {
     for entry in fs::read_dir(book)? {
         let path = entry?.path();
         if path.file_name().is_some_and(|name| files::is_page(&name.to_string_lossy())) {
-            fs::write(&path, files::bring_to_life(fs::read(&path)?))?;
+            fs::write(&path, files::inject_scripts(fs::read(&path)?))?;
         }
     }
     fs::create_dir_all(book.join("live"))?;
     for (name, text) in LIVE {
-        fs::write(book.join(name), if name == WAY { MACHINE } else { text })?;
+        fs::write(book.join(name), if name == TRANSPORT_SCRIPT { MACHINE } else { text })?;
     }
     fs::write(book.join("live/turns.js"), TURNS)?;
     copy(machine, &book.join("live"))

@@ -1,4 +1,4 @@
-//! Builds the data for the page's cluster diagram: the nodes and what runs on each. Only [`look`] queries the cluster.
+//! Builds the data for the page's cluster diagram: the nodes and what runs on each. Only [`query`] queries the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use lab_cluster::engine::{Broken, Cluster, NodePlan, api};
 use lab_runner::executor::convergence::{View, list, text};
 
 /// The maximum number of tasks drawn per node. The rest are shown as a count.
-const DRAWN: usize = 60;
+const MAX_TASKS_DRAWN: usize = 60;
 /// The timeout for listing one node's containers.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Queries the cluster and returns the current diagram.
-pub fn look(cluster: &dyn Cluster) -> Value {
+pub fn query(cluster: &dyn Cluster) -> Value {
     let broken = cluster.broken().unwrap_or_default();
     match View::of_any(cluster) {
         Some(view) => draw(cluster.nodes(), &view, &BTreeMap::new(), &broken),
@@ -51,8 +51,8 @@ fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<Strin
                 || containers.get(&node.name).into_iter().flatten().map(|name| json!({ "name": name })).collect(),
                 |member| tasks(view, text(member, "/ID")),
             );
-            let more = tasks.len().saturating_sub(DRAWN);
-            let tasks: Vec<Value> = tasks.into_iter().take(DRAWN).collect();
+            let more = tasks.len().saturating_sub(MAX_TASKS_DRAWN);
+            let tasks: Vec<Value> = tasks.into_iter().take(MAX_TASKS_DRAWN).collect();
             let state = state(node, member.copied(), broken);
             json!({ "name": node.name, "role": role(member.copied()), "state": state, "tasks": tasks, "more": more })
         })

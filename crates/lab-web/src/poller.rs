@@ -10,17 +10,17 @@ use serde_json::{Value, json};
 
 use crate::message::Notice;
 use crate::picture;
-use crate::state::{Look, Workplace};
+use crate::state::{AppState, Look};
 use lab_learner::active_lab::Lesson;
 use lab_learner::session::{Session, StepState};
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::{News, for_nothing, is_unseen};
-use lab_learner::watcher::pace::{Pace, WITH_EVENTS, respite};
+use lab_learner::watcher::event::{WatchEvent, is_unseen, not_set_up_message};
+use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace, cooldown};
 
 /// The state that is carried between polls.
 #[derive(Default)]
-struct Keeper {
+struct LabPoller {
     /// The chapter whose progress is shown.
     chapter: Option<Arc<Lab>>,
     watcher: Option<Followed>,
@@ -37,40 +37,42 @@ struct Followed {
     chapter: String,
     by: Watcher,
     /// The step index and the action count that the watcher was last given.
-    told: (Option<usize>, usize),
+    requested: (Option<usize>, usize),
 }
 
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
-pub fn keep(workplace: &Arc<Workplace>, woken: &Receiver<()>) {
-    let (mut keeper, mut before) = (Keeper::default(), 0);
+pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
+    let (mut poller, mut before) = (LabPoller::default(), 0);
     // Load the open chapter before any page needs it. The online book's machine is snapshotted after this.
-    drop(workplace.lesson());
+    drop(app.lesson());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
-        while workplace.has_pages() {
+        while app.has_pages() {
             // Coalesce pending wake-ups into one poll.
             while woken.try_recv().is_ok() {}
-            keeper.look(workplace, &mut pace);
+            poller.poll(app, &mut pace);
             // Changes that other threads made to the board also count as activity.
-            let now = workplace.board().now();
-            pace.rest(now != before || keeper.owes_picture, WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+            let now = app.board().now();
+            pace.wait(now != before || poller.owes_picture, MAX_INTERVAL_WITH_EVENTS, |time| {
+                woken.recv_timeout(time).is_ok()
+            });
             before = now;
         }
         // Dropping the watcher stops its thread.
-        keeper.watcher = None;
+        poller.watcher = None;
     }
 }
 
-impl Keeper {
-    fn look(&mut self, workplace: &Arc<Workplace>, pace: &mut Pace) {
-        let (look, deeds, works) = workplace.look();
+impl LabPoller {
+    fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
+        let (look, actions, works) = app.position();
         let session = match Session::load() {
             Ok(session) => session,
-            Err(error) => return workplace.show(Notice::Trouble.name(), error.to_string().into()),
+            Err(error) => return app.show(Notice::Trouble.name(), error.to_string().into()),
         };
-        self.progress(workplace, &look, &session);
+        self.progress(app, &look, &session);
         let open = session.open().ok();
-        let lesson = open.and_then(|_| workplace.lesson_in(session.clone()).ok());
+        let lesson = open.and_then(|_| app.lesson_in(session.clone()).ok());
         let cluster = lesson.as_ref().and_then(|lesson| lesson.cluster().ok());
         if let Some(cluster) = &cluster {
             pace.listen_to(&**cluster);
@@ -82,7 +84,7 @@ impl Keeper {
             (None, false) => "off",
         };
         let before = std::mem::replace(&mut self.state, state);
-        workplace.show(
+        app.show(
             "lab",
             match &lesson {
                 Some(lesson) => json!({
@@ -94,53 +96,53 @@ impl Keeper {
         if !before.is_empty() && before != state && state != "preparing" {
             // Exited shells belong to nodes that are gone. Keep the output of `solve` and `reset`, which is still worth
             // reading.
-            workplace.terminals.forget_ended(&[Work::Solve, Work::Reset].map(Work::name));
+            app.terminals.forget_ended(&[Work::Solve, Work::Reset].map(Work::name));
         }
-        workplace.show("terminals", workplace.terminals.list());
+        app.show("terminals", app.terminals.list());
         let began = Instant::now();
         self.owes_picture = cluster.is_some() && self.next_picture.is_some_and(|next| began < next);
         if !self.owes_picture {
-            workplace.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::look(&**cluster)));
-            self.next_picture = Some(Instant::now() + respite(began.elapsed()));
+            app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
+            self.next_picture = Some(Instant::now() + cooldown(began.elapsed()));
         }
         let Some(lesson) = lesson.filter(|_| cluster.is_some()) else {
             self.watcher = None;
-            workplace.show("checks", Value::Null);
+            app.show("checks", Value::Null);
             return;
         };
         // Pause the watcher while swarmlab prepares the lab, so that its work isn't credited to the learner.
         let here = look.chapter.as_ref() == Some(&lesson.lab.id) && !prepares;
         let step = look.step.filter(|_| here).and_then(|step| lesson.lab.step(&step)).map(|step| step.number - 1);
-        self.follow(workplace, lesson, (step, deeds));
+        self.follow(app, lesson, (step, actions));
     }
 
-    fn follow(&mut self, workplace: &Arc<Workplace>, lesson: Lesson, wanted: (Option<usize>, usize)) {
+    fn follow(&mut self, app: &Arc<AppState>, lesson: Lesson, wanted: (Option<usize>, usize)) {
         match &mut self.watcher {
             Some(watcher) if watcher.chapter == lesson.lab.id => {
-                if watcher.told != wanted {
-                    watcher.told = wanted;
-                    watcher.by.look_soon_at(wanted.0);
+                if watcher.requested != wanted {
+                    watcher.requested = wanted;
+                    watcher.by.watch_step_soon(wanted.0);
                 }
             }
             watcher => {
-                let (lab, own) = (lesson.lab.clone(), Arc::clone(workplace));
+                let (lab, own) = (lesson.lab.clone(), Arc::clone(app));
                 let chapter = lab.id.clone();
-                let by = Watcher::subscribe(lesson, wanted.0, move |news| hear(&own, &lab, news));
-                *watcher = Some(Followed { chapter, by, told: wanted });
+                let by = Watcher::subscribe(lesson, wanted.0, move |event| publish_event(&own, &lab, event));
+                *watcher = Some(Followed { chapter, by, requested: wanted });
             }
         }
     }
 
     /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
-    fn progress(&mut self, workplace: &Workplace, look: &Look, session: &Session) {
+    fn progress(&mut self, app: &AppState, look: &Look, session: &Session) {
         let Some(chapter) = &look.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
-            let open = workplace.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);
+            let open = app.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);
             // The lab is `None` for an unknown page, or for a chapter that doesn't parse while its author edits it.
-            self.chapter = open.or_else(|| Some(workplace.source.content.lab(chapter).ok()?.1.into()));
+            self.chapter = open.or_else(|| Some(app.source.content.lab(chapter).ok()?.1.into()));
         }
         if let Some(lab) = &self.chapter {
-            workplace.show("progress", progress(lab, |step| session.step(&lab.id, step).state));
+            app.show("progress", progress(lab, |step| session.step(&lab.id, step).state));
         }
     }
 }
@@ -154,25 +156,25 @@ fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
 }
 
 /// Publishes a watcher event on the board.
-fn hear(workplace: &Workplace, lab: &Lab, news: News) {
+fn publish_event(app: &AppState, lab: &Lab, event: WatchEvent) {
     let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
-    match news {
+    match event {
         // The poller publishes progress itself.
-        News::Progress(_) => workplace.wake(),
-        News::Checks(at, reports, busy) => {
-            let is_open = workplace.board().get("progress")["steps"][step(at)] == StepState::Open.name();
+        WatchEvent::Progress(_) => app.wake(),
+        WatchEvent::Checks(at, reports, busy) => {
+            let is_open = app.board().get("progress")["steps"][step(at)] == StepState::Open.name();
             let unseen = is_open && lab.steps.get(at).is_some_and(|step| is_unseen(step, StepState::Open));
-            let tell = |report: &lab::report::CheckReport| {
+            let to_json = |report: &lab::report::CheckReport| {
                 let status = if unseen { Status::Fail } else { report.status };
                 json!({ "status": status, "why": report.hint })
             };
-            let checks: Vec<Value> = reports.iter().map(tell).collect();
-            workplace.show("checks", json!({ "chapter": lab.id, "step": step(at), "checks": checks, "busy": busy }));
+            let checks: Vec<Value> = reports.iter().map(to_json).collect();
+            app.show("checks", json!({ "chapter": lab.id, "step": step(at), "checks": checks, "busy": busy }));
         }
-        News::Done(_) => {}
-        News::ForNothing(at, missing) => {
-            workplace.show("note", json!({ "chapter": lab.id, "step": step(at), "text": for_nothing(&missing) }));
+        WatchEvent::Done(_) => {}
+        WatchEvent::NotSetUp(at, missing) => {
+            app.show("note", json!({ "chapter": lab.id, "step": step(at), "text": not_set_up_message(&missing) }));
         }
-        News::Trouble(_) => workplace.show("checks", Value::Null),
+        WatchEvent::Error(_) => app.show("checks", Value::Null),
     }
 }

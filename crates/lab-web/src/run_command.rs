@@ -9,11 +9,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 use lab_cluster::engine::{Cluster, EngineError, Running};
 
 /// The maximum number of output bytes to keep. Earlier output is dropped.
-const KEPT: usize = 32 * 1024;
+const MAX_OUTPUT_BYTES: usize = 32 * 1024;
 /// The capacity of a pipe, see pipe(7). One read of this size drains everything that an exited command has left.
-const PIPE: usize = 64 * 1024;
+const PIPE_CAPACITY: usize = 64 * 1024;
 /// The minimum interval between updates of a running command's output.
-const MOMENT: Duration = Duration::from_millis(25);
+const UPDATE_INTERVAL: Duration = Duration::from_millis(25);
 
 /// The tail of a command's output.
 #[derive(Debug, Default)]
@@ -27,13 +27,13 @@ impl Output {
     /// Creates the output of a finished command.
     pub fn of(bytes: &[u8]) -> Self {
         let mut output = Self::default();
-        output.take_in(bytes);
+        output.append(bytes);
         output
     }
 
-    fn take_in(&mut self, bytes: &[u8]) {
+    fn append(&mut self, bytes: &[u8]) {
         self.bytes.extend(bytes);
-        let over = self.bytes.len().saturating_sub(KEPT);
+        let over = self.bytes.len().saturating_sub(MAX_OUTPUT_BYTES);
         if over > 0 {
             // Truncate at a line boundary.
             let line = self.bytes[over..].iter().position(|byte| *byte == b'\n').map_or(over, |end| over + end + 1);
@@ -57,23 +57,24 @@ pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, 
 }
 
 /// Reads until the command exits or closes its output, and periodically passes the output so far to the callback.
-pub fn follow(command: &Running, mut from: PipeReader, tell: &mut dyn FnMut(&Output)) -> Output {
+pub fn follow(command: &Running, mut from: PipeReader, on_output: &mut dyn FnMut(&Output)) -> Output {
     let mut output = Output::default();
-    let mut bytes = vec![0u8; PIPE];
-    let (mut told, mut fresh) = (None::<Instant>, false);
+    let mut bytes = vec![0u8; PIPE_CAPACITY];
+    let (mut last_update, mut fresh) = (None::<Instant>, false);
     loop {
-        if fresh && told.is_none_or(|told| told.elapsed() >= MOMENT) {
-            tell(&output);
-            (told, fresh) = (Some(Instant::now()), false);
+        if fresh && last_update.is_none_or(|last_update| last_update.elapsed() >= UPDATE_INTERVAL) {
+            on_output(&output);
+            (last_update, fresh) = (Some(Instant::now()), false);
         }
-        let rest = told.map_or(Duration::ZERO, |told| MOMENT.saturating_sub(told.elapsed()));
-        let patience = if fresh {
+        let rest =
+            last_update.map_or(Duration::ZERO, |last_update| UPDATE_INTERVAL.saturating_sub(last_update.elapsed()));
+        let timeout = if fresh {
             PollTimeout::try_from(rest + Duration::from_millis(1)).unwrap_or(PollTimeout::ZERO)
         } else {
             PollTimeout::NONE
         };
         let mut ready = [command.ended(), from.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
-        match nix::poll::poll(&mut ready, patience) {
+        match nix::poll::poll(&mut ready, timeout) {
             Ok(0) | Err(nix::errno::Errno::EINTR) => continue,
             Ok(_) => {}
             Err(_) => return output,
@@ -81,7 +82,7 @@ pub fn follow(command: &Running, mut from: PipeReader, tell: &mut dyn FnMut(&Out
         let [ended, printed] = ready.map(|fd| fd.any().unwrap_or(true));
         if printed {
             let Ok(count @ 1..) = from.read(&mut bytes) else { return output };
-            output.take_in(&bytes[..count]);
+            output.append(&bytes[..count]);
             fresh = true;
         }
         // Don't wait for EOF, because a background process may keep the pipe open forever.

@@ -4,14 +4,14 @@
 use std::collections::VecDeque;
 
 /// The capacity of the buffer, in bytes.
-const LENGTH: usize = 256 * 1024;
+const CAPACITY: usize = 256 * 1024;
 /// The number of unacknowledged bytes at which a program blocks, as it would on a slow terminal. Endless output
 /// therefore costs nothing while no page is connected, and none of it is lost.
-const UNSEEN: u64 = 128 * 1024;
+const MAX_UNACKNOWLEDGED: u64 = 128 * 1024;
 
 /// A bounded buffer of a terminal's most recent output.
 #[derive(Debug, Default)]
-pub struct Tape {
+pub struct Scrollback {
     bytes: VecDeque<u8>,
     /// The offset after the last byte.
     end: u64,
@@ -19,17 +19,17 @@ pub struct Tape {
     seen: u64,
 }
 
-impl Tape {
+impl Scrollback {
     /// Returns whether the buffer accepts more output.
     pub fn has_room(&self) -> bool {
-        self.end - self.seen < UNSEEN
+        self.end - self.seen < MAX_UNACKNOWLEDGED
     }
 
     /// Appends output.
     pub fn print(&mut self, bytes: &[u8]) {
         self.bytes.extend(bytes);
         self.end += bytes.len() as u64;
-        let over = self.bytes.len().saturating_sub(LENGTH);
+        let over = self.bytes.len().saturating_sub(CAPACITY);
         self.bytes.drain(..over);
     }
 
@@ -48,14 +48,14 @@ impl Tape {
         self.end
     }
 
-    /// Returns a start offset and up to `most` bytes from there. The start is `offset`, or later if that output was
+    /// Returns a start offset and up to `max_len` bytes from there. The start is `offset`, or later if that output was
     /// dropped.
-    pub fn after(&self, offset: u64, most: usize) -> (u64, Vec<u8>) {
+    pub fn after(&self, offset: u64, max_len: usize) -> (u64, Vec<u8>) {
         let first = self.end - self.bytes.len() as u64;
         let from = offset.clamp(first, self.end);
         // The difference is at most the buffer's length, so it fits in `usize`.
         let skipped = usize::try_from(from - first).unwrap_or(usize::MAX);
-        (from, self.bytes.iter().skip(skipped).take(most).copied().collect())
+        (from, self.bytes.iter().skip(skipped).take(max_len).copied().collect())
     }
 }
 
@@ -64,28 +64,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_program_waits_once_nobody_keeps_up_with_it() {
-        let mut tape = Tape::default();
+    fn unacknowledged_output_applies_backpressure() {
+        let mut scrollback = Scrollback::default();
         let piece = vec![b'y'; 64 * 1024];
-        tape.print(&piece);
-        assert!(tape.has_room());
-        tape.print(&piece);
-        assert!(!tape.has_room());
-        tape.saw(64 * 1024);
-        assert!(tape.has_room());
-        tape.saw(u64::MAX);
-        assert_eq!(tape.seen(), tape.end(), "an acknowledgement is clamped to the end");
+        scrollback.print(&piece);
+        assert!(scrollback.has_room());
+        scrollback.print(&piece);
+        assert!(!scrollback.has_room());
+        scrollback.saw(64 * 1024);
+        assert!(scrollback.has_room());
+        scrollback.saw(u64::MAX);
+        assert_eq!(scrollback.seen(), scrollback.end(), "an acknowledgement is clamped to the end");
     }
 
     #[test]
     fn the_last_part_is_kept_with_its_offset() {
-        let mut tape = Tape::default();
-        tape.print(b"first");
-        assert_eq!(tape.after(0, 100), (0, b"first".to_vec()));
-        assert_eq!(tape.after(3, 1), (3, b"s".to_vec()));
-        assert_eq!(tape.after(5, 100), (5, Vec::new()));
-        tape.print(&vec![b'.'; LENGTH]);
-        let (from, bytes) = tape.after(0, usize::MAX);
-        assert_eq!((from, bytes.len()), (5, LENGTH));
+        let mut scrollback = Scrollback::default();
+        scrollback.print(b"first");
+        assert_eq!(scrollback.after(0, 100), (0, b"first".to_vec()));
+        assert_eq!(scrollback.after(3, 1), (3, b"s".to_vec()));
+        assert_eq!(scrollback.after(5, 100), (5, Vec::new()));
+        scrollback.print(&vec![b'.'; CAPACITY]);
+        let (from, bytes) = scrollback.after(0, usize::MAX);
+        assert_eq!((from, bytes.len()), (5, CAPACITY));
     }
 }

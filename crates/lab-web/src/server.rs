@@ -24,26 +24,26 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use crate::files::Files;
-use crate::message::{self, Word};
-use crate::state::Workplace;
+use crate::message::{self, ClientMessage};
+use crate::state::AppState;
 use crate::terminals::Sent;
 use lab_runner::listener;
 
 /// The maximum number of concurrent connections. A browser opens six per page and keeps one for the lab.
-const CONNECTIONS: usize = 100;
+const MAX_CONNECTIONS: usize = 100;
 /// The timeout for reading a request's headers.
-const GREETING: Duration = Duration::from_secs(10);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum size of a message from a page, in bytes. It allows for a long paste.
-const WORD: usize = 1 << 20;
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The interval within which updates are batched.
-const MOMENT: Duration = Duration::from_millis(10);
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The state shared by all connections.
 pub struct Served {
     /// The book.
     pub files: Files,
     /// The lab.
-    pub workplace: Arc<Workplace>,
+    pub app: Arc<AppState>,
     /// The secret first segment of every path.
     pub key: String,
     /// The port that `Host` headers must name.
@@ -59,7 +59,7 @@ pub async fn serve(listener: TcpListener, served: Arc<Served>) {
         // A connection error affects only that client, so it is ignored.
         async move { drop(connection(stream, served).await) }
     };
-    listener::connections(listener, CONNECTIONS, one).await;
+    listener::connections(listener, MAX_CONNECTIONS, one).await;
 }
 
 async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
@@ -69,13 +69,13 @@ async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
         async move { Ok::<_, std::convert::Infallible>(answer(&served, request)) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(GREETING);
+    http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.map_err(io::Error::other)
 }
 
 fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
-    let mut answer = match is_here(served, &request) {
-        true => within(served, request),
+    let mut answer = match is_authorized(served, &request) {
+        true => route(served, request),
         false => text(StatusCode::NOT_FOUND, "Not found. Check that you copied the whole URL.\n"),
     };
     let headers = answer.headers_mut();
@@ -87,14 +87,14 @@ fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
 }
 
 /// Returns whether the request has this server's `Host` and key. The `Host` check prevents DNS rebinding.
-fn is_here(served: &Served, request: &Request<Incoming>) -> bool {
+fn is_authorized(served: &Served, request: &Request<Incoming>) -> bool {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let own = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
     let first = request.uri().path().split('/').nth(1);
     own.iter().any(|own| own == host) && first == Some(&served.key)
 }
 
-fn within(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
+fn route(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     let path = request.uri().path().get(served.key.len() + 1..).unwrap_or_default();
     match (request.method(), path) {
         (&Method::GET, "") => {
@@ -136,10 +136,10 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
         return text(StatusCode::BAD_REQUEST, "This endpoint accepts only WebSocket connections.\n");
     };
     let upgrade = hyper::upgrade::on(&mut request);
-    let workplace = served.workplace.clone();
+    let app = served.app.clone();
     tokio::spawn(async move {
         let Ok(upgraded) = upgrade.await else { return };
-        attend(TokioIo::new(upgraded), &workplace).await;
+        serve_page(TokioIo::new(upgraded), &app).await;
     });
     let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
     let headers = answer.headers_mut();
@@ -152,37 +152,38 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
 }
 
 /// Serves a page over an upgraded connection until it disconnects.
-pub async fn attend(connection: impl Connection, workplace: &Arc<Workplace>) {
-    let config = WebSocketConfig::default().max_message_size(Some(WORD)).max_frame_size(Some(WORD));
+pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>) {
+    let config =
+        WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
-    workplace.page(true);
+    app.page(true);
     // Pages often disconnect without a close frame. Their pending requests still complete.
-    let _ = talk(socket, workplace).await;
-    workplace.page(false);
+    let _ = message_loop(socket, app).await;
+    app.page(false);
 }
 
 /// A byte stream that connects to a page.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 
-type Broken = tokio_tungstenite::tungstenite::Error;
+type SocketError = tokio_tungstenite::tungstenite::Error;
 
 /// Sends updates to a page and handles its requests until it disconnects.
-async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Workplace>) -> Result<(), Broken> {
-    let mut changes = workplace.changes();
+async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<AppState>) -> Result<(), SocketError> {
+    let mut changes = app.changes();
     changes.mark_changed();
     let (mut moment, mut sent) = (0, Sent::new());
     let mut next = Instant::now();
     loop {
         tokio::select! {
             biased;
-            said = socket.next() => match said.transpose()? {
+            received = socket.next() => match received.transpose()? {
                 Some(Message::Text(text)) => match serde_json::from_str(&text) {
-                    Ok(Word::Seen { terminal, at }) => {
-                        workplace.terminals.saw(&mut sent, terminal, at);
-                        tell(&mut socket, workplace, &mut moment, &mut sent).await?;
+                    Ok(ClientMessage::Seen { terminal, at }) => {
+                        app.terminals.saw(&mut sent, terminal, at);
+                        send_updates(&mut socket, app, &mut moment, &mut sent).await?;
                     }
-                    Ok(word) => workplace.hear(word),
+                    Ok(word) => app.handle(word),
                     // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {
                         let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request; reload the page: {error}") });
@@ -191,7 +192,7 @@ async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Work
                 },
                 Some(Message::Binary(frame)) => {
                     if let Some((terminal, keys)) = message::typed(&frame) {
-                        workplace.types(terminal, keys);
+                        app.send_input(terminal, keys);
                     }
                 }
                 Some(Message::Close(_)) | None => return Ok(()),
@@ -199,8 +200,8 @@ async fn talk(mut socket: WebSocketStream<impl Connection>, workplace: &Arc<Work
             },
             () = change(&mut changes, next) => {
                 changes.mark_unchanged();
-                tell(&mut socket, workplace, &mut moment, &mut sent).await?;
-                next = Instant::now() + MOMENT;
+                send_updates(&mut socket, app, &mut moment, &mut sent).await?;
+                next = Instant::now() + BATCH_INTERVAL;
             }
         }
     }
@@ -215,18 +216,18 @@ async fn change(changes: &mut watch::Receiver<()>, then: Instant) {
 }
 
 /// Sends the board changes and terminal output that the page hasn't received yet.
-async fn tell(
+async fn send_updates(
     socket: &mut WebSocketStream<impl Connection>,
-    workplace: &Workplace,
+    app: &AppState,
     moment: &mut u64,
     sent: &mut Sent,
-) -> Result<(), Broken> {
-    let (now, parts) = workplace.board().since(*moment);
+) -> Result<(), SocketError> {
+    let (now, parts) = app.board().since(*moment);
     *moment = now;
     if !parts.is_empty() {
         socket.feed(Message::text(serde_json::Value::from(parts).to_string())).await?;
     }
-    while let Some(frame) = workplace.terminals.next(sent) {
+    while let Some(frame) = app.terminals.next(sent) {
         socket.feed(Message::binary(frame)).await?;
     }
     socket.flush().await

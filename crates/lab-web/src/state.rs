@@ -16,12 +16,12 @@ use lab_programs::Board;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::message::{Notice, Open, Word};
+use crate::message::{ClientMessage, Notice, Open};
 use crate::run_command::{self, Output};
 use crate::terminals::Terminals;
 use lab_cluster::engine::{EngineError, Running};
 use lab_learner::active_lab::Lesson;
-use lab_learner::consent::{AGREED, MAY_GO};
+use lab_learner::consent::{AGREED, DISCARD_HINT};
 use lab_learner::session::{self, Session, StepState};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
@@ -51,26 +51,26 @@ pub struct Look {
 }
 
 /// The state shared by all of a learner's pages.
-pub struct Workplace {
+pub struct AppState {
     /// The book.
     pub source: Source,
     /// The pages' terminals.
     pub terminals: Arc<Terminals>,
     board: Mutex<Board>,
-    news: watch::Sender<()>,
-    desk: Mutex<Desk>,
+    changes: watch::Sender<()>,
+    activity: Mutex<Activity>,
     /// The cached open lab, keyed by its entry in the progress file.
     lesson: Mutex<Option<(session::Open, Lesson)>>,
     /// Wakes the poller.
-    poke: Sender<()>,
+    wake_poller: Sender<()>,
 }
 
 #[derive(Default)]
-struct Desk {
+struct Activity {
     pages: usize,
     look: Look,
     /// Counts the actions that may have changed the lab.
-    deeds: usize,
+    actions: usize,
     /// The running commands, by their key on the board.
     running: BTreeMap<String, Arc<Running>>,
     /// The indexes of each demo's commands that exited as expected.
@@ -104,25 +104,25 @@ fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
     what.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Workplace {
-    /// Creates the state, with no pages connected. `poke` wakes the poller.
-    pub fn new(source: Source, poke: Sender<()>) -> Arc<Self> {
-        let news = watch::Sender::new(());
-        let printed = news.clone();
+impl AppState {
+    /// Creates the state, with no pages connected. `wake_poller` wakes the poller.
+    pub fn new(source: Source, wake_poller: Sender<()>) -> Arc<Self> {
+        let changes = watch::Sender::new(());
+        let printed = changes.clone();
         Arc::new(Self {
             source,
             terminals: Terminals::new(move || printed.send_replace(())),
             board: Mutex::default(),
-            news,
-            desk: Mutex::default(),
+            changes,
+            activity: Mutex::default(),
             lesson: Mutex::default(),
-            poke,
+            wake_poller,
         })
     }
 
     /// Subscribes to changes of the board and the terminals.
     pub fn changes(&self) -> watch::Receiver<()> {
-        self.news.subscribe()
+        self.changes.subscribe()
     }
 
     /// Locks the board. Callers must not block while they hold the lock.
@@ -133,27 +133,27 @@ impl Workplace {
     /// Sets an entry on the board, and notifies the pages if it changed.
     pub fn show(&self, name: &str, value: Value) {
         if self.board().set(name, value) {
-            self.news.send_replace(());
+            self.changes.send_replace(());
         }
     }
 
     /// Records that a page has connected or disconnected.
     pub fn page(&self, comes: bool) {
-        let mut desk = lock(&self.desk);
-        desk.pages = if comes { desk.pages + 1 } else { desk.pages.saturating_sub(1) };
-        drop(desk);
+        let mut activity = lock(&self.activity);
+        activity.pages = if comes { activity.pages + 1 } else { activity.pages.saturating_sub(1) };
+        drop(activity);
         self.wake();
     }
 
     /// Returns whether any page is connected.
     pub fn has_pages(&self) -> bool {
-        lock(&self.desk).pages > 0
+        lock(&self.activity).pages > 0
     }
 
     /// Returns the reader's position, the action count, and whether swarmlab itself is modifying the lab.
-    pub fn look(&self) -> (Look, usize, bool) {
-        let desk = lock(&self.desk);
-        (desk.look.clone(), desk.deeds, desk.works > 0)
+    pub fn position(&self) -> (Look, usize, bool) {
+        let activity = lock(&self.activity);
+        (activity.look.clone(), activity.actions, activity.works > 0)
     }
 
     /// Like [`Lesson::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
@@ -180,64 +180,64 @@ impl Workplace {
     /// Makes the poller poll immediately.
     pub fn wake(&self) {
         // Sending fails only while the process is exiting.
-        let _ = self.poke.send(());
+        let _ = self.wake_poller.send(());
     }
 
     /// Records an action that may have changed the lab.
     fn done(&self) {
-        lock(&self.desk).deeds += 1;
+        lock(&self.activity).actions += 1;
         self.wake();
     }
 
     /// Sends input to a terminal. Enter triggers a poll, because the command may change the lab.
-    pub fn types(&self, terminal: u32, keys: &[u8]) {
-        self.terminals.types(terminal, keys);
+    pub fn send_input(&self, terminal: u32, keys: &[u8]) {
+        self.terminals.send_input(terminal, keys);
         if keys.contains(&b'\r') {
             self.done();
         }
     }
 
     /// Handles a request from a page.
-    pub fn hear(self: &Arc<Self>, word: Word) {
+    pub fn handle(self: &Arc<Self>, word: ClientMessage) {
         match word {
-            Word::Look { chapter, step } => {
-                lock(&self.desk).look = Look { chapter, step };
+            ClientMessage::Look { chapter, step } => {
+                lock(&self.activity).look = Look { chapter, step };
                 self.wake();
             }
-            Word::Open(open) => self.aside(move |own| {
+            ClientMessage::Open(open) => self.in_background(move |own| {
                 own.opened(&open, &json!({ "do": "open" }));
             }),
-            Word::Close => self.aside(|own| {
-                let said = own.swarmlab(&["stop"], false);
-                own.show(Notice::Trouble.name(), said.err().map_or(Value::Null, |error| error.to_string().into()));
+            ClientMessage::Close => self.in_background(|own| {
+                let result = own.swarmlab(&["stop"], false);
+                own.show(Notice::Trouble.name(), result.err().map_or(Value::Null, |error| error.to_string().into()));
             }),
-            Word::Run { open, step, command } => self.aside(move |own| own.run(&open, &step, command)),
-            Word::Halt { chapter, step, command } => {
-                if let Some(running) = lock(&self.desk).running.remove(&name(&chapter, &step, command)) {
+            ClientMessage::Run { open, step, command } => self.in_background(move |own| own.run(&open, &step, command)),
+            ClientMessage::Halt { chapter, step, command } => {
+                if let Some(running) = lock(&self.activity).running.remove(&name(&chapter, &step, command)) {
                     running.abandon();
                 }
             }
-            Word::Work { work, step } => self.work(work, step),
-            Word::Heard { name } => self.show(name.name(), Value::Null),
-            Word::Terminal { name, rows, columns } => self.terminal(name, (rows, columns)),
-            Word::Size { terminal, rows, columns } => self.terminals.resize(terminal, (rows, columns)),
+            ClientMessage::Work { work, step } => self.work(work, step),
+            ClientMessage::Heard { name } => self.show(name.name(), Value::Null),
+            ClientMessage::Terminal { name, rows, columns } => self.terminal(name, (rows, columns)),
+            ClientMessage::Size { terminal, rows, columns } => self.terminals.resize(terminal, (rows, columns)),
             // Acknowledgements are handled per connection.
-            Word::Seen { .. } => {}
+            ClientMessage::Seen { .. } => {}
         }
     }
 
     /// Solves or resets a step in a separate terminal, where the command can also prompt for confirmation.
     fn work(self: &Arc<Self>, work: Work, step: String) {
-        let mut desk = lock(&self.desk);
+        let mut activity = lock(&self.activity);
         let asked = (work, step);
         // Ignore a repeated click.
-        if desk.asked.contains(&asked) {
+        if activity.asked.contains(&asked) {
             return;
         }
-        let waits = desk.asked.iter().any(|(other, _)| *other == work);
-        desk.asked.push(asked.clone());
-        desk.works += 1;
-        drop(desk);
+        let waits = activity.asked.iter().any(|(other, _)| *other == work);
+        activity.asked.push(asked.clone());
+        activity.works += 1;
+        drop(activity);
         if !waits {
             self.begin(asked);
         }
@@ -256,9 +256,9 @@ impl Workplace {
         };
         let open = move |size| {
             let step = reader.lesson().and_then(|lesson| find_step(&lesson.lab, &step).map(|step| step.id.clone()));
-            let mut command = host_shell::own(work.name(), &step?);
+            let mut command = host_shell::subcommand(work.name(), &step?);
             command.envs(host_shell::environment());
-            Opened::here(command, size).map_err(OpenError::Io)
+            Opened::on_host(command, size).map_err(OpenError::Io)
         };
         if !self.terminals.open(work.name(), (24, 100), "\r\n[done]", open, ended) {
             self.worked(&(work, again));
@@ -267,13 +267,13 @@ impl Workplace {
 
     /// Marks an operation as finished, and returns the next one that is queued for the same terminal.
     fn worked(&self, done: &(Work, String)) -> Option<(Work, String)> {
-        let mut desk = lock(&self.desk);
-        desk.works -= 1;
-        desk.asked.retain(|asked| asked != done);
-        desk.asked.iter().find(|(work, _)| *work == done.0).cloned()
+        let mut activity = lock(&self.activity);
+        activity.works -= 1;
+        activity.asked.retain(|asked| asked != done);
+        activity.asked.iter().find(|(work, _)| *work == done.0).cloned()
     }
 
-    fn aside(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
+    fn in_background(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
         let own = Arc::clone(self);
         std::thread::spawn(move || {
             work(&own);
@@ -282,14 +282,14 @@ impl Workplace {
     }
 
     fn terminal(self: &Arc<Self>, name: String, size: (u16, u16)) {
-        let stranger = self.source.named.is_some();
+        let untrusted = self.source.named.is_some();
         let (own, reader) = (Arc::clone(self), Arc::clone(self));
         let node = name.clone();
         let open = move |size| match node.as_str() {
-            LAB_NODE if stranger => Err(OpenError::UntrustedBook),
+            LAB_NODE if untrusted => Err(OpenError::UntrustedBook),
             LAB_NODE => {
                 let tools = Session::tools_dir()?;
-                Opened::here(host_shell::shell(&tools), size).map_err(OpenError::Io)
+                Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io)
             }
             node => {
                 let cluster = reader.lesson()?.cluster()?;
@@ -309,9 +309,9 @@ impl Workplace {
             command.env(AGREED, "1");
         }
         let ended = command.output().map_err(|source| SubcommandError::Spawn { args: words.join(" "), source })?;
-        let said = String::from_utf8_lossy(&ended.stderr);
+        let stderr = String::from_utf8_lossy(&ended.stderr);
         // Skip the progress messages that precede the error.
-        let reason = said.rfind("swarmlab: ").map_or(&*said, |at| &said[at + "swarmlab: ".len()..]);
+        let reason = stderr.rfind("swarmlab: ").map_or(&*stderr, |at| &stderr[at + "swarmlab: ".len()..]);
         if ended.status.success() { Ok(()) } else { Err(SubcommandError::Failed(reason.trim().to_owned())) }
     }
 
@@ -355,17 +355,17 @@ impl Workplace {
         words.extend(open.at.iter().flat_map(|step| ["--at", step]));
         let labs = self.source.content.folder().map(|folder| folder.to_string_lossy().into_owned());
         words.extend(labs.iter().flat_map(|labs| ["--labs", labs]));
-        lock(&self.desk).works += 1;
+        lock(&self.activity).works += 1;
         self.wake();
-        let said = self.swarmlab(&words, open.yes);
-        lock(&self.desk).works -= 1;
-        match said {
+        let result = self.swarmlab(&words, open.yes);
+        lock(&self.activity).works -= 1;
+        match result {
             Ok(()) => {
                 self.show(Notice::Trouble.name(), Value::Null);
                 true
             }
-            Err(SubcommandError::Failed(why)) if why.ends_with(MAY_GO) => {
-                ask(why.trim_end_matches(MAY_GO).trim_end(), "Discard them", "yes");
+            Err(SubcommandError::Failed(why)) if why.ends_with(DISCARD_HINT) => {
+                ask(why.trim_end_matches(DISCARD_HINT).trim_end(), "Discard them", "yes");
                 false
             }
             Err(why) => {
@@ -429,23 +429,23 @@ impl Workplace {
         }
         let (running, output) = run_command::begin(&*cluster, &command.node, &line)?;
         let running = Arc::new(running);
-        lock(&self.desk).running.insert(name.to_owned(), Arc::clone(&running));
+        lock(&self.activity).running.insert(name.to_owned(), Arc::clone(&running));
         let output = run_command::follow(&running, output, &mut |so_far| {
             self.show(name, json!({ "runs": true, "text": so_far.text(), "cut": so_far.cut }));
         });
         let ended = running.finish();
-        let stopped = lock(&self.desk).running.remove(name).is_none();
+        let stopped = lock(&self.activity).running.remove(name).is_none();
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
     /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
     /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
     fn count(&self, mut lesson: Lesson, step: &Step, command: usize) {
-        let mut desk = lock(&self.desk);
-        let ran = desk.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
+        let mut activity = lock(&self.activity);
+        let ran = activity.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
         ran.push(command);
         let all = (0..step.commands.len()).all(|command| ran.contains(&command));
-        drop(desk);
+        drop(activity);
         let Some(cluster) = lesson.cluster().ok().filter(|_| all && lesson.state(&step.id) != StepState::Done) else {
             return;
         };

@@ -6,33 +6,33 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 
 use serde_json::{Value, json};
 
-use crate::scrollback::Tape;
+use crate::scrollback::Scrollback;
 use lab_learner::terminal::tab::Ended;
 use lab_learner::terminal::{OpenError, Opened, Terminal};
 
 /// The maximum number of rows or columns that a page may request.
-const LARGEST: u16 = 1000;
+const MAX_DIMENSION: u16 = 1000;
 
 /// The set of all terminals.
 pub struct Terminals {
-    all: Mutex<Shown>,
+    all: Mutex<Registry>,
     /// Notified when a page acknowledges output.
     room: Condvar,
     /// Called when a terminal prints, opens or exits.
-    news: Box<dyn Fn() + Send + Sync>,
+    on_change: Box<dyn Fn() + Send + Sync>,
 }
 
 #[derive(Default)]
-struct Shown {
+struct Registry {
     last: u32,
-    each: BTreeMap<u32, One>,
+    each: BTreeMap<u32, Entry>,
 }
 
-struct One {
+struct Entry {
     name: String,
     /// `None` only while the terminal is starting.
     terminal: Option<Terminal>,
-    tape: Tape,
+    scrollback: Scrollback,
     ended: Option<Ended>,
 }
 
@@ -50,17 +50,17 @@ pub struct Cursor {
 
 /// The maximum number of unacknowledged bytes per page and terminal, so that Ctrl-C takes effect quickly during a flood
 /// of output.
-const UNDER_WAY: u64 = 128 * 1024;
+const MAX_IN_FLIGHT: u64 = 128 * 1024;
 /// The maximum payload of a frame, in bytes.
-const FRAME: usize = 32 * 1024;
+const MAX_FRAME_BYTES: usize = 32 * 1024;
 
 impl Terminals {
-    /// Creates an empty set that calls `news` on every change.
-    pub fn new(news: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
-        Arc::new(Self { all: Mutex::default(), room: Condvar::new(), news: Box::new(news) })
+    /// Creates an empty set that calls `on_change` on every change.
+    pub fn new(on_change: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
+        Arc::new(Self { all: Mutex::default(), room: Condvar::new(), on_change: Box::new(on_change) })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Shown> {
+    fn lock(&self) -> MutexGuard<'_, Registry> {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -81,7 +81,7 @@ impl Terminals {
         all.each.retain(|_, one| one.name != name);
         all.last += 1;
         let number = all.last;
-        let one = One { name: name.to_owned(), terminal: None, tape: Tape::default(), ended: None };
+        let one = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
         all.each.insert(number, one);
         let (printed, over) = (Arc::clone(self), Arc::clone(self));
         let terminal = Terminal::start(
@@ -92,10 +92,10 @@ impl Terminals {
             move |code| {
                 if let Some(one) = over.lock().each.get_mut(&number) {
                     one.ended = Some(code);
-                    one.tape.print(farewell.as_bytes());
+                    one.scrollback.print(farewell.as_bytes());
                 }
                 ended();
-                (over.news)();
+                (over.on_change)();
             },
         );
         // The terminal's threads can't get ahead of this, because they need the lock that is held here.
@@ -103,7 +103,7 @@ impl Terminals {
             one.terminal = Some(terminal);
         }
         drop(all);
-        (self.news)();
+        (self.on_change)();
         true
     }
 
@@ -112,8 +112,8 @@ impl Terminals {
         let mut all = self.lock();
         loop {
             match all.each.get_mut(&number) {
-                Some(one) if one.tape.has_room() => {
-                    one.tape.print(bytes);
+                Some(one) if one.scrollback.has_room() => {
+                    one.scrollback.print(bytes);
                     break;
                 }
                 Some(_) => all = self.room.wait(all).unwrap_or_else(PoisonError::into_inner),
@@ -121,13 +121,13 @@ impl Terminals {
             }
         }
         drop(all);
-        (self.news)();
+        (self.on_change)();
     }
 
     /// Sends input to a terminal.
-    pub fn types(&self, number: u32, keys: &[u8]) {
+    pub fn send_input(&self, number: u32, keys: &[u8]) {
         if let Some(terminal) = self.lock().each.get(&number).and_then(|one| one.terminal.as_ref()) {
-            terminal.types(keys.to_vec());
+            terminal.send_input(keys.to_vec());
         }
     }
 
@@ -143,7 +143,7 @@ impl Terminals {
         let mut all = self.lock();
         if let (Some(one), Some(cursor)) = (all.each.get_mut(&number), sent.get_mut(&number)) {
             cursor.shown = cursor.shown.max(at.min(cursor.sent));
-            one.tape.saw(cursor.shown);
+            one.scrollback.saw(cursor.shown);
         }
         self.room.notify_all();
     }
@@ -156,11 +156,11 @@ impl Terminals {
     /// Returns the list of terminals for the board.
     pub fn list(&self) -> Value {
         let all = self.lock();
-        let tell = |(number, one): (&u32, &One)| {
+        let to_json = |(number, one): (&u32, &Entry)| {
             let code = one.ended.flatten();
             json!({ "number": number, "name": one.name, "ended": one.ended.is_some(), "code": code })
         };
-        all.each.iter().map(tell).collect()
+        all.each.iter().map(to_json).collect()
     }
 
     /// Returns the next output frame for a page, if there is unsent output and flow control allows it.
@@ -168,14 +168,19 @@ impl Terminals {
         let all = self.lock();
         sent.retain(|number, _| all.each.contains_key(number));
         all.each.iter().find_map(|(number, one)| {
-            let cursor = sent.entry(*number).or_insert_with(|| Cursor { old: one.tape.seen(), ..Cursor::default() });
-            if cursor.sent >= one.tape.end() || cursor.sent - cursor.shown >= UNDER_WAY {
+            let cursor =
+                sent.entry(*number).or_insert_with(|| Cursor { old: one.scrollback.seen(), ..Cursor::default() });
+            if cursor.sent >= one.scrollback.end() || cursor.sent - cursor.shown >= MAX_IN_FLIGHT {
                 return None;
             }
             let old = cursor.sent < cursor.old;
             // Terminal queries must be answered only once, so replayed and new output never share a frame.
-            let most = if old { usize::try_from(cursor.old - cursor.sent).unwrap_or(FRAME).min(FRAME) } else { FRAME };
-            let (from, bytes) = one.tape.after(cursor.sent, most);
+            let max_len = if old {
+                usize::try_from(cursor.old - cursor.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
+            } else {
+                MAX_FRAME_BYTES
+            };
+            let (from, bytes) = one.scrollback.after(cursor.sent, max_len);
             if from > cursor.sent {
                 cursor.shown = cursor.shown.max(from);
             }
@@ -186,5 +191,5 @@ impl Terminals {
 }
 
 fn bounded((rows, columns): (u16, u16)) -> (u16, u16) {
-    (rows.clamp(1, LARGEST), columns.clamp(1, LARGEST))
+    (rows.clamp(1, MAX_DIMENSION), columns.clamp(1, MAX_DIMENSION))
 }

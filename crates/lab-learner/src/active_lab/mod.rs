@@ -24,9 +24,9 @@ use lab_runner::steps::find_step;
 /// The prefix of a join token.
 const TOKEN: &str = "SWMTKN-";
 /// The prefix of an address that refers to a published port on the host.
-const OWN: &str = "localhost:";
+const LOCALHOST: &str = "localhost:";
 /// The maximum distance, in steps, between a demo and the exercise that it leads up to.
-const NEAR: usize = 2;
+const MAX_STEPS_AHEAD: usize = 2;
 
 /// The open lab.
 #[derive(Clone)]
@@ -127,7 +127,8 @@ impl Lesson {
 
     /// Returns a demo's commands with their prompts, and with this cluster's join tokens in place of the book's.
     pub fn lines(&self, step: &Step) -> Vec<String> {
-        let quotes = step.commands.iter().any(|command| command.line.contains(TOKEN) || command.line.contains(OWN));
+        let quotes =
+            step.commands.iter().any(|command| command.line.contains(TOKEN) || command.line.contains(LOCALHOST));
         let cluster = if quotes { self.cluster().ok() } else { None };
         let now = match &cluster {
             Some(cluster) => self.with_tokens(&**cluster, step),
@@ -138,8 +139,8 @@ impl Lesson {
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::have_left(&**cluster));
         let stand_in = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
-            let is_book_s = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
-            let words = line.split(' ').map(|word| if is_book_s(word) { stand_in } else { word });
+            let is_recorded_token = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
+            let words = line.split(' ').map(|word| if is_recorded_token(word) { stand_in } else { word });
             format!("{}$ {}", command.node, words.collect::<Vec<_>>().join(" ").replace('\n', "\n  > "))
         };
         step.commands.iter().zip(now).map(line).collect()
@@ -148,7 +149,13 @@ impl Lesson {
     /// Returns the exercise that the learner has already solved while the demo just before it is still open. The state
     /// that the demo shows is gone by then, so the demo can no longer pass.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
-        let next = self.lab.steps.iter().skip(step.number).take(NEAR).find(|step| step.kind == StepKind::Exercise)?;
+        let next = self
+            .lab
+            .steps
+            .iter()
+            .skip(step.number)
+            .take(MAX_STEPS_AHEAD)
+            .find(|step| step.kind == StepKind::Exercise)?;
         if self.progress().prepared_step(&self.lab).is_some() {
             return None;
         }

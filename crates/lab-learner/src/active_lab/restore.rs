@@ -26,9 +26,9 @@ use lab_sandbox::state;
 /// Steps that take less time than this are simply run again, which also restores what processes had in memory.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
 /// How long the swarm may take to return to a step's starting state.
-const SETTLE: Duration = Duration::from_secs(5);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for that state.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Takes the lock for opening, closing or preparing the lab. Prints a notice if it has to wait.
 pub fn alone() -> Result<impl Drop, Failure> {
@@ -204,12 +204,12 @@ fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let (kept, asked): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();
-    let end = Instant::now() + SETTLE;
+    let end = Instant::now() + SETTLE_TIMEOUT;
     while (!asked.is_empty() && passes(&asked)) || (step.kind == StepKind::Exercise && !passes(&kept)) {
         if Instant::now() > end {
             return false;
         }
-        std::thread::sleep(LOOK);
+        std::thread::sleep(POLL_INTERVAL);
     }
     true
 }
@@ -276,7 +276,7 @@ mod tests {
     const LAB: &str = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
 
     #[test]
-    fn what_a_step_builds_on_is_done_again_with_it() {
+    fn prerequisites_are_replayed_with_a_step() {
         let chained = LAB.replace("needs = []\n", "");
         for (text, wanted) in [(LAB, vec!["scale"]), (&chained, vec!["look", "refused", "scale"])] {
             let lab = lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", text).unwrap();

@@ -26,7 +26,7 @@ impl<'c> Histories<'c> {
 
     /// Returns how closely the histories match a demo's commands.
     pub fn typed(&mut self, lab: &Lab, progress: &Progress, step: &Step) -> Typed {
-        told_by(lab, &|step| progress.step(step).state, step, &mut |node| {
+        match_history(lab, &|step| progress.step(step).state, step, &mut |node| {
             self.read.entry(node.to_owned()).or_insert_with(|| history(self.cluster, node)).clone()
         })
     }
@@ -52,7 +52,7 @@ pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
 
 /// Matches a step's commands against the histories. A command that also appears in completed earlier steps must have
 /// been run once more than those steps account for.
-fn told_by(
+fn match_history(
     lab: &Lab,
     state: &dyn Fn(&Step) -> StepState,
     step: &Step,
@@ -90,13 +90,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_is_known_by_its_first_words() {
+    fn commands_match_by_their_first_words() {
         let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
         let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
         let lab = lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap();
         let look = lab.step("look").unwrap();
-        let typed =
-            |history: &str, state: StepState| told_by(&lab, &|_| state, look, &mut |_| history.to_owned()) > Typed::No;
+        let typed = |history: &str, state: StepState| {
+            match_history(&lab, &|_| state, look, &mut |_| history.to_owned()) > Typed::No
+        };
         assert!(typed("docker info\ndocker node ls -q\n", StepState::Open));
         assert!(!typed("docker node inspect self\n", StepState::Open));
 
@@ -104,7 +105,7 @@ mod tests {
         again.steps.insert(0, look.clone());
         again.steps[1].number = 2;
         let typed = |history: &str| {
-            told_by(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned()) > Typed::No
+            match_history(&again, &|_| StepState::Done, &again.steps[1], &mut |_| history.to_owned()) > Typed::No
         };
         assert!(!typed("docker node ls\n"), "that run counts for the earlier step");
         assert!(typed("docker node ls\ndocker ps\ndocker node ls\n"));

@@ -14,7 +14,7 @@ use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
 /// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The networks that Docker creates itself.
-const DOCKER_S: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge", "ingress"];
+const BUILTIN_NETWORKS: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge", "ingress"];
 
 /// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
 /// list that was recorded when it stopped.
@@ -48,7 +48,7 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
     }
     // One manager can list all swarm objects. Without a leader none can, and each is slow to fail.
     let mut managers = on().filter(|node| node.role != Role::Worker);
-    let Some(speaker) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
+    let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();
     };
     for (kind, path, name) in [
@@ -57,7 +57,7 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         ("config", "/configs", "/Spec/Name"),
         ("network", "/networks", "/Name"),
     ] {
-        let own = list(cluster, &speaker.name, path).unwrap_or_default();
+        let own = list(cluster, &manager.name, path).unwrap_or_default();
         found.extend(known.others(&own, name).map(|name| format!("the {kind} {name}")));
     }
     found.into_iter().collect()
@@ -71,7 +71,7 @@ fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
 }
 
 /// Returns whether Docker created the object implicitly: a task's container or an anonymous volume.
-fn is_made(object: &Value) -> bool {
+fn is_implicit(object: &Value) -> bool {
     let name = object["Name"].as_str().unwrap_or_default();
     let nameless = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
     nameless || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
@@ -89,12 +89,12 @@ impl Known {
         let text = lab.steps.iter().flat_map(lines).collect::<Vec<_>>().join(" ");
         let part_of_name = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
         let words = text.split(|c| !part_of_name(c)).map(|word| word.trim_matches('.').to_owned());
-        Self(words.chain(DOCKER_S.map(str::to_owned)).collect())
+        Self(words.chain(BUILTIN_NETWORKS.map(str::to_owned)).collect())
     }
 
     /// Returns the names of the objects that no step creates.
     fn others<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
-        let names = all.iter().filter(|one| !is_made(one)).filter_map(move |one| one.pointer(name)?.as_str());
+        let names = all.iter().filter(|one| !is_implicit(one)).filter_map(move |one| one.pointer(name)?.as_str());
         names.map(|name| name.trim_start_matches('/')).filter(|name| !self.has(name))
     }
 
@@ -110,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_step_names_is_the_step_s() {
+    fn objects_named_in_steps_are_not_user_objects() {
         let chapter = include_str!("../../../lab/tests/fixtures/sample/chapter.md");
         let text = include_str!("../../../lab/tests/fixtures/sample/lab.toml");
         let known = Known::of(&lab::parse("c.md", chapter, "labs/chapter-0/lab.toml", text).unwrap());

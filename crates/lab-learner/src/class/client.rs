@@ -16,9 +16,9 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 /// The maximum size of a response body, in bytes.
-const ANSWER: usize = 16 << 10;
+const MAX_RESPONSE_BYTES: usize = 16 << 10;
 /// The maximum number of characters of server-supplied text to display.
-const LINE: usize = 300;
+const MAX_LINE_CHARS: usize = 300;
 
 /// An error from a request to the class server.
 #[derive(Debug, thiserror::Error)]
@@ -51,9 +51,9 @@ impl Client {
     }
 
     /// Fetches the description of the class. The request contains no information about the student.
-    pub fn welcome(&self, patience: Duration) -> Result<Welcome, Trouble> {
-        let mut welcome: Welcome = self.ask(Method::GET, "/class", Vec::new(), patience)?;
-        welcome.title = plain(&welcome.title);
+    pub fn welcome(&self, timeout: Duration) -> Result<Welcome, Trouble> {
+        let mut welcome: Welcome = self.request(Method::GET, "/class", Vec::new(), timeout)?;
+        welcome.title = sanitize(&welcome.title);
         if welcome.version > VERSION {
             return Err(Trouble::Refused("your teacher runs a newer swarmlab; install the same version".to_owned()));
         }
@@ -61,24 +61,24 @@ impl Client {
     }
 
     /// Sends a message to the server and returns its reply.
-    pub fn say(&self, word: &Word, patience: Duration) -> Result<Reply, Trouble> {
+    pub fn say(&self, word: &Word, timeout: Duration) -> Result<Reply, Trouble> {
         let text = serde_json::to_vec(word).map_err(|error| Trouble::Refused(error.to_string()))?;
-        self.ask(Method::POST, "/student", text, patience)
+        self.request(Method::POST, "/student", text, timeout)
     }
 
-    fn ask<T: DeserializeOwned>(
+    fn request<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
         body: Vec<u8>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<T, Trouble> {
-        let away = |error: &dyn std::fmt::Display| Trouble::Away(self.class.address.clone(), error.to_string());
+        let unreachable = |error: &dyn std::fmt::Display| Trouble::Away(self.class.address.clone(), error.to_string());
         let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| away(&error))?;
+            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| unreachable(&error))?;
         let answer = runtime.block_on(async {
-            let late = || away(&format!("no response within {} s", patience.as_secs()));
-            tokio::time::timeout(patience, self.exchange(method, path, body)).await.map_err(|_| late())?
+            let late = || unreachable(&format!("no response within {} s", timeout.as_secs()));
+            tokio::time::timeout(timeout, self.exchange(method, path, body)).await.map_err(|_| late())?
         });
         // Don't block on a DNS lookup that hangs.
         runtime.shutdown_background();
@@ -88,33 +88,39 @@ impl Client {
     /// Sends one request on a new connection and returns the response body.
     pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Trouble> {
         let address = &self.class.address;
-        let away = |error: &dyn std::fmt::Display| Trouble::Away(address.clone(), error.to_string());
-        let stream = TcpStream::connect(address.as_str()).await.map_err(|error| away(&error))?;
-        let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| away(&error))?;
+        let unreachable = |error: &dyn std::fmt::Display| Trouble::Away(address.clone(), error.to_string());
+        let stream = TcpStream::connect(address.as_str()).await.map_err(|error| unreachable(&error))?;
+        let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| unreachable(&error))?;
         let stream = TlsConnector::from(self.tls.clone()).connect(ServerName::DnsName(name), stream).await;
         let stream = stream.map_err(|error| {
-            let told_by_tls = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
-            if told_by_tls { Trouble::Stranger(address.clone()) } else { away(&error) }
+            let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
+            if is_tls_error { Trouble::Stranger(address.clone()) } else { unreachable(&error) }
         })?;
         let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| away(&error))?;
+            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
         // The task exits when `sender` is dropped.
         tokio::spawn(connection);
         let secret = digits(u128::from(self.class.code.secret), 8);
         let request = Request::builder().method(method).uri(path).header("Host", "class").header("Connection", "close");
         let request = request.header("Authorization", format!("Bearer {secret}")).body(Full::new(Bytes::from(body)));
-        let response =
-            sender.send_request(request.map_err(|error| away(&error))?).await.map_err(|error| away(&error))?;
+        let response = sender
+            .send_request(request.map_err(|error| unreachable(&error))?)
+            .await
+            .map_err(|error| unreachable(&error))?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), ANSWER).collect().await.map_err(|error| away(&error))?.to_bytes();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
+            .collect()
+            .await
+            .map_err(|error| unreachable(&error))?
+            .to_bytes();
         match status.is_success() {
             true => Ok(body),
-            false => Err(Trouble::Refused(plain(&String::from_utf8_lossy(&body)))),
+            false => Err(Trouble::Refused(sanitize(&String::from_utf8_lossy(&body)))),
         }
     }
 }
 
 /// Sanitizes untrusted text so that it can be printed as one line on a terminal.
-fn plain(text: &str) -> String {
-    text.chars().take(LINE).map(|c| if c.is_control() { ' ' } else { c }).collect()
+fn sanitize(text: &str) -> String {
+    text.chars().take(MAX_LINE_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }

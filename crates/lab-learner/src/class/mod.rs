@@ -19,20 +19,20 @@ use crate::session::student::{Student, now};
 use client::{Client, Trouble};
 
 /// The interval at which the progress file is polled.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for the lab daemon's requests.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial delay after a failed request. It doubles with each failure, up to `MAX_BACKOFF`.
-const AGAIN: Duration = Duration::from_secs(2);
-const LONGEST: Duration = Duration::from_secs(30);
+const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// The timeout for the notification that `stop` sends. It allows for TCP to retransmit a lost packet, which takes one
 /// second.
-const GOODBYE: Duration = Duration::from_secs(3);
+const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
 /// helped them.
-pub fn tell(client: &Client, word: &Word, patience: Duration) -> Result<(), Trouble> {
-    let reply = client.say(word, patience)?;
+pub fn tell(client: &Client, word: &Word, timeout: Duration) -> Result<(), Trouble> {
+    let reply = client.say(word, timeout)?;
     let up = |student: &Student| (1..=reply.helped).contains(&student.hand());
     if Session::load().is_ok_and(|session| session.student(now()).is_some_and(up)) {
         let lowered = Session::edit(|session| {
@@ -51,22 +51,23 @@ pub fn tell(client: &Client, word: &Word, patience: Duration) -> Result<(), Trou
 /// runs this for the lifetime of the lab.
 pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
-    let mut told: Option<(Word, Instant)> = None;
+    let mut last_sent: Option<(Word, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
     // The progress file's mtime when it last had no class. Most learners aren't in a class, so this avoids rereading
     // the file.
-    let mut alone = None;
+    let mut classless_mtime = None;
     loop {
-        std::thread::sleep(PAUSE);
+        std::thread::sleep(POLL_INTERVAL);
         let written = Session::written();
-        if written == alone {
+        if written == classless_mtime {
             continue;
         }
         let Ok(session) = Session::load() else { continue };
         let open = session.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = session.student(now()).filter(|_| open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
-            (told, alone) = (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > PAUSE)));
+            (last_sent, classless_mtime) =
+                (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL)));
             continue;
         };
         if client.as_ref().is_none_or(|(of, _)| of.class != student.class) {
@@ -74,19 +75,19 @@ pub fn follow(lab: &Lab) {
                 Ok(new) => client = Some((student.clone(), new)),
                 Err(error) => return eprintln!("can't report progress to the class: {error}"),
             }
-            (told, failures, not_before) = (None, 0, Instant::now());
+            (last_sent, failures, not_before) = (None, 0, Instant::now());
         }
         let word = Word::Here(student.state(&session, lab));
         let beat = Duration::from_secs(BEAT.unsigned_abs());
-        let news = told.as_ref().is_none_or(|(last, at)| *last != word || at.elapsed() >= beat);
-        let Some((_, client)) = client.as_ref().filter(|_| news && Instant::now() >= not_before) else { continue };
-        match tell(client, &word, PATIENCE) {
-            Ok(()) => (told, failures) = (Some((word, Instant::now())), 0),
+        let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != word || at.elapsed() >= beat);
+        let Some((_, client)) = client.as_ref().filter(|_| is_due && Instant::now() >= not_before) else { continue };
+        match tell(client, &word, TIMEOUT) {
+            Ok(()) => (last_sent, failures) = (Some((word, Instant::now())), 0),
             Err(error) => {
                 if failures == 0 {
                     eprintln!("{error}");
                 }
-                not_before = Instant::now() + (AGAIN * 2u32.pow(failures.min(8))).min(LONGEST);
+                not_before = Instant::now() + (INITIAL_BACKOFF * 2u32.pow(failures.min(8))).min(MAX_BACKOFF);
                 failures += 1;
             }
         }
@@ -99,12 +100,12 @@ pub fn goodbye(session: &Session) {
     if let Some(student) = session.student(now())
         && let Ok(client) = Client::new(&student.class)
     {
-        let _ = client.say(&Word::Gone { student: student.student.clone() }, GOODBYE);
+        let _ = client.say(&Word::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);
     }
 }
 
 /// Asks the class server to remove a student who has left the class.
-pub fn forget(student: &Student, patience: Duration) -> Result<(), Trouble> {
+pub fn forget(student: &Student, timeout: Duration) -> Result<(), Trouble> {
     let word = Word::Leave { student: student.student.clone() };
-    Client::new(&student.class).and_then(|client| client.say(&word, patience)).map(drop)
+    Client::new(&student.class).and_then(|client| client.say(&word, timeout)).map(drop)
 }

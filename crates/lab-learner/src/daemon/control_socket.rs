@@ -20,15 +20,15 @@ use lab_sandbox::state;
 /// The name of the socket in a node's directory.
 pub const SOCKET: &str = "lab.sock";
 /// The maximum size of a request, in bytes.
-const LONGEST: u64 = 1024;
+const MAX_REQUEST_BYTES: u64 = 1024;
 /// The read and write timeout for a client connection.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// The maximum number of concurrent requests per node.
-const AT_ONCE: usize = 4;
+const MAX_CONCURRENT_REQUESTS: usize = 4;
 
 /// A request from a node.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Question {
+pub struct Request {
     /// The command (`check`, `hint`, `status` or `hand`), optionally followed by a step or by `up` or `down`.
     pub words: Vec<String>,
     /// Whether to use colours in the output.
@@ -38,7 +38,7 @@ pub struct Question {
 /// One part of the response, sent as a line of JSON.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Answer {
+pub enum Response {
     /// Output to print.
     Text(String),
     /// The exit code, which ends the response.
@@ -75,7 +75,7 @@ pub fn open(dir: &Path, nodes: &[String]) {
 fn serve(listener: &UnixListener) {
     let busy = Arc::new(AtomicUsize::new(0));
     for client in listener.incoming().flatten() {
-        if busy.fetch_add(1, Ordering::SeqCst) >= AT_ONCE {
+        if busy.fetch_add(1, Ordering::SeqCst) >= MAX_CONCURRENT_REQUESTS {
             busy.fetch_sub(1, Ordering::SeqCst);
             continue;
         }
@@ -90,30 +90,31 @@ fn serve(listener: &UnixListener) {
 }
 
 fn answer(client: &UnixStream) -> std::io::Result<()> {
-    client.set_read_timeout(Some(PATIENCE))?;
-    client.set_write_timeout(Some(PATIENCE))?;
+    client.set_read_timeout(Some(TIMEOUT))?;
+    client.set_write_timeout(Some(TIMEOUT))?;
     let mut line = String::new();
-    BufReader::new(client.take(LONGEST)).read_line(&mut line)?;
-    let question: Question = serde_json::from_str(&line)?;
-    if !allowed(&question.words) {
-        return tell(client, &Answer::Exit(2));
+    BufReader::new(client.take(MAX_REQUEST_BYTES)).read_line(&mut line)?;
+    let request: Request = serde_json::from_str(&line)?;
+    if !allowed(&request.words) {
+        return send(client, &Response::Exit(2));
     }
     let (mut output, ours) = std::io::pipe()?;
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("swarmlab").args(&question.words);
-    command.env("CLICOLOR_FORCE", if question.colours { "1" } else { "0" });
+    command.arg0("swarmlab").args(&request.words);
+    command.env("CLICOLOR_FORCE", if request.colours { "1" } else { "0" });
     command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
     let mut child = command.spawn()?;
     // `command` holds the write ends of the pipe, so the read loop wouldn't see EOF while it exists.
     drop(command);
     let mut bytes = [0u8; 4096];
-    let mut kept = Vec::new();
+    let mut pending = Vec::new();
     loop {
         let count = output.read(&mut bytes)?;
-        kept.extend_from_slice(&bytes[..count]);
-        let whole = if count == 0 { kept.len() } else { kept.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
-        let text: Vec<u8> = kept.drain(..whole).collect();
-        if !text.is_empty() && tell(client, &Answer::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
+        pending.extend_from_slice(&bytes[..count]);
+        let whole =
+            if count == 0 { pending.len() } else { pending.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
+        let text: Vec<u8> = pending.drain(..whole).collect();
+        if !text.is_empty() && send(client, &Response::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
             // The client has disconnected.
             let _ = child.kill();
         }
@@ -122,10 +123,10 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
         }
     }
     let code = child.wait()?.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(2);
-    tell(client, &Answer::Exit(code))
+    send(client, &Response::Exit(code))
 }
 
-fn tell(mut client: &UnixStream, answer: &Answer) -> std::io::Result<()> {
+fn send(mut client: &UnixStream, answer: &Response) -> std::io::Result<()> {
     let mut line = serde_json::to_vec(answer)?;
     line.push(b'\n');
     client.write_all(&line)
@@ -136,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_may_ask_for_four_things_and_nothing_else() {
+    fn only_the_four_node_commands_are_allowed() {
         let asks = |line: &str| allowed(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
         for good in ["check", "check 14", "check scale-web", "hint", "hint scale-web", "status", "hand", "hand down"] {
             assert!(asks(good), "{good}");

@@ -7,7 +7,7 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::control_socket::{self, Answer, Question};
+use super::control_socket::{self, Request, Response};
 use lab_sandbox::NODE_STATE;
 
 /// Whether this process runs in a node.
@@ -41,17 +41,17 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
 fn ask(words: Vec<String>) -> std::io::Result<ExitCode> {
     let stream = UnixStream::connect(Path::new(NODE_STATE).join(control_socket::SOCKET))?;
     let colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let mut line = serde_json::to_vec(&Question { words, colours })?;
+    let mut line = serde_json::to_vec(&Request { words, colours })?;
     line.push(b'\n');
     (&stream).write_all(&line)?;
     for line in BufReader::new(&stream).lines() {
         match serde_json::from_str(&line?)? {
-            Answer::Text(text) => {
+            Response::Text(text) => {
                 // Ignore write errors, because the reader may have closed the pipe early.
                 let _ = std::io::stdout().write_all(text.as_bytes());
                 let _ = std::io::stdout().flush();
             }
-            Answer::Exit(code) => return Ok(ExitCode::from(code)),
+            Response::Exit(code) => return Ok(ExitCode::from(code)),
         }
     }
     eprintln!("swarmlab: the lab didn't respond; try again, or run the command on your own machine");

@@ -18,7 +18,7 @@ use std::process::ExitCode;
 
 use crate::active_lab::Lesson;
 use crate::active_lab::homework::Notes;
-use crate::watcher::pace::PAUSE;
+use crate::watcher::pace::MIN_INTERVAL;
 use crate::watcher::{self, Background};
 use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
@@ -31,13 +31,13 @@ pub fn main(args: &[OsString]) -> ExitCode {
         eprintln!("`swarmlab attendant` is internal and is started by swarmlab itself");
         return ExitCode::from(2);
     };
-    match attend(Path::new(dir)) {
+    match run(Path::new(dir)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),
     }
 }
 
-fn attend(dir: &Path) -> Result<(), Failure> {
+fn run(dir: &Path) -> Result<(), Failure> {
     let life = Courier::connect(dir).map_err(engine::EngineError::from)?;
     std::thread::spawn(move || {
         life.wait_for_end();
@@ -51,7 +51,7 @@ fn attend(dir: &Path) -> Result<(), Failure> {
         Content::Assignment(folder) => Some(folder.clone()),
         _ => None,
     };
-    let before_look = &|cluster: &dyn Cluster| {
+    let before_poll = &|cluster: &dyn Cluster| {
         if let Some(folder) = &homework
             && let Err(failure) = Notes::edit(folder, |notes| notes.follow(cluster))
         {
@@ -59,7 +59,7 @@ fn attend(dir: &Path) -> Result<(), Failure> {
         }
     };
     // Typed commands produce no events, so they have to be polled.
-    let every = homework.is_some().then_some(PAUSE);
-    watcher::follow_in_background(lesson, Background { before_look, every });
+    let every = homework.is_some().then_some(MIN_INTERVAL);
+    watcher::follow_in_background(lesson, Background { before_poll, every });
     Ok(())
 }

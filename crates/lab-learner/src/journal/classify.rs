@@ -59,7 +59,7 @@ pub fn edits(call: &Call) -> bool {
 
 /// Returns whether a line only displays something. Such lines are left out of answers, because replaying them would
 /// waste time.
-pub fn only_looks(line: &str) -> bool {
+pub fn only_displays(line: &str) -> bool {
     let looks = |call: &Call| match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
         ["bash" | "sh"] => !call.has_input,
@@ -77,7 +77,7 @@ pub fn only_reads(line: &str) -> bool {
         ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
         _ => READERS.contains(&call.program()),
     };
-    only_looks(line) && !line.starts_with("swarmlab") || shell::calls(line).iter().all(reads)
+    only_displays(line) && !line.starts_with("swarmlab") || shell::calls(line).iter().all(reads)
 }
 
 /// Returns whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
@@ -146,33 +146,49 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn tells(class: fn(&str) -> bool, yes: &[&str], no: &[&str]) {
+    fn assert_classifies(class: fn(&str) -> bool, yes: &[&str], no: &[&str]) {
         assert_eq!(yes.iter().filter(|line| !class(line)).collect::<Vec<_>>(), Vec::<&&str>::new(), "missed");
         assert_eq!(no.iter().filter(|line| class(line)).collect::<Vec<_>>(), Vec::<&&str>::new(), "mistaken");
     }
 
     #[test]
     fn lines_are_classified_by_the_programs_that_they_run() {
-        tells(
+        assert_classifies(
             |line| shell::calls(line).iter().any(edits),
             &["vi a", "cd x && /usr/bin/vim.basic a", "cat > a", "cat >>a", "tee a", "$EDITOR a"],
             &["cat a > b", "cat > a <<E\nx\nE", "echo vi | tee a", "docker run vi"],
         );
-        tells(only_looks, &["ls -l", "docker service logs -f a", "swarmlab check", "bash"], &["ls > a", "ls; cd x"]);
-        tells(
+        assert_classifies(
+            only_displays,
+            &["ls -l", "docker service logs -f a", "swarmlab check", "bash"],
+            &["ls > a", "ls; cd x"],
+        );
+        assert_classifies(
             only_reads,
             &["docker node ls | grep a", "cat a"],
             &["docker service rm a", "swarmlab fault heal", "echo > a"],
         );
-        tells(
+        assert_classifies(
             never_ends,
             &["ping a", "docker exec c ping a", "docker logs -f a | grep b"],
             &["ping -c 1 a", "docker rm -f a", "docker service create a ping b"],
         );
-        tells(changes_shell, &["cd x", "A=1", "a; export A=1", "f() { a; }"], &["A=1 docker ps", "echo cd"]);
-        tells(needs_time, &["docker node rm a", "docker logs $(docker ps -q)"], &["rm a", "docker service ls"]);
-        tells(reads_input, &["docker secret create a -", "bash"], &["echo a | docker secret create a -", "docker ps"]);
-        tells(
+        assert_classifies(
+            changes_shell,
+            &["cd x", "A=1", "a; export A=1", "f() { a; }"],
+            &["A=1 docker ps", "echo cd"],
+        );
+        assert_classifies(
+            needs_time,
+            &["docker node rm a", "docker logs $(docker ps -q)"],
+            &["rm a", "docker service ls"],
+        );
+        assert_classifies(
+            reads_input,
+            &["docker secret create a -", "bash"],
+            &["echo a | docker secret create a -", "docker ps"],
+        );
+        assert_classifies(
             needs_keyboard,
             &["docker exec -it a sh", "docker login r"],
             &["docker exec -it a ls", "docker login -p x r"],

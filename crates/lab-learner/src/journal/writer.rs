@@ -153,7 +153,7 @@ impl Journal {
         fs::remove_file(Path::new(DIR).join(name))?;
         let calls = shell::calls(&line);
         let by_hand =
-            calls.iter().any(classify::edits) || classify::only_looks(&line) || classify::needs_keyboard(&line);
+            calls.iter().any(classify::edits) || classify::only_displays(&line) || classify::needs_keyboard(&line);
         // A shell that read a script is replayed with that script, which recreates its files.
         let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_hand_that_the_teacher_has_seen_to_is_told_from_the_next_one() {
+    fn each_raised_hand_gets_a_new_number() {
         let class = "10.0.0.1/Y00G-40R4-0M37-ZW01-2209".parse().unwrap();
         let mut student = Student::new(class, "Services".into(), "Ada".into()).unwrap();
         let mut hands = vec![student.hand()];

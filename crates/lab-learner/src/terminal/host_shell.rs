@@ -40,15 +40,15 @@ pub fn shell(tools: &Path) -> Command {
 }
 
 /// Returns a command that runs `swarmlab COMMAND STEP` with the current executable.
-pub fn own(command: &str, step: &str) -> Command {
-    let mut own = Command::new("/proc/self/exe");
-    own.arg0("swarmlab").args([command, step]);
-    own
+pub fn subcommand(command: &str, step: &str) -> Command {
+    let mut exe = Command::new("/proc/self/exe");
+    exe.arg0("swarmlab").args([command, step]);
+    exe
 }
 
 /// Returns a command that runs `swarmlab solve` or `reset` in one of the workbook's terminals.
 pub fn work(work: Work, step: &str) -> Command {
-    let mut command = own(work.name(), step);
+    let mut command = subcommand(work.name(), step);
     // The learner has already confirmed, and this command gets no keyboard input.
     command.env(crate::consent::AGREED, "1");
     command.envs(environment()).env(INSIDE, "1");
@@ -58,20 +58,20 @@ pub fn work(work: Work, step: &str) -> Command {
 fn path_with(tools: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
     // The shell is still usable without these tools.
-    let _ = equip(tools);
+    let _ = install_tools(tools);
     let all = std::iter::once(tools.to_owned()).chain(std::env::split_paths(&path));
     std::env::join_paths(all).unwrap_or(path)
 }
 
 /// Creates symlinks to this executable: `swarmlab`, which may not be installed, and `curl` if the host has none.
-fn equip(tools: &Path) -> std::io::Result<()> {
+fn install_tools(tools: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(tools)?;
-    let own = std::env::current_exe()?;
+    let exe = std::env::current_exe()?;
     let curl = find("curl").is_none_or(|found| found.parent() == Some(tools));
     for name in std::iter::once("swarmlab").chain(curl.then_some("curl")) {
         let link = tools.join(name);
         let _ = std::fs::remove_file(&link);
-        symlink(&own, &link)?;
+        symlink(&exe, &link)?;
     }
     Ok(())
 }

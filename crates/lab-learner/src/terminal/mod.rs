@@ -56,7 +56,7 @@ pub struct Opened {
 /// A running program, which is killed on drop.
 enum Program {
     Node(NodeShell),
-    Own(Child),
+    Host(Child),
 }
 
 impl Opened {
@@ -66,7 +66,7 @@ impl Opened {
     }
 
     /// Spawns `command` on the host, on a new pseudo-terminal of the given size.
-    pub fn here(mut command: Command, (rows, columns): (u16, u16)) -> std::io::Result<Self> {
+    pub fn on_host(mut command: Command, (rows, columns): (u16, u16)) -> std::io::Result<Self> {
         let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
         let pty = nix::pty::openpty(&size, None)?;
         let end = || pty.slave.try_clone();
@@ -86,7 +86,7 @@ impl Opened {
             });
         }
         let child = command.spawn()?;
-        Ok(Self { terminal: pty.master, program: Program::Own(child) })
+        Ok(Self { terminal: pty.master, program: Program::Host(child) })
     }
 }
 
@@ -94,14 +94,14 @@ impl Program {
     fn finish(&mut self) -> Ended {
         match self {
             Self::Node(shell) => shell.finish().ok(),
-            Self::Own(child) => child.wait().ok()?.code(),
+            Self::Host(child) => child.wait().ok()?.code(),
         }
     }
 }
 
 impl Drop for Program {
     fn drop(&mut self) {
-        if let Self::Own(child) = self {
+        if let Self::Host(child) = self {
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -154,7 +154,7 @@ impl Terminal {
     }
 
     /// Sends input to the terminal.
-    pub fn types(&self, bytes: Vec<u8>) {
+    pub fn send_input(&self, bytes: Vec<u8>) {
         // Input is discarded once the program has exited.
         let _ = self.typed.send(bytes);
     }

@@ -31,7 +31,7 @@ pub enum Kind {
     /// A shell on the named node.
     Node(String),
     /// A shell on the host.
-    Own,
+    Host,
     /// A swarmlab command for the step with this index.
     Work(Work, usize),
 }
@@ -55,13 +55,13 @@ impl Tab {
     pub fn name(&self) -> &str {
         match &self.kind {
             Kind::Node(name) => name,
-            Kind::Own => LAB_NODE,
+            Kind::Host => LAB_NODE,
             Kind::Work(work, _) => work.name(),
         }
     }
 
     /// Returns the notice to print after the program has exited.
-    pub fn last_words(&self) -> &'static str {
+    pub fn exit_notice(&self) -> &'static str {
         match self.kind {
             Kind::Work(..) => "\r\n[done; press Enter to return to the step]",
             _ => "\r\n[this shell has exited; press Enter to open a new one]",

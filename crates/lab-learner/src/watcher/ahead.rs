@@ -10,7 +10,7 @@ use lab_runner::error::Failure;
 use lab_runner::executor::{Executor, Observer};
 
 /// Checks the upcoming steps once. Returns each step's number and whether the evaluated checks pass.
-pub fn look(lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, Failure> {
+pub fn poll(lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, Failure> {
     let (lab, progress, unchanged) = (lesson.lab.clone(), lesson.progress(), lesson.clone());
     let lacks = |feature: &str| unchanged.lacks(feature);
     let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));

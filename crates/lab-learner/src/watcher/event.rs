@@ -5,7 +5,7 @@ use lab::{Status, Step, StepKind, StepProgress, StepState};
 
 /// An event from the watcher.
 #[derive(Debug, Clone, PartialEq)]
-pub enum News {
+pub enum WatchEvent {
     /// The progress of every step, in order.
     Progress(Vec<StepProgress>),
     /// A step's index, its check results and, while a check fails, what the swarm is still working on.
@@ -14,9 +14,9 @@ pub enum News {
     Done(usize),
     /// An exercise's checks pass, but only because it was never set up. Holds the step's index and the unmet
     /// precondition.
-    ForNothing(usize, String),
+    NotSetUp(usize, String),
     /// The lab can't be observed. Holds the error message.
-    Trouble(String),
+    Error(String),
 }
 
 /// Returns whether a check passed or was skipped.
@@ -30,7 +30,7 @@ pub fn is_unseen(step: &Step, state: StepState) -> bool {
     step.kind == StepKind::Demo && !step.tells() && state == StepState::Open
 }
 
-/// Returns the message for [`News::ForNothing`].
-pub fn for_nothing(missing: &str) -> String {
+/// Returns the message for [`WatchEvent::NotSetUp`].
+pub fn not_set_up_message(missing: &str) -> String {
     format!("This check passes only because the exercise isn't set up yet. It needs this starting state: {missing}")
 }

@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use lab::{Evidence, Standing, Step, StepJudge, StepKind, StepState, WaitPolicy};
 
-use super::event::News;
-use super::pace::{WITH_EVENTS, WITHOUT_EVENTS, longest_for};
+use super::event::WatchEvent;
+use super::pace::{MAX_INTERVAL_WITH_EVENTS, MAX_INTERVAL_WITHOUT_EVENTS, max_interval_for};
 use crate::active_lab::Lesson;
 use crate::active_lab::credit::Credit;
 use lab_cluster::engine::Cluster;
@@ -45,26 +45,26 @@ impl Focus {
     }
 
     /// Returns the maximum delay before the next poll.
-    pub fn longest_pause(&self) -> Duration {
+    pub fn max_interval(&self) -> Duration {
         match self.step.kind {
-            _ if self.settled => WITH_EVENTS,
-            StepKind::Exercise => longest_for(&self.step.checks),
+            _ if self.settled => MAX_INTERVAL_WITH_EVENTS,
+            StepKind::Exercise => max_interval_for(&self.step.checks),
             // A demo counts once it's in the shell history, which produces no event.
-            StepKind::Demo => WITHOUT_EVENTS,
+            StepKind::Demo => MAX_INTERVAL_WITHOUT_EVENTS,
         }
     }
 
     /// Observes the step's checks once.
-    pub fn look(&mut self, lesson: &Lesson, cluster: &dyn Cluster) -> News {
+    pub fn poll(&mut self, lesson: &Lesson, cluster: &dyn Cluster) -> WatchEvent {
         let (standing, checks, busy) = lesson.observe(cluster, &self.step, &mut self.judge, self.since.elapsed());
         self.standing = standing;
         self.saw_failing |= standing == Standing::Waiting;
         self.settled &= standing == Standing::Passed;
-        News::Checks(self.index(), checks, busy)
+        WatchEvent::Checks(self.index(), checks, busy)
     }
 
     /// Reports the step to the learner's progress if it has just passed.
-    pub fn credit(&mut self, lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Option<News>, Failure> {
+    pub fn credit(&mut self, lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, Failure> {
         if self.standing != Standing::Passed || self.settled {
             return Ok(None);
         }
@@ -78,10 +78,10 @@ impl Focus {
         Ok(match lesson.credit(cluster, &self.step, evidence)? {
             Credit::Given => {
                 self.settled = true;
-                Some(News::Done(self.index()))
+                Some(WatchEvent::Done(self.index()))
             }
             Credit::NotRun => None,
-            Credit::NotStarted(missing) => Some(News::ForNothing(self.index(), missing)),
+            Credit::NotStarted(missing) => Some(WatchEvent::NotSetUp(self.index(), missing)),
         })
     }
 }

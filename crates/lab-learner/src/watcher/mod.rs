@@ -14,11 +14,11 @@ use std::time::{Duration, Instant};
 use lab::StepProgress;
 
 use crate::active_lab::Lesson;
-use event::News;
+use event::WatchEvent;
 use focus::Focus;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::Failure;
-use pace::{PAUSE, Pace, WITH_EVENTS, longest_for, respite};
+use pace::{MAX_INTERVAL_WITH_EVENTS, MIN_INTERVAL, Pace, cooldown, max_interval_for};
 
 /// A subscription to a watcher. The watcher has its own thread, because a poll blocks until the cluster responds.
 /// Dropping the subscription stops the thread.
@@ -60,7 +60,7 @@ impl Control {
 
 impl Watcher {
     /// Starts watching, and sends changes to `subscriber`.
-    pub fn subscribe(lesson: Lesson, step: Option<usize>, subscriber: impl Fn(News) + Send + 'static) -> Self {
+    pub fn subscribe(lesson: Lesson, step: Option<usize>, subscriber: impl Fn(WatchEvent) + Send + 'static) -> Self {
         let control = Arc::new(Control::default());
         control.change(|request| request.step = step);
         let handle = Self(Arc::clone(&control));
@@ -69,13 +69,13 @@ impl Watcher {
     }
 
     /// Judges this step from now on, starting immediately. Without a step, only progress is reported.
-    pub fn look_at(&self, step: Option<usize>) {
+    pub fn watch_step(&self, step: Option<usize>) {
         self.request(step, false);
     }
 
-    /// Like [`Watcher::look_at`], but may wait about a second, so that scrolling past ten steps doesn't evaluate each
-    /// of them. [`News::Done`] isn't sent for a demo that was completed before the first poll.
-    pub fn look_soon_at(&self, step: Option<usize>) {
+    /// Like [`Watcher::watch_step`], but may wait about a second, so that scrolling past ten steps doesn't evaluate each
+    /// of them. [`WatchEvent::Done`] isn't sent for a demo that was completed before the first poll.
+    pub fn watch_step_soon(&self, step: Option<usize>) {
         self.request(step, true);
     }
 
@@ -93,15 +93,15 @@ impl Drop for Watcher {
 /// The lab daemon's hooks into the watcher.
 pub struct Background<'a> {
     /// Called before each poll.
-    pub before_look: &'a dyn Fn(&dyn Cluster),
-    /// The maximum interval between polls, if `before_look` needs one.
+    pub before_poll: &'a dyn Fn(&dyn Cluster),
+    /// The maximum interval between polls, if `before_poll` needs one.
     pub every: Option<Duration>,
 }
 
 /// Tracks the upcoming demos and the starting states of exercises until the process exits.
 pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
-    let log = |news| {
-        if let News::Trouble(why) = news {
+    let log = |event| {
+        if let WatchEvent::Error(why) = event {
             eprintln!("{why}");
         }
     };
@@ -111,14 +111,14 @@ pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
 /// The state of a watcher's loop.
 struct Watch<'a> {
     lesson: Lesson,
-    subscriber: &'a dyn Fn(News),
+    subscriber: &'a dyn Fn(WatchEvent),
     background: Option<Background<'a>>,
     pace: Pace,
     focus: Option<Focus>,
     /// The progress that was last sent to the subscriber.
     progress: Vec<StepProgress>,
     /// The last checks or error that the subscriber was sent.
-    status: Option<News>,
+    status: Option<WatchEvent>,
     /// Whether each of the upcoming steps passed in the last poll.
     ahead: Vec<(usize, bool)>,
     /// Whether the current poll has found any change.
@@ -126,7 +126,7 @@ struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    fn new(lesson: Lesson, subscriber: &'a dyn Fn(News), background: Option<Background<'a>>) -> Self {
+    fn new(lesson: Lesson, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
         let (progress, ahead) = Default::default();
         let pace = Pace::begin();
         Self { lesson, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
@@ -147,30 +147,30 @@ impl<'a> Watch<'a> {
                 self.status = None;
             }
             let began = Instant::now();
-            if let Err(failure) = self.look() {
-                self.send(News::Trouble(failure.to_string()));
+            if let Err(failure) = self.poll() {
+                self.send(WatchEvent::Error(failure.to_string()));
             }
-            let next = Instant::now() + respite(began.elapsed()).min(PAUSE * 2);
+            let next = Instant::now() + cooldown(began.elapsed()).min(MIN_INTERVAL * 2);
             let is_active = std::mem::take(&mut self.changed) || self.focus.as_ref().is_some_and(Focus::is_confirming);
-            let longest = self.longest_pause();
-            self.pace.rest(is_active, longest, |time| control.wait_while(time, |now| now.serial == serial));
+            let longest = self.max_interval();
+            self.pace.wait(is_active, longest, |time| control.wait_while(time, |now| now.serial == serial));
             control.wait_while(next.saturating_duration_since(Instant::now()), |now| now.may_wait);
         }
     }
 
-    fn longest_pause(&self) -> Duration {
+    fn max_interval(&self) -> Duration {
         let given = self.lesson.lab.steps.iter().flat_map(|step| &step.given);
         match &self.background {
-            Some(background) => background.every.unwrap_or_else(|| longest_for(given)),
-            None => self.focus.as_ref().map_or(WITH_EVENTS, Focus::longest_pause),
+            Some(background) => background.every.unwrap_or_else(|| max_interval_for(given)),
+            None => self.focus.as_ref().map_or(MAX_INTERVAL_WITH_EVENTS, Focus::max_interval),
         }
     }
 
-    fn look(&mut self) -> Result<(), Failure> {
+    fn poll(&mut self) -> Result<(), Failure> {
         // Attach on every poll, because `reset` may have replaced the cluster.
         let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.lesson.cluster());
         if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
-            (background.before_look)(&**cluster);
+            (background.before_poll)(&**cluster);
         }
         self.lesson.refresh()?;
         self.send_progress();
@@ -186,17 +186,17 @@ impl<'a> Watch<'a> {
         let Some(cluster) = cluster.transpose()? else { return Ok(()) };
         self.pace.listen_to(&*cluster);
         if self.background.is_some() {
-            let ahead = ahead::look(&mut self.lesson, &*cluster)?;
+            let ahead = ahead::poll(&mut self.lesson, &*cluster)?;
             self.changed |= ahead != self.ahead;
             self.ahead = ahead;
         }
         let Some(focus) = &mut self.focus else { return Ok(()) };
-        let checks = focus.look(&self.lesson, &*cluster);
+        let checks = focus.poll(&self.lesson, &*cluster);
         self.send(checks);
         let Some(focus) = &mut self.focus else { return Ok(()) };
-        if let Some(news) = focus.credit(&mut self.lesson, &*cluster)? {
+        if let Some(event) = focus.credit(&mut self.lesson, &*cluster)? {
             self.send_progress();
-            self.send(news);
+            self.send(event);
         }
         Ok(())
     }
@@ -206,15 +206,15 @@ impl<'a> Watch<'a> {
         let now: Vec<StepProgress> = self.lesson.lab.steps.iter().map(|step| now.step(step)).collect();
         if self.progress != now {
             self.progress.clone_from(&now);
-            self.send(News::Progress(now));
+            self.send(WatchEvent::Progress(now));
         }
     }
 
-    fn send(&mut self, news: News) {
-        let is_status = matches!(news, News::Checks(..) | News::Trouble(_));
-        if !is_status || self.status.replace(news.clone()).as_ref() != Some(&news) {
+    fn send(&mut self, event: WatchEvent) {
+        let is_status = matches!(event, WatchEvent::Checks(..) | WatchEvent::Error(_));
+        if !is_status || self.status.replace(event.clone()).as_ref() != Some(&event) {
             self.changed = true;
-            (self.subscriber)(news);
+            (self.subscriber)(event);
         }
     }
 }

@@ -12,20 +12,20 @@ use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
 
 /// The minimum interval between polls, which is also how often pending events are checked.
-pub const PAUSE: Duration = Duration::from_millis(600);
+pub const MIN_INTERVAL: Duration = Duration::from_millis(600);
 /// The maximum interval on a fast machine when most changes produce events.
-pub const WITH_EVENTS: Duration = Duration::from_secs(30);
+pub const MAX_INTERVAL_WITH_EVENTS: Duration = Duration::from_secs(30);
 /// The maximum interval on a fast machine when changes produce no events.
-pub const WITHOUT_EVENTS: Duration = Duration::from_secs(2);
+pub const MAX_INTERVAL_WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
-const BUSY: u32 = 10;
+const COOLDOWN_FACTOR: u32 = 10;
 /// The cap on that minimum. A poll that takes seconds was waiting for a leader or a frozen node, not using the CPU.
-const BUSY_AT_MOST: Duration = Duration::from_secs(4);
+const MAX_COOLDOWN: Duration = Duration::from_secs(4);
 /// In an idle lab, the maximum interval is clamped to these multiples of the last poll's duration.
-const QUIET: (u32, u32) = (40, 500);
+const IDLE_FACTORS: (u32, u32) = (40, 500);
 /// The interval is the idle time divided by this number, which bounds how late a change without an event is noticed.
-const LATE: u32 = 3;
+const IDLE_DIVISOR: u32 = 3;
 
 /// The timing state of one polling loop.
 #[derive(Debug)]
@@ -34,14 +34,14 @@ pub struct Pace {
     /// The last known modification time of the progress file.
     progress: Option<SystemTime>,
     quiet_since: Instant,
-    look_began: Instant,
+    poll_began: Instant,
 }
 
 impl Pace {
     /// Creates the state for a loop whose first poll starts now.
     pub fn begin() -> Self {
         let now = Instant::now();
-        Self { events: Events::default(), progress: Session::written(), quiet_since: now, look_began: now }
+        Self { events: Events::default(), progress: Session::written(), quiet_since: now, poll_began: now }
     }
 
     /// Subscribes to the cluster's events, so that they trigger the next poll early.
@@ -49,24 +49,24 @@ impl Pace {
         self.events.listen_to(cluster.nodes().iter().filter_map(|node| cluster.socket(&node.name).ok()));
     }
 
-    /// Waits until the next poll is due. `news` is whether the last poll found a change. `wait` sleeps for the given
+    /// Waits until the next poll is due. `changed` is whether the last poll found a change. `wait` sleeps for the given
     /// duration, and returns `true` to poll immediately.
-    pub fn rest(&mut self, news: bool, longest: Duration, mut wait: impl FnMut(Duration) -> bool) {
-        let (took, began) = (self.look_began.elapsed(), Instant::now());
-        if news {
+    pub fn wait(&mut self, changed: bool, longest: Duration, mut wait: impl FnMut(Duration) -> bool) {
+        let (took, began) = (self.poll_began.elapsed(), Instant::now());
+        if changed {
             self.quiet_since = began;
         }
-        let whole = length(took, self.quiet_since.elapsed(), longest);
-        let mut part = length(took, Duration::ZERO, longest);
+        let whole = interval(took, self.quiet_since.elapsed(), longest);
+        let mut part = interval(took, Duration::ZERO, longest);
         while !part.is_zero() {
             // Don't short-circuit: pending events must be consumed, because the next poll covers them.
             if wait(part) | self.happened() {
                 self.quiet_since = Instant::now();
                 break;
             }
-            part = whole.saturating_sub(began.elapsed()).min(PAUSE);
+            part = whole.saturating_sub(began.elapsed()).min(MIN_INTERVAL);
         }
-        self.look_began = Instant::now();
+        self.poll_began = Instant::now();
     }
 
     fn happened(&mut self) -> bool {
@@ -77,23 +77,23 @@ impl Pace {
 
 /// Returns the maximum polling interval for these checks. Checks of files, pages and command output can't rely on
 /// events.
-pub fn longest_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
+pub fn max_interval_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
     if checks.into_iter().all(|check| matches!(check.kind, CheckKind::Api { .. })) {
-        WITH_EVENTS
+        MAX_INTERVAL_WITH_EVENTS
     } else {
-        WITHOUT_EVENTS
+        MAX_INTERVAL_WITHOUT_EVENTS
     }
 }
 
 /// Returns the minimum delay after a poll that lasted `took`, however busy the lab is.
-pub fn respite(took: Duration) -> Duration {
-    (took * BUSY).min(BUSY_AT_MOST)
+pub fn cooldown(took: Duration) -> Duration {
+    (took * COOLDOWN_FACTOR).min(MAX_COOLDOWN)
 }
 
 /// Returns the delay after a poll that lasted `took`, in a lab that has been idle for `quiet`.
-fn length(took: Duration, quiet: Duration, longest: Duration) -> Duration {
-    let most = longest.clamp(took * QUIET.0, took * QUIET.1);
-    (quiet / LATE).min(most).max(respite(took)).max(PAUSE)
+fn interval(took: Duration, quiet: Duration, longest: Duration) -> Duration {
+    let most = longest.clamp(took * IDLE_FACTORS.0, took * IDLE_FACTORS.1);
+    (quiet / IDLE_DIVISOR).min(most).max(cooldown(took)).max(MIN_INTERVAL)
 }
 
 #[cfg(test)]
@@ -101,13 +101,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rests_grow_with_the_quiet_and_with_what_a_look_costs() {
-        let rest =
-            |took, quiet, longest| length(Duration::from_millis(took), Duration::from_secs(quiet), longest).as_millis();
-        assert_eq!([0, 3, 3600].map(|quiet| rest(10, quiet, WITH_EVENTS)), [600, 1000, 5000]);
-        assert_eq!(rest(10, 3600, WITHOUT_EVENTS), 2000);
-        assert_eq!(rest(1, 3600, WITH_EVENTS), 600, "a fast machine polls often");
-        assert_eq!([0, 3600].map(|quiet| rest(500, quiet, WITHOUT_EVENTS)), [4000, 20_000], "a slow machine backs off");
-        assert_eq!(rest(10_000, 0, WITH_EVENTS), 4000, "the poll waited for a frozen node");
+    fn interval_grows_with_idle_time_and_poll_cost() {
+        let rest = |took, quiet, longest| {
+            interval(Duration::from_millis(took), Duration::from_secs(quiet), longest).as_millis()
+        };
+        assert_eq!([0, 3, 3600].map(|quiet| rest(10, quiet, MAX_INTERVAL_WITH_EVENTS)), [600, 1000, 5000]);
+        assert_eq!(rest(10, 3600, MAX_INTERVAL_WITHOUT_EVENTS), 2000);
+        assert_eq!(rest(1, 3600, MAX_INTERVAL_WITH_EVENTS), 600, "a fast machine polls often");
+        assert_eq!(
+            [0, 3600].map(|quiet| rest(500, quiet, MAX_INTERVAL_WITHOUT_EVENTS)),
+            [4000, 20_000],
+            "a slow machine backs off"
+        );
+        assert_eq!(rest(10_000, 0, MAX_INTERVAL_WITH_EVENTS), 4000, "the poll waited for a frozen node");
     }
 }

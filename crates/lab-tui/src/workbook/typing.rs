@@ -3,12 +3,12 @@
 use ratatui::crossterm::event::{KeyEvent, MouseButton, MouseEvent, MouseEventKind};
 
 use super::{Event, Workbook};
-use crate::model::{Deed, Hands, Tone};
+use crate::model::{Effect, Focus, Tone};
 use crate::window::Window;
 use crate::{draw, key_bytes};
 
 /// A command that is waiting to be typed into a shell. Keys pressed in the meantime are queued behind it.
-pub struct Waiting {
+pub struct PendingCommand {
     /// The index of the target tab.
     pub tab: usize,
     /// The text to type, once its join tokens have been resolved.
@@ -22,7 +22,7 @@ impl Workbook {
         if let Some(Some(shell)) = self.shells.get(tab) {
             let mut emulator = shell.emulator();
             emulator.scroll_to_end();
-            shell.types(key_bytes::key(key, emulator.asked()));
+            shell.send_input(key_bytes::key(key, emulator.modes()));
         }
     }
 
@@ -31,9 +31,10 @@ impl Workbook {
         let Some(step) = self.lesson.lab.steps.get(step).cloned() else { return };
         let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
         let is_known = !line.contains("SWMTKN-");
-        self.waiting = Some(Waiting { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
+        self.waiting =
+            Some(PendingCommand { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
         if !is_known {
-            self.aside(move |lesson| {
+            self.in_background(move |lesson| {
                 let now = lesson.cluster().ok().map(|cluster| lesson.with_tokens(&*cluster, &step));
                 Some(Event::Command(now.and_then(|lines| lines.into_iter().nth(command)).unwrap_or(line)))
             });
@@ -41,29 +42,29 @@ impl Workbook {
     }
 
     /// Types the pending command once its shell has printed a prompt.
-    pub(super) fn type_waiting(&mut self) {
-        let Some(Waiting { tab, line: Some(line), .. }) = &self.waiting else { return };
+    pub(super) fn type_pending(&mut self) {
+        let Some(PendingCommand { tab, line: Some(line), .. }) = &self.waiting else { return };
         let Some(Some(shell)) = self.shells.get(*tab) else { return };
-        let (ready, asked) = {
+        let (ready, modes) = {
             let emulator = shell.emulator();
-            (emulator.has_begun(), emulator.asked())
+            (emulator.has_begun(), emulator.modes())
         };
         if !ready {
             return;
         }
-        if asked.whole_screen {
+        if modes.alternate_screen {
             let text = "Can't type the command while a full-screen program is running. Quit it first.";
             self.model.note = Some((text.to_owned(), Tone::Alert));
             self.waiting = None;
             return;
         }
-        shell.types(key_bytes::command(line, asked));
+        shell.send_input(key_bytes::command(line, modes));
         if let Some(waiting) = self.waiting.take() {
             waiting.keys.iter().for_each(|key| self.key(waiting.tab, key));
         }
     }
 
-    pub(super) fn mouse(&mut self, window: &mut Window, mouse: &MouseEvent) -> Vec<Deed> {
+    pub(super) fn mouse(&mut self, window: &mut Window, mouse: &MouseEvent) -> Vec<Effect> {
         let at = (mouse.column, mouse.row);
         let wheel = match mouse.kind {
             MouseEventKind::ScrollUp => 3,
@@ -72,7 +73,7 @@ impl Workbook {
         };
         if self.areas.in_book(at.0, at.1) {
             match mouse.kind {
-                MouseEventKind::Down(_) => self.model.hands = Hands::Book,
+                MouseEventKind::Down(_) => self.model.focus = Focus::Book,
                 _ => self.model.scroll(-wheel),
             }
             return Vec::new();
@@ -83,9 +84,9 @@ impl Workbook {
         }
         let (Some(at), Some(shell)) = (self.areas.in_shell(at.0, at.1), self.shell()) else { return Vec::new() };
         let mut emulator = shell.emulator();
-        let asked = emulator.asked();
-        if asked.mouse || (asked.whole_screen && wheel != 0) {
-            shell.types(key_bytes::mouse(mouse, at, asked));
+        let modes = emulator.modes();
+        if modes.mouse || (modes.alternate_screen && wheel != 0) {
+            shell.send_input(key_bytes::mouse(mouse, at, modes));
             return Vec::new();
         }
         let mut copied = None;
@@ -95,7 +96,7 @@ impl Workbook {
             MouseEventKind::Up(MouseButton::Left) => copied = emulator.selected(),
             MouseEventKind::Down(MouseButton::Middle) => {
                 if let Some(text) = &self.copied {
-                    shell.types(key_bytes::paste(text, asked));
+                    shell.send_input(key_bytes::paste(text, modes));
                 }
             }
             _ => emulator.scroll(wheel),
@@ -107,7 +108,7 @@ impl Workbook {
             self.copied = Some(text);
         }
         if matches!(mouse.kind, MouseEventKind::Down(_)) {
-            self.model.hands = Hands::Shell;
+            self.model.focus = Focus::Shell;
         }
         Vec::new()
     }

@@ -181,7 +181,7 @@ fn is_replayed(line: &Line) -> bool {
     // A replay ignores `sudo`, so a command that failed because `sudo` is missing would take effect there.
     let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
     let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
-    !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_looks(&line.line))
+    !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_displays(&line.line))
 }
 
 /// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editors.
@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_history_of_0_1_0_is_what_was_typed_without_the_looking() {
+    fn legacy_history_is_replayed_without_display_commands() {
         let line = |node: &str, line: &str| Line { node: node.into(), line: line.into(), ..Line::default() };
         let lines = [
             line("manager1", "docker service logs -f web"),
