@@ -55,7 +55,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         && let Some(done) = just_done(&mut lesson, &*cluster, &step)?
     {
         if done.tells() {
-            tell_done(&lesson, &done);
+            print_done(&lesson, &done);
             return Ok(ExitCode::SUCCESS);
         }
         step = done;
@@ -72,12 +72,12 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     match (status, &judged.under_way) {
         (Status::Pass | Status::Skip, _) => {
-            if !counts(&mut lesson, &*cluster, &step)? {
+            if !credit_step(&mut lesson, &*cluster, &step)? {
                 return Ok(ExitCode::from(1));
             }
             match &homework {
-                Some(homework) => tell_next_exercise(&lesson, homework, &step),
-                None => step::tell_next(&lesson),
+                Some(homework) => print_next_exercise(&lesson, homework, &step),
+                None => step::print_next(&lesson),
             }
         }
         (Status::Fail, Some(what)) => {
@@ -90,7 +90,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
                 return Ok(report::exit_code(status));
             }
             if lesson.swarm_is_gone(&*cluster, &step) {
-                say!("\n{}", step::no_swarm(&step));
+                say!("\n{}", step::no_swarm_message(&step));
                 return Ok(report::exit_code(status));
             }
             say!("\nNot yet. Run `swarmlab hint {}` for help.", step.number);
@@ -111,7 +111,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 /// Prints what to do after solving an exercise of an assignment.
-fn tell_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
+fn print_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
     let position = homework.exercises().iter().position(|one| one.lab.id == lesson.lab.id && one.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
         Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
@@ -129,26 +129,26 @@ fn just_done(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<
     if lesson.progress().prepared_step(&lesson.lab).is_some() {
         return Ok(None);
     }
-    let news = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
+    let unannounced = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
     lesson.report(ProgressEvent::Announced)?;
     // A step that only displays something passes before the learner has run it, so it doesn't count here.
     let done_too = || step.tells() && lesson.holds(cluster, step);
     // The step may have stopped passing since then, in which case there is nothing to announce.
     let still = |done: &Step| !done.tells() || lesson.holds(cluster, done);
-    Ok(news.filter(|done| !done_too() && still(done)))
+    Ok(unannounced.filter(|done| !done_too() && still(done)))
 }
 
 /// Prints a step that was marked as done in the background.
-fn tell_done(lesson: &Lesson, done: &Step) {
+fn print_done(lesson: &Lesson, done: &Step) {
     say!("{}", heading(done));
     for check in &done.checks {
         say!("    {}  {}", Paint::stdout().with("pass", "32"), check.words);
     }
-    step::tell_next(lesson);
+    step::print_next(lesson);
 }
 
 /// Marks a step that passed as done, or explains why it doesn't count.
-fn counts(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<bool, Failure> {
+fn credit_step(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<bool, Failure> {
     let mut evidence = Evidence::default();
     evidence.claimed = true;
     let missing = match lesson.credit(cluster, step, evidence)? {

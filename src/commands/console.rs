@@ -59,12 +59,12 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
     if !args.host.is_empty() {
         return Ok((
             yours,
-            args.host.iter().map(|host| elsewhere(std::slice::from_ref(host))).collect::<Result<_, _>>()?,
+            args.host.iter().map(|host| remote_manager(std::slice::from_ref(host))).collect::<Result<_, _>>()?,
         ));
     }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     if args.cluster.is_none() && (is_set("DOCKER_HOST") || is_set("DOCKER_CONTEXT")) {
-        return Ok((yours, vec![elsewhere(&[])?]));
+        return Ok((yours, vec![remote_manager(&[])?]));
     }
     let only = || match engine::list().unwrap_or_default().as_slice() {
         [one] => Some(one.name.clone()),
@@ -74,7 +74,7 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
         (None, Ok(lesson)) => (lesson.lab.title.clone(), lesson.cluster()?),
         (named, _) => match named.clone().or_else(only) {
             Some(name) => (name.clone(), engine::attach(&name)?),
-            None if endpoint(&[])?.to_string() != USUAL => return Ok((yours, vec![elsewhere(&[])?])),
+            None if endpoint(&[])?.to_string() != USUAL => return Ok((yours, vec![remote_manager(&[])?])),
             None => {
                 let none = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
                      pass a manager with --host";
@@ -95,7 +95,7 @@ fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, Failure> {
     found.map_err(Failure::usage)
 }
 
-fn elsewhere(hosts: &[String]) -> Result<Docker, Failure> {
+fn remote_manager(hosts: &[String]) -> Result<Docker, Failure> {
     let connect = tunnel::to(endpoint(hosts)?).map_err(|error| Failure::usage(error.to_string()))?;
     Ok(Docker::through(connect))
 }

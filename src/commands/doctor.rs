@@ -8,7 +8,7 @@ use lab_cluster::machine::{Severity, check};
 use lab_runner::text::{columns, wrap};
 
 /// Terminals with fewer columns than this are too narrow for a table.
-const NARROW: usize = 72;
+const MIN_TABLE_COLUMNS: usize = 72;
 
 /// Arguments of `swarmlab doctor`.
 #[derive(Debug, clap::Args)]
@@ -43,7 +43,7 @@ pub fn run(args: Args) -> ExitCode {
                     Severity::Note => "note   ",
                     Severity::Missing => "MISSING",
                 };
-                println!("{mark}  {:<16}  {}", finding.id, seen(&finding.what));
+                println!("{mark}  {:<16}  {}", finding.id, wrap_finding(&finding.what));
                 if !finding.remedy.is_empty() {
                     // Don't wrap the remedy, so that it can be copied.
                     println!("{:1$}remedy: {2}", "", indent(), finding.remedy);
@@ -57,16 +57,16 @@ pub fn run(args: Args) -> ExitCode {
 
 /// Returns the column at which a finding's text starts. In a narrow terminal, the text goes on its own line.
 fn indent() -> usize {
-    if std::io::stdout().is_terminal() && columns() < NARROW { 9 } else { 27 }
+    if std::io::stdout().is_terminal() && columns() < MIN_TABLE_COLUMNS { 9 } else { 27 }
 }
 
 /// Wraps a finding's text to the terminal width. Text for a pipe or file is left unchanged.
-fn seen(what: &str) -> String {
+fn wrap_finding(what: &str) -> String {
     if !std::io::stdout().is_terminal() {
         return what.to_owned();
     }
     let indent = indent();
     let next = format!("\n{:indent$}", "");
     let lines = wrap(what, columns().saturating_sub(indent)).join(&next);
-    if columns() < NARROW { format!("{next}{lines}") } else { lines }
+    if columns() < MIN_TABLE_COLUMNS { format!("{next}{lines}") } else { lines }
 }

@@ -10,7 +10,7 @@ use kubernetes_export;
 use lab_runner::error::Failure;
 
 /// The maximum size of an input file, in bytes.
-const MOST: u64 = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// Arguments of `swarmlab export`.
 #[derive(Debug, clap::Args)]
@@ -61,7 +61,7 @@ fn export(files: &[PathBuf]) -> Result<String, String> {
 fn bytes(path: &Path) -> Result<Vec<u8>, String> {
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
     match std::fs::metadata(path).map_err(failed)?.len() {
-        0..=MOST => std::fs::read(path).map_err(failed),
+        0..=MAX_FILE_BYTES => std::fs::read(path).map_err(failed),
         _ => Err(format!("{}: file is larger than the limit of 4 MiB", path.display())),
     }
 }

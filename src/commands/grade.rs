@@ -18,7 +18,7 @@ use lab_runner::error::Failure;
 use lab_runner::folder;
 use lab_runner::report::{Paint, count};
 use lab_runner::worker_pool::Jobs;
-use lab_teach::grader::{self, Graded, Order, reports};
+use lab_teach::grader::{self, GradeOptions, Graded, reports};
 
 /// Arguments of `swarmlab grade`.
 #[derive(Debug, clap::Args)]
@@ -86,7 +86,7 @@ enum Format {
 }
 
 impl Format {
-    fn of_one(self) -> bool {
+    fn is_single(self) -> bool {
         matches!(self, Self::Gradescope | Self::Exercism | Self::Classroom50)
     }
 }
@@ -129,26 +129,26 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         ));
     }
     let out = args.out.clone().unwrap_or_else(|| home.join("grades"));
-    let of_one = folder::is_one(&args.folder, args.format.of_one() && args.student.is_none());
-    if args.format.of_one() && !of_one && args.student.is_none() {
+    let is_single = folder::is_single_submission(&args.folder, args.format.is_single() && args.student.is_none());
+    if args.format.is_single() && !is_single && args.student.is_none() {
         let text = "contains several submissions, but this format describes only one; pass a single submission or add \
          --student ID";
         return Err(Failure::usage(format!("{}: {text}", args.folder.display())));
     }
-    let order = Order {
-        one: of_one,
+    let options = GradeOptions {
+        one: is_single,
         folder: args.folder.clone(),
-        kept: out.join("replays"),
+        cache_dir: out.join("replays"),
         student: args.student.clone(),
         exercise: args.exercise.clone(),
         again: args.again,
         jobs: Jobs::of(args.jobs),
     };
-    let Graded { grades, left_out } = grader::grade(&class, &order, &*engine, &content)?;
-    let one = single(&grades, of_one, args)?;
+    let Graded { grades, left_out } = grader::grade(&class, &options, &*engine, &content)?;
+    let one = single(&grades, is_single, args)?;
     let written =
         |error: std::io::Error| Failure::usage(format!("{}: {error}; choose another folder with --out", out.display()));
-    let whole = left_out == 0 && !of_one;
+    let whole = left_out == 0 && !is_single;
     if whole {
         reports::class(&class.assignment, &grades, &out).map_err(written)?;
     }
@@ -175,7 +175,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             };
             match text {
                 Some(text) => say!("{}", text.trim_end()),
-                None => return Err(Failure::usage(trouble(grade))),
+                None => return Err(Failure::usage(infrastructure_error(grade))),
             }
         }
         (_, None) => {}
@@ -190,28 +190,30 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 /// Returns the grade to show if a single submission or student was requested.
-fn single<'g>(grades: &'g ClassGrades, of_one: bool, args: &Args) -> Result<Option<&'g Grade>, Failure> {
-    if of_one {
+fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<Option<&'g Grade>, Failure> {
+    if is_single {
         // The grades cover the whole roster, so pick the only student who has a submission.
         return Ok(grades.grades.iter().find(|grade| !grade.submission.is_empty()));
     }
     if let Some(id) = &args.student {
         let found = grades.grades.iter().find(|grade| grade.student.id.eq_ignore_ascii_case(id));
         let known: Vec<&str> = grades.grades.iter().map(|grade| grade.student.id.as_str()).collect();
-        return found.map(Some).ok_or_else(|| Failure::usage(format!("no student `{id}`{}", few(id, &known))));
+        return found
+            .map(Some)
+            .ok_or_else(|| Failure::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))));
     }
     Ok(None)
 }
 
 /// Like [`suggestion`], but doesn't list the candidates if the class is large.
-pub fn few(name: &str, known: &[&str]) -> String {
+pub fn roster_suggestion(name: &str, known: &[&str]) -> String {
     if known.len() > 12 && lab::nearest(name, known.iter().copied()).is_empty() {
         return format!(" among the {} students in the roster and the submissions", known.len());
     }
     suggestion(name, known)
 }
 
-fn trouble(grade: &Grade) -> String {
+fn infrastructure_error(grade: &Grade) -> String {
     let why = grade.exercises.iter().find_map(|exercise| exercise.trouble.clone()).unwrap_or_default();
     format!(
         "grading failed because of a problem with this machine: {why}\nTry again, or run `swarmlab doctor` to \

@@ -13,7 +13,7 @@ use lab_learner::session::student::{Student, now};
 use lab_runner::error::Failure;
 
 /// How long to wait for the class server to respond. After that, the lab daemon keeps retrying.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Arguments of `swarmlab hand`.
 #[derive(Debug, clap::Args)]
@@ -22,12 +22,12 @@ const PATIENCE: Duration = Duration::from_secs(3);
 )]
 pub struct Args {
     /// Whether to raise or lower your hand
-    #[arg(value_enum, default_value_t = Way::Up)]
-    way: Way,
+    #[arg(value_enum, default_value_t = Direction::Up)]
+    way: Direction,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-enum Way {
+enum Direction {
     /// Ask for help
     Up,
     /// Withdraw your request for help
@@ -40,19 +40,19 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), Failure> {
-    let mut heard = turn(args.way)?;
+    let mut sent = set_hand(args.way)?;
     let is_up = Session::load()?.student(now()).is_some_and(|student| student.hand() > 0);
-    if args.way == Way::Up && heard.is_ok() && !is_up {
+    if args.way == Direction::Up && sent.is_ok() && !is_up {
         // The teacher had answered an earlier request, and learning that just now lowered the hand. Raise it again.
-        heard = turn(args.way)?;
+        sent = set_hand(args.way)?;
     }
-    match (args.way, heard) {
-        (Way::Up, Ok(())) => {
+    match (args.way, sent) {
+        (Direction::Up, Ok(())) => {
             say!("Your hand is up, and your teacher can see it. Run `swarmlab hand down` to lower it.")
         }
-        (Way::Down, Ok(())) => say!("Your hand is down."),
+        (Direction::Down, Ok(())) => say!("Your hand is down."),
         (way, Err(why)) => {
-            let way = if way == Way::Up { "up" } else { "down" };
+            let way = if way == Direction::Up { "up" } else { "down" };
             say!("Your hand is {way}, but your teacher can't see that yet: {why}\nThe lab will keep retrying.");
         }
     }
@@ -60,14 +60,14 @@ fn execute(args: &Args) -> Result<(), Failure> {
 }
 
 /// Raises or lowers the hand and notifies the class server. The inner error is a failure to notify it.
-fn turn(way: Way) -> Result<Result<(), Trouble>, Failure> {
+fn set_hand(way: Direction) -> Result<Result<(), Trouble>, Failure> {
     let none = "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
     let changed = Session::edit(|session| {
-        session.student_mut().map(if way == Way::Up { Student::raise } else { Student::lower })?;
+        session.student_mut().map(if way == Direction::Up { Student::raise } else { Student::lower })?;
         session.student(now()).cloned()
     })?;
     let student = changed.ok_or_else(|| Failure::usage(none))?;
     let lesson = Lesson::open(None)?;
     let word = Word::Here(student.state(&lesson.session, &lesson.lab));
-    Ok(Client::new(&student.class).and_then(|client| tell(&client, &word, PATIENCE)))
+    Ok(Client::new(&student.class).and_then(|client| tell(&client, &word, TIMEOUT)))
 }

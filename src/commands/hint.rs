@@ -32,7 +32,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
         return Ok(());
     }
     if lesson.swarm_is_gone(&*cluster, &step) {
-        say!("\n{}", super::step::no_swarm(&step));
+        say!("\n{}", super::step::no_swarm_message(&step));
         return Ok(());
     }
     let wrong = step.checks.iter().find_map(|check| lesson.look(&*cluster, check).hint);

@@ -17,7 +17,7 @@ use lab_runner::error::Failure;
 use lab_runner::text::fold;
 
 /// How long to wait for the class server to respond.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// The `--class ADDRESS` and `--name NAME` options.
 #[derive(Debug, Default, clap::Args)]
@@ -31,7 +31,7 @@ pub struct Join {
 }
 
 /// A class whose server has responded.
-pub struct Found<'a> {
+pub struct PendingJoin<'a> {
     join: &'a Join,
     class: &'a Invitation,
     client: Client,
@@ -41,15 +41,15 @@ pub struct Found<'a> {
 
 impl Join {
     /// Asks the class server what the class is working on, before a lab is started. No student data is sent yet.
-    pub fn find(&self) -> Result<Option<Found<'_>>, Failure> {
+    pub fn find(&self) -> Result<Option<PendingJoin<'_>>, Failure> {
         let Some(class) = &self.class else { return Ok(None) };
-        let client = Client::new(class).map_err(unheard)?;
-        let welcome = client.welcome(PATIENCE).map_err(unheard)?;
-        Ok(Some(Found { join: self, class, client, welcome }))
+        let client = Client::new(class).map_err(connection_error)?;
+        let welcome = client.welcome(TIMEOUT).map_err(connection_error)?;
+        Ok(Some(PendingJoin { join: self, class, client, welcome }))
     }
 }
 
-fn unheard(trouble: Trouble) -> Failure {
+fn connection_error(trouble: Trouble) -> Failure {
     match trouble {
         Trouble::Away(..) => {
             Failure::usage(format!("{trouble}\nTo start the lab without joining a class, omit `--class`."))
@@ -58,7 +58,7 @@ fn unheard(trouble: Trouble) -> Failure {
     }
 }
 
-impl Found<'_> {
+impl PendingJoin<'_> {
     /// Shows what will be sent and joins the class. Entering a name counts as consent.
     pub fn enter(&self, lab: &Lab) -> Result<(), Failure> {
         let title = &self.welcome.title;
@@ -70,7 +70,7 @@ impl Found<'_> {
             Some(student) => Student { class: self.class.clone(), ..student.clone() },
             None => {
                 say!("{}\n", fold(&notice(title, &self.class.address)));
-                let name = self.join.name.clone().map_or_else(ask, Ok)?;
+                let name = self.join.name.clone().map_or_else(prompt_for_name, Ok)?;
                 let wrong =
                     || Failure::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
                 let name = clean(&name).ok_or_else(wrong)?;
@@ -81,13 +81,13 @@ impl Found<'_> {
             }
         };
         // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
-        self.client.say(&Word::Here(student.state(&session, lab)), PATIENCE).map_err(unheard)?;
+        self.client.say(&Word::Here(student.state(&session, lab)), TIMEOUT).map_err(connection_error)?;
         say!("{}, you are in the class `{title}`.", student.name);
         Ok(Session::edit(|session| session.join(student))?)
     }
 }
 
-fn ask() -> Result<String, Failure> {
+fn prompt_for_name() -> Result<String, Failure> {
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage(
             "cannot ask for your name without a terminal, so nothing was sent; pass it with `--name NAME`",

@@ -23,14 +23,14 @@ use lab_sandbox::state;
 use lab_teach::live_class::addresses;
 
 /// The socket of Docker Engine.
-const DOCKER: &str = "/var/run/docker.sock";
+const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
 /// The name of an abstract socket that allows only one node per network namespace. Two would remove each other's
 /// bridges.
-const ONLY_ONE: &str = "swarmlab-node";
+const LOCK_NAME: &str = "swarmlab-node";
 
 /// The timeout for API requests to an engine.
-const ANSWER: Duration = Duration::from_secs(10);
+const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `swarmlab node`.
 #[derive(Debug, clap::Args)]
@@ -81,7 +81,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     check_name(&name).map_err(Failure::usage)?;
     let group = args.group.as_deref().map(group_of).transpose()?;
     let (state_dir, socket) = (absolute(&args.state_dir)?, absolute(&args.socket)?);
-    let _only_one = alone(&socket)?;
+    let _lock = lock_machine(&socket)?;
 
     DirBuilder::new()
         .recursive(true)
@@ -104,7 +104,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         {
             eprintln!("swarmlab: cannot change the group of {}, so only root can use it: {error}", socket.display());
         }
-        welcome(&name, &socket, &state_dir);
+        print_instructions(&name, &socket, &state_dir);
     });
     if let Err(error) = node_daemon::clear_network(&state_dir) {
         eprintln!("swarmlab: cannot remove all of the node's network configuration: {error}");
@@ -149,21 +149,21 @@ fn absolute(path: &Path) -> Result<PathBuf, Failure> {
 
 /// Fails if another engine would conflict with this one. The returned listener is a lock that keeps other nodes from
 /// starting.
-fn alone(socket: &Path) -> Result<UnixListener, Failure> {
-    if answers(Path::new(DOCKER)) {
+fn lock_machine(socket: &Path) -> Result<UnixListener, Failure> {
+    if is_serving(Path::new(DOCKER_SOCKET)) {
         return Err(Failure::usage(
             "Docker is running on this machine and uses the same bridges and ports. Stop it temporarily with \
              `systemctl stop docker.socket docker`, or use Docker itself with `docker swarm init`. Docker \
              nodes and swarmlab nodes can't join the same swarm",
         ));
     }
-    if answers(socket) {
+    if is_serving(socket) {
         return Err(Failure::usage(format!(
             "{} is in use by another engine; choose another --socket",
             socket.display()
         )));
     }
-    let name = SocketAddr::from_abstract_name(ONLY_ONE).map_err(Failure::io("invalid name for the lock socket"))?;
+    let name = SocketAddr::from_abstract_name(LOCK_NAME).map_err(Failure::io("invalid name for the lock socket"))?;
     UnixListener::bind_addr(&name).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => Failure::usage(
             "this machine is already a node; stop the other `swarmlab node` first. To run several nodes on \
@@ -175,11 +175,11 @@ fn alone(socket: &Path) -> Result<UnixListener, Failure> {
 
 /// Returns whether an engine is serving this socket. An engine that was just killed briefly accepts connections without
 /// responding.
-fn answers(socket: &Path) -> bool {
+fn is_serving(socket: &Path) -> bool {
     let asked = Instant::now();
     while UnixStream::connect(socket).is_ok() {
-        let told = api::call(socket, "GET", "/_ping", None, ANSWER);
-        if !matches!(told, Err(ApiError::Transport(_))) || asked.elapsed() >= ANSWER {
+        let response = api::call(socket, "GET", "/_ping", None, API_TIMEOUT);
+        if !matches!(response, Err(ApiError::Transport(_))) || asked.elapsed() >= API_TIMEOUT {
             return true;
         }
     }
@@ -204,8 +204,8 @@ fn daemon(state_dir: &Path, config: &str, log: &Path) -> std::io::Result<Command
 }
 
 /// Prints the commands to run next.
-fn welcome(name: &str, socket: &Path, state_dir: &Path) {
-    let info = api::call(socket, "GET", "/info", None, ANSWER).unwrap_or_default();
+fn print_instructions(name: &str, socket: &Path, state_dir: &Path) {
+    let info = api::call(socket, "GET", "/info", None, API_TIMEOUT).unwrap_or_default();
     let member = info["Swarm"]["LocalNodeState"].as_str().is_some_and(|state| state != "inactive");
     say!(
         "{name} is running as a node. In another terminal, run as root:\n\n  export DOCKER_HOST=unix://{}",
@@ -214,7 +214,7 @@ fn welcome(name: &str, socket: &Path, state_dir: &Path) {
     if member {
         say!("  docker info        # the node is still a member of its previous swarm");
     } else {
-        say!("{}", first_steps(&addresses::own()));
+        say!("{}", first_steps(&addresses::local_addresses()));
     }
     say!("\nPress Ctrl-C to stop the node and its containers. Its state is kept in {}.", state_dir.display());
     let _ = std::io::stdout().flush();

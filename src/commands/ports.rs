@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 use lab_cluster::engine::{Cluster, EngineError, Forward, Forwards};
 
 /// How long to wait for the forwarder's first scan of all nodes. The scan never completes while a node is off.
-const FORWARDS_READY: Duration = Duration::from_secs(2);
+const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the local address of each published port.
-pub fn tell_forwards(cluster: &dyn Cluster) -> Result<(), EngineError> {
+pub fn print_forwards(cluster: &dyn Cluster) -> Result<(), EngineError> {
     for forward in forwards(cluster)?.ports {
         say!("{forward}");
     }
@@ -26,7 +26,7 @@ pub fn forward_json(forward: &Forward) -> serde_json::Value {
 
 /// Returns the forwarded ports, after waiting for the forwarder to scan every node.
 pub fn forwards(cluster: &dyn Cluster) -> Result<Forwards, EngineError> {
-    let deadline = Instant::now() + FORWARDS_READY;
+    let deadline = Instant::now() + READY_TIMEOUT;
     loop {
         match cluster.forwards()? {
             Some(forwards) if forwards.ready => return Ok(forwards),

@@ -17,7 +17,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), Failure> {
-    let _alone = restore::alone()?;
+    let _lock = restore::alone()?;
     let mut lesson = Lesson::open(args.labs.path())?;
     let named = args.step.clone().or_else(|| lesson.last().map(|step| step.id.clone()));
     let step = lesson.turn_to(named.as_deref())?;
@@ -26,6 +26,6 @@ fn execute(args: &Args) -> Result<(), Failure> {
     record_or_warn(|recorder| recorder.reset(&step.reset));
     lesson.report(ProgressEvent::Reset(&step))?;
     say!("You can try this step again: {}.", heading(&step));
-    step::tell(&lesson, &step);
+    step::print(&lesson, &step);
     Ok(())
 }

@@ -69,7 +69,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         let report = run_chapter(lab, &*engine, &options, &mut |event| live.event(&event));
         live.summary(&report);
         if keep.is_some() && report.trouble.is_none() {
-            kept(&content, lab, &args.engine)?;
+            open_kept_lab(&content, lab, &args.engine)?;
         }
         chapters.push(report);
     }
@@ -90,7 +90,7 @@ fn fixtures(
     Ok(content.fixtures(&source.id, &into)?)
 }
 
-fn kept(content: &Content, lab: &Lab, engine: &str) -> Result<(), Failure> {
+fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), Failure> {
     Session::edit(|session| session.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(lab);
     lab_learner::active_lab::restore::start_attendant(&name)?;

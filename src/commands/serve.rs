@@ -13,11 +13,11 @@ use lab_learner::session::Session;
 use lab_learner::session::student::random;
 use lab_runner::content::Content;
 use lab_runner::error::Failure;
-use lab_runner::listener::End;
+use lab_runner::listener::ShutdownSignal;
 use lab_web::{self, Files, Source};
 
 /// The length of the access key in characters (125 bits).
-const KEY: usize = 25;
+const KEY_LENGTH: usize = 25;
 
 /// Arguments of `swarmlab serve`.
 #[derive(Debug, clap::Args)]
@@ -70,10 +70,10 @@ fn execute(args: &Args) -> Result<(), Failure> {
         say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
         say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
-        let mut end = End::new().map_err(Failure::io("cannot install signal handlers"))?;
+        let mut end = ShutdownSignal::new().map_err(Failure::io("cannot install signal handlers"))?;
         tokio::select! {
             () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
-            () = end.comes() => {}
+            () = end.recv() => {}
         }
         Ok::<_, Failure>(())
     })?;
@@ -91,12 +91,12 @@ fn execute(args: &Args) -> Result<(), Failure> {
 /// restart.
 pub fn key() -> Result<String, Failure> {
     let path = Session::page_key()?;
-    let kept = fs::read_to_string(&path).unwrap_or_default();
-    if kept.len() == KEY && kept.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return Ok(kept);
+    let saved = fs::read_to_string(&path).unwrap_or_default();
+    if saved.len() == KEY_LENGTH && saved.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Ok(saved);
     }
     let io = Failure::io("cannot save the access key");
-    let key = digits(u128::from_be_bytes(random().map_err(Failure::io("cannot generate an access key"))?), KEY);
+    let key = digits(u128::from_be_bytes(random().map_err(Failure::io("cannot generate an access key"))?), KEY_LENGTH);
     fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(&io)?;
     // Recreate the file, so that only its owner can read it.
     let _ = fs::remove_file(&path);

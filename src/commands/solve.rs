@@ -15,7 +15,7 @@ use lab_runner::report::{self, Format, Live};
 pub use crate::commands::args::RedoArgs as Args;
 
 /// How long to wait for a converging swarm to reach an exercise's starting state.
-const SETTLING: Duration = Duration::from_secs(30);
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
@@ -23,7 +23,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, Failure> {
-    let _alone = restore::alone()?;
+    let _lock = restore::alone()?;
     let mut lesson = Lesson::open(args.labs.path())?;
     let step = lesson.turn_to(args.step.as_deref())?;
     if lesson.homework(&step)?.is_some() {
@@ -32,7 +32,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         ));
     }
     restore::wake(&lesson, &step)?;
-    if let Some(missing) = missing_at_rest(&lesson, &step)? {
+    if let Some(missing) = missing_after_convergence(&lesson, &step)? {
         say!("{} isn't set up. It requires:\n  {}", heading(&step), missing.words);
         say!("The lab has to be reset to just before this step.");
         restore::set_back(&mut lesson, &step, args.consent)?;
@@ -55,20 +55,20 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if matches!(report.status, Status::Pass | Status::Skip) {
         lesson.report(ProgressEvent::Solved(&step))?;
         lesson.report_typed(&*lesson.cluster()?)?;
-        step::tell_next(&lesson);
+        step::print_next(&lesson);
     }
     Ok(report::exit_code(report.status))
 }
 
 /// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
 /// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
-fn missing_at_rest(lesson: &Lesson, step: &Step) -> Result<Option<CheckReport>, Failure> {
+fn missing_after_convergence(lesson: &Lesson, step: &Step) -> Result<Option<CheckReport>, Failure> {
     let cluster = lesson.cluster()?;
     if lesson.missing(&*cluster, step).is_none() {
         return Ok(None);
     }
     let busy = lesson.under_way(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
-    let limit = if busy.is_some() { SETTLING } else { Duration::ZERO };
+    let limit = if busy.is_some() { CONVERGENCE_TIMEOUT } else { Duration::ZERO };
     let lacks = |feature: &str| lesson.lacks(feature);
     Ok(Executor::new(&*cluster, &lacks)
         .await_given(step, WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit }))
@@ -86,7 +86,7 @@ fn attempt(lesson: &Lesson, step: &Step) -> Result<StepReport, Failure> {
                 live.event(&event);
             }
         };
-        let mut executor = Executor::new(&*cluster, &lacks).in_a_hurry();
+        let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
         executor.know_tokens(&lesson.lab, step);
         executor.step(step, &mut listen)
     };

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use lab::{ProgressEvent, Step};
 
-use super::join::{Found, Join};
+use super::join::{Join, PendingJoin};
 use crate::commands::args::{LabsDir, Listen};
-use crate::commands::ports::tell_forwards;
+use crate::commands::ports::print_forwards;
 use lab_cluster::engine::{self, EngineError};
 use lab_learner::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
 use lab_learner::active_lab::{Lesson, restore, user_objects};
@@ -67,7 +67,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), Failure> {
     let (lesson, at) = open(args)?;
-    tell(&lesson, at.as_ref())
+    print_overview(&lesson, at.as_ref())
 }
 
 /// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
@@ -80,9 +80,9 @@ pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
 
 fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let class = args.join.find()?;
-    let Wanted { content, lab, at, exercise } = wanted(args, class.as_ref())?;
+    let Target { content, lab, at, exercise } = resolve_target(args, class.as_ref())?;
     // Serialize concurrent starts, so that the second one sees the first one's lab as open.
-    let _alone = restore::alone()?;
+    let _lock = restore::alone()?;
     let before = Session::load()?;
     // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
     record_or_warn(Recorder::collect);
@@ -177,7 +177,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
 }
 
 /// The lab and step to open.
-struct Wanted {
+struct Target {
     content: Content,
     lab: lab::Lab,
     /// The step to start over at, or `None` to resume.
@@ -186,7 +186,7 @@ struct Wanted {
     exercise: Option<String>,
 }
 
-fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
+fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target, Failure> {
     let session = Session::load()?;
     let mut content = Content::find(args.labs.path())?;
     let in_assignment = matches!(content, Content::Assignment(_));
@@ -209,7 +209,7 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
         let chapter = chapter.or(last.map(|last| &last.chapter)).ok_or_else(|| Failure::usage(none))?;
         let (_, lab) = content.lab(chapter)?;
         let at = args.at.as_deref().map(|step| find_step(&lab, step).cloned()).transpose()?;
-        return Ok(Wanted { content, lab, at, exercise: None });
+        return Ok(Target { content, lab, at, exercise: None });
     };
     let now = Notes::read(&homework.folder)?.now;
     let exercise = match (&args.chapter, &now) {
@@ -224,39 +224,39 @@ fn wanted(args: &Args, class: Option<&Found<'_>>) -> Result<Wanted, Failure> {
     // Resume the exercise only if the cluster that it was started on still exists.
     let own = session.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
     let there = || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
-    let goes_on = now.as_deref() == Some(&exercise.id) && own && !args.fresh && there();
+    let resumes = now.as_deref() == Some(&exercise.id) && own && !args.fresh && there();
     let exercise = Some(exercise.id.clone());
-    Ok(Wanted { content, lab, at: (!goes_on).then_some(step), exercise })
+    Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
 }
 
-fn tell(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
+fn print_overview(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
     let lab = &lesson.lab;
     if let Some(homework) = Homework::of(&lesson.content)? {
-        return tell_homework(lesson, &homework, at);
+        return print_assignment(lesson, &homework, at);
     }
     say!("\n{}: {}", lab.id, lab.title);
     say!("  nodes           {}", lab.cluster.nodes().join(", "));
     say!("  open a shell    swarmlab shell {}", lab.cluster.nodes().first().map_or("manager1", String::as_str));
     say!("  check a step    swarmlab check");
     say!("  get help        swarmlab hint, or as a last resort: swarmlab solve");
-    tell_class(lesson);
+    print_class_hint(lesson);
     say!("  see progress    swarmlab status");
     say!("  stop for now    swarmlab stop");
-    tell_forwards(&*lesson.cluster()?)?;
+    print_forwards(&*lesson.cluster()?)?;
     match at {
-        Some(step) => super::step::tell(lesson, step),
-        None => super::step::tell_next(lesson),
+        Some(step) => super::step::print(lesson, step),
+        None => super::step::print_next(lesson),
     }
     Ok(())
 }
 
-fn tell_class(lesson: &Lesson) {
+fn print_class_hint(lesson: &Lesson) {
     if lesson.session.student(now()).is_some() {
         say!("  raise a hand    swarmlab hand");
     }
 }
 
-fn tell_homework(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Result<(), Failure> {
+fn print_assignment(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Result<(), Failure> {
     let assignment = &homework.class.assignment;
     let notes = Notes::read(&homework.folder)?;
     say!("\n{}", assignment.title);
@@ -279,14 +279,14 @@ fn tell_homework(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Res
             if costs > 0 { format!(" (each hint costs {costs}% of the exercise's points)") } else { String::new() };
         say!("  get help        swarmlab hint{costs}");
     }
-    tell_class(lesson);
+    print_class_hint(lesson);
     say!("  next exercise   swarmlab start EXERCISE");
     say!("  hand it in      swarmlab submit, which writes what you typed into sheet.md");
-    tell_forwards(&*lesson.cluster()?)?;
+    print_forwards(&*lesson.cluster()?)?;
     let now = notes.now.as_deref().and_then(|id| homework.named(id).ok());
     let step = at.or_else(|| lesson.lab.step(&now?.step));
     if let Some(step) = step {
-        super::step::tell(lesson, step);
+        super::step::print(lesson, step);
     }
     Ok(())
 }

@@ -45,11 +45,11 @@ fn execute(args: &Args) -> Result<(), Failure> {
 
 fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
     let (lab, paint) = (&lesson.lab, Paint::stdout());
-    let through = lab.steps.iter().filter(|s| !mark(lesson, s).is_empty()).count();
+    let finished = lab.steps.iter().filter(|s| !mark(lesson, s).is_empty()).count();
     let (earned, possible) = lesson.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
     say!("{}: {}", lab.id, paint.bold(&lab.title));
-    say!("  {through} of {} finished{points}", count(lab.steps.len(), "step"));
+    say!("  {finished} of {} finished{points}", count(lab.steps.len(), "step"));
     match state {
         None => say!("  The cluster isn't running. Run `swarmlab start {}` to resume where you left off.", lab.id),
         Some((forwards, broken)) => {

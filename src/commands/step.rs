@@ -8,7 +8,7 @@ use lab_runner::report::Paint;
 use lab_runner::text::{columns, wrap};
 
 /// Prints a demo's commands or an exercise's task.
-pub fn tell(lesson: &Lesson, step: &Step) {
+pub fn print(lesson: &Lesson, step: &Step) {
     say!("\n{}", heading(step));
     match step.kind {
         StepKind::Demo => {
@@ -26,7 +26,7 @@ pub fn tell(lesson: &Lesson, step: &Step) {
 }
 
 /// Returns the message for a lab whose swarm no longer exists.
-pub fn no_swarm(step: &Step) -> String {
+pub fn no_swarm_message(step: &Step) -> String {
     let number = step.number;
     format!(
         "The swarm no longer exists, because its managers have left it. Run `swarmlab reset {number}` to \
@@ -35,7 +35,7 @@ pub fn no_swarm(step: &Step) -> String {
 }
 
 /// Formats numbers as ranges, such as `5, 7 to 9 and 12`.
-fn numbers(all: &[usize]) -> String {
+fn format_ranges(all: &[usize]) -> String {
     let mut runs: Vec<(usize, usize)> = Vec::new();
     for number in all {
         match runs.last_mut() {
@@ -58,10 +58,10 @@ fn next_chapter(lesson: &Lesson) -> Option<Lab> {
 }
 
 /// Prints the next unfinished step, or a summary if the chapter is finished.
-pub fn tell_next(lesson: &Lesson) {
+pub fn print_next(lesson: &Lesson) {
     let last = lesson.progress().last_step(&lesson.lab).map_or(0, |step| step.number);
     if let Some(step) = lesson.current().filter(|step| step.number >= last) {
-        return tell(lesson, step);
+        return print(lesson, step);
     }
     let of = |state: StepState| lesson.lab.steps.iter().filter(move |s| lesson.state(&s.id) == state);
     let skipped = of(StepState::Skipped).count();
@@ -75,7 +75,10 @@ pub fn tell_next(lesson: &Lesson) {
     );
     let open: Vec<usize> = of(StepState::Open).map(|step| step.number).collect();
     if let Some(first) = open.first() {
-        say!("Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first of them.", numbers(&open));
+        say!(
+            "Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first of them.",
+            format_ranges(&open)
+        );
     }
     if let Some(next) = next_chapter(lesson) {
         say!("The next chapter is {}. Run `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
@@ -88,7 +91,7 @@ mod tests {
 
     #[test]
     fn consecutive_numbers_are_formatted_as_ranges() {
-        assert_eq!(numbers(&[5, 7, 8, 9, 12]), "5, 7 to 9 and 12");
-        assert_eq!((numbers(&[4]), numbers(&[4, 5])), ("4".to_owned(), "4 and 5".to_owned()));
+        assert_eq!(format_ranges(&[5, 7, 8, 9, 12]), "5, 7 to 9 and 12");
+        assert_eq!((format_ranges(&[4]), format_ranges(&[4, 5])), ("4".to_owned(), "4 and 5".to_owned()));
     }
 }

@@ -23,7 +23,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), Failure> {
-    let _alone = restore::alone()?;
+    let _lock = restore::alone()?;
     let (session, message) = close(args.discard)?;
     say!("{message}");
     lab_learner::class::goodbye(&session);

@@ -132,7 +132,7 @@ fn grade_answers(
     }
     let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
-    site.expect(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
+    site.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
     let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
     let outcomes = examples::run(&site, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;

@@ -64,8 +64,8 @@ fn multi_stage_build_produces_a_runnable_image() {
 
         c.ok("manager1 run -d --name one shop:2.0");
         let looks = "cat both; pwd; echo $MODE; ls /etc/group 2>/dev/null; curl -s http://127.0.0.1/ | head -1";
-        let said = c.ok(&format!("manager1 exec one sh -c '{looks}'"));
-        assert_eq!(said, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
+        let printed = c.ok(&format!("manager1 exec one sh -c '{looks}'"));
+        assert_eq!(printed, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
         let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
         // If the sandbox maps only one user, root owns every file.
         assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");

@@ -12,7 +12,7 @@ use classroom::submission::{Content, Entry};
 use lab::Source;
 use serde_json::Value;
 
-use crate::support::{Done, Terminal, User, users};
+use crate::support::{CommandResult, Terminal, User, users};
 
 #[path = "../../crates/classroom/tests/forty/mod.rs"]
 mod forty;
@@ -72,7 +72,7 @@ fn grade(user: &User, home: &Path, more: &[&str]) -> Value {
 }
 
 /// Compares each student's grade with the expected one, and reports all differences together.
-fn expected(grades: &Value, ids: &[&str]) {
+fn assert_expected_grades(grades: &Value, ids: &[&str]) {
     let mut wrong = Vec::new();
     for student in forty::students().iter().filter(|student| ids.contains(&student.id.as_str())) {
         let own = grades["grades"].as_array().unwrap().iter().find(|one| one["student"]["id"] == *student.id).unwrap();
@@ -85,12 +85,12 @@ fn expected(grades: &Value, ids: &[&str]) {
         let holds = exercises.iter().map(letters).collect::<Vec<_>>().join(" ");
         let graded = student.standing.as_deref() == Some("graded");
         let fits: Vec<&str> = own["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-        let said = own["notes"].to_string();
+        let printed = own["notes"].to_string();
         let right = own["standing"].as_str() == student.standing.as_deref()
             && own["points"].as_f64() == student.points
             && (!graded || Some(&holds) == student.holds.as_ref())
             && fits == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
-            && student.says.as_ref().is_none_or(|says| said.contains(says.as_str()));
+            && student.says.as_ref().is_none_or(|says| printed.contains(says.as_str()));
         if !right {
             wrong.push(format!("{student:#?}\ngot {holds:?}, {} points: {own:#}", own["points"]));
         }
@@ -108,12 +108,12 @@ fn students_get_their_expected_grades() {
             scope.spawn(move || {
                 let home = class(&user, &ids);
                 let grades = grade(&user, &home, &[]);
-                expected(&grades, &ids);
+                assert_expected_grades(&grades, &ids);
                 for report in ["class.html", "grades.csv", "students/s15.html", "students/s15.md"] {
                     assert!(home.join("grades").join(report).is_file(), "{report}");
                 }
                 assert_eq!(grade(&user, &home, &[]), grades, "cached replays give the same grades");
-                expected(&grade(&user, &home, &["--student", "s01", "--again"]), &["s01"]);
+                assert_expected_grades(&grade(&user, &home, &["--student", "s01", "--again"]), &["s01"]);
             });
         }
     });
@@ -134,7 +134,7 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
         command
     };
     let says = |args: &[&str], code: i32, part: &str| {
-        let done = Done::of(student(args).output().unwrap());
+        let done = CommandResult::of(student(args).output().unwrap());
         assert!(done.code == Some(code) && format!("{}{}", done.out, done.err).contains(part), "{args:?}: {done:?}");
     };
     says(&["start", "shpo"], 2, "did you mean `shop`?");
@@ -156,7 +156,7 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     shell.types("exit\n");
     shell.finish();
     // On a busy machine, the swarm takes a while to converge.
-    let solved = || Done::of(student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
+    let solved = || CommandResult::of(student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
     assert!((0..10).any(|_| solved()), "it is solved");
     says(&["submit"], 0, "3 exercises without an answer.");
     says(&["start"], 0, "nothing in it was changed");
@@ -171,7 +171,7 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
 
 /// Runs a program, which must succeed, and returns its output.
 fn run(command: &mut Command) -> String {
-    let done = Done::of(command.output().unwrap());
+    let done = CommandResult::of(command.output().unwrap());
     assert_eq!(done.code, Some(0), "{command:?}: {done:?}");
     done.out + &done.err
 }
@@ -201,8 +201,8 @@ fn generated_autograders_grade_submissions() {
     let state = user.state();
     let mut script = Command::new("sh");
     script.arg("github/grade.sh").current_dir(&home).env("SWARMLAB_STATE_DIR", &state);
-    let said = run(script.env("REPOSITORIES", format!("file://{words}/week-{{}}")));
-    assert!(said.contains("no submission from s01") && said.contains("1 of 40 submitted, 1 graded"), "{said}");
+    let printed = run(script.env("REPOSITORIES", format!("file://{words}/week-{{}}")));
+    assert!(printed.contains("no submission from s01") && printed.contains("1 of 40 submitted, 1 graded"), "{printed}");
     assert!(home.join("github/grades/class.html").is_file());
     // Imitate Gradescope, which unpacks the archive to `source` and copies `run_autograder` from there.
     user.ok(&["class", "ci", words, "--for", "gradescope", "--out", &at("gradescope")]);
@@ -212,8 +212,8 @@ fn generated_autograders_grade_submissions() {
     fs::create_dir(&folder).unwrap();
     run(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
     write(&folder.join("submission/sheet.md"), &fs::read(&sheet).unwrap());
-    let told = r#"{"created_at": "2026-10-05T12:00:00.5-07:00", "users": [{"email": "s24"}]}"#;
-    write(&folder.join("submission_metadata.json"), told.as_bytes());
+    let metadata = r#"{"created_at": "2026-10-05T12:00:00.5-07:00", "users": [{"email": "s24"}]}"#;
+    write(&folder.join("submission_metadata.json"), metadata.as_bytes());
     run(Command::new("./run_autograder").current_dir(&folder).env("SWARMLAB_STATE_DIR", &state));
     let result: Value = serde_json::from_slice(&fs::read(folder.join("results/results.json")).unwrap()).unwrap();
     assert_eq!((&result["score"], result["tests"].as_array().map(Vec::len)), (&0.into(), Some(4)), "{result:#}");
@@ -227,20 +227,20 @@ fn all_forty_students_get_their_expected_grades_twice() {
     // If the tests run as root, this grades once as root and once as an ordinary user.
     let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|user| {
         let grades = grade(&user, &class(&user, &ids), &[]);
-        expected(&grades, &ids);
-        without_chance(grades)
+        assert_expected_grades(&grades, &ids);
+        without_varying_fields(grades)
     });
     assert_eq!(again, first, "grading is deterministic");
 }
 
 /// Removes output and observations from the grades, because task placement and timing vary between runs.
-fn without_chance(mut value: Value) -> Value {
+fn without_varying_fields(mut value: Value) -> Value {
     match &mut value {
         Value::Object(map) => {
             map.retain(|key, _| !["output", "seen", "hint"].contains(&key.as_str()));
-            map.values_mut().for_each(|value| *value = without_chance(value.take()));
+            map.values_mut().for_each(|value| *value = without_varying_fields(value.take()));
         }
-        Value::Array(list) => list.iter_mut().for_each(|value| *value = without_chance(value.take())),
+        Value::Array(list) => list.iter_mut().for_each(|value| *value = without_varying_fields(value.take())),
         _ => {}
     }
     value

@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use crate::support::{Cluster, Done, words};
+use crate::support::{Cluster, CommandResult, words};
 
 /// Command lines that are read-only or fail.
 const LINES: &str = "\
@@ -113,7 +113,7 @@ fn both_clients_print_the_same_output() {
         let mut difference = None;
         for _ in 0..3 {
             let ours = show(c.docker(&format!("manager1 {line}")));
-            let theirs = show(genuine(&c, line));
+            let theirs = show(docker_client(&c, line));
             difference = (without_seconds(&ours) != without_seconds(&theirs))
                 .then(|| format!("== docker {line}\n-- docker:\n{theirs}\n-- ours:\n{ours}\n"));
             if difference.is_none() {
@@ -134,14 +134,14 @@ fn docker_client_waits_for_an_update_and_reports_a_rollback() {
     let c = Cluster::one(1, 1);
     c.ok("manager1 service create -d --name web --replicas 3 --update-delay 1s --update-monitor 1s swarmlab/web:1.0");
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "3/3");
-    let done = genuine(&c, "service update --image swarmlab/web:2.0 web");
+    let done = docker_client(&c, "service update --image swarmlab/web:2.0 web");
     assert_eq!(done.code, Some(0), "{done:?}");
     let images = "manager1 service ps web --filter desired-state=running --format {{.Image}}";
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 
     // Make the rollback replace and monitor a task. Otherwise, it would be too short for the client to notice.
     c.ok("manager1 service update -d --update-failure-action rollback --rollback-monitor 1s web");
-    let done = genuine(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
+    let done = docker_client(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
     // The client polls, so it may report either the start or the completion of the rollback.
     assert!(done.out.contains("\nrollback: "), "{done:?}");
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
@@ -182,7 +182,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
     let c = Cluster::one(1, 0);
     let mut seen = Vec::new();
     for is_ours in [true, false] {
-        let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { genuine(&c, line) };
+        let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { docker_client(&c, line) };
         // The directory is made world-writable, because the two clients run as different users.
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().to_str().unwrap();
@@ -192,13 +192,13 @@ fn copies_and_builds_of_both_clients_are_the_same() {
             find from -exec touch -h -d @1700000000 {} +";
         assert!(Command::new("sh").args(["-c", script, at]).status().unwrap().success());
         c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
-        let mut said = String::new();
+        let mut printed = String::new();
         for line in COPIES.lines() {
             let done = run(&line.replace("AT", at).replace("IN", "/srv/in"));
             // Docker's client sometimes logs an extra line about a refused copy.
             let shown = show(done).replace(at, "AT");
             let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
-            said.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
+            printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
         }
         let found = Command::new("find").args([at, "-printf", "%P %y %l\n"]).output().unwrap();
         let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
@@ -206,7 +206,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
         let built = run(&format!("build --no-cache -q -t built:1 {at}/from"));
         assert_eq!(built.code, Some(0), "{built:?}");
         let layers = c.ok("manager1 inspect -f '{{json .RootFS.Layers}}' built:1");
-        seen.push(format!("{said}\n{}\n{layers}", found.join("\n")));
+        seen.push(format!("{printed}\n{}\n{layers}", found.join("\n")));
         c.ok("manager1 rm -f one");
     }
     let (ours, theirs) = (seen[0].lines(), seen[1].lines());
@@ -226,14 +226,14 @@ fn without_seconds(text: &str) -> String {
 }
 
 /// Runs a command line with Docker's own client.
-pub fn genuine(c: &Cluster, line: &str) -> Done {
+pub fn docker_client(c: &Cluster, line: &str) -> CommandResult {
     let mut command = Command::new("docker");
     command.args(words(line)).env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
     // BuildKit isn't available, and the client would print a notice about that first.
     command.env("DOCKER_BUILDKIT", "0");
-    Done::of(command.env("DOCKER_CONFIG", "/nonexistent").env_remove("DOCKER_CONTEXT").output().unwrap())
+    CommandResult::of(command.env("DOCKER_CONFIG", "/nonexistent").env_remove("DOCKER_CONTEXT").output().unwrap())
 }
 
-fn show(done: Done) -> String {
+fn show(done: CommandResult) -> String {
     format!("{}{}exit {:?}", done.out, done.err, done.code)
 }

@@ -133,13 +133,13 @@ fn node_root_cannot_forge_check_results() {
                      mkdir /tmp/none; mount --bind /tmp/none /run/swarmlab; echo 'url = file:///root/liar' > /root/.curlrc; \
                      docker service ls";
         assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
-        let said = learner.says("check make", 1);
-        assert_eq!(said.matches("not yet:").count(), 3, "{said}");
+        let printed = learner.says("check make", 1);
+        assert_eq!(printed.matches("not yet:").count(), 3, "{printed}");
         // An unreadable file is the learner's doing, so it must be a failure and not an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
             learner.sh("manager1", &format!("rm -rf /root/name; {make} /root/name"));
-            let said = learner.says("check tell", 1);
-            assert_eq!(said.matches("not yet:").count(), 1, "{make}: {said}");
+            let printed = learner.says("check tell", 1);
+            assert_eq!(printed.matches("not yet:").count(), 1, "{make}: {printed}");
         }
         learner.says("stop --discard", 0);
     }
@@ -188,8 +188,8 @@ fn lab_cannot_reach_the_host_loopback() {
         for host in ["127.0.0.1", "10.77.0.1", "172.17.0.1"] {
             let connect = format!("bash -c 'exec 3<>/dev/tcp/{host}/{}'", at.port());
             let container = format!("docker run --rm --privileged --network host swarmlab/tools:1.0 {connect}");
-            let said = root(&c.user, "manager1", &format!("{connect}; {container}"));
-            assert_eq!(said.matches("/dev/tcp/").count(), 2, "{host}: {said}");
+            let printed = root(&c.user, "manager1", &format!("{connect}; {container}"));
+            assert_eq!(printed.matches("/dev/tcp/").count(), 2, "{host}: {printed}");
         }
         assert!(listener.accept().is_err(), "the lab connected to the host's loopback address");
     }
@@ -245,10 +245,10 @@ fn strict_lab_is_limited_or_refuses_to_start() {
     for user in users() {
         let up = user.command(&["cluster", "up", "strict", "--managers", "1", "--strict"]).output().unwrap();
         if !nix::unistd::geteuid().is_root() || user.uid().is_some() {
-            let said = String::from_utf8_lossy(&up.stderr);
+            let printed = String::from_utf8_lossy(&up.stderr);
             assert!(
-                !up.status.success() && said.contains("cannot hold a lab to a budget") && said.contains("root"),
-                "{said}"
+                !up.status.success() && printed.contains("cannot hold a lab to a budget") && printed.contains("root"),
+                "{printed}"
             );
             continue;
         }

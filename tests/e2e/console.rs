@@ -20,7 +20,7 @@ fn open(cluster: &Cluster, home: &str, more: &[&str]) -> Book {
 
 /// A client that behaves like the page's scripts.
 pub struct Page {
-    told: BufReader<TcpStream>,
+    events: BufReader<TcpStream>,
     parts: Map<String, Value>,
 }
 
@@ -30,7 +30,7 @@ impl Page {
         stream.set_read_timeout(Some(std::time::Duration::from_secs(60))).unwrap();
         let path = console.address.split_once(console.host()).unwrap().1;
         write!(stream, "GET {path}live HTTP/1.1\r\nHost: {}\r\n\r\n", console.host()).unwrap();
-        Self { told: BufReader::new(stream), parts: Map::new() }
+        Self { events: BufReader::new(stream), parts: Map::new() }
     }
 
     /// Waits until a part of this kind has these values.
@@ -39,7 +39,7 @@ impl Page {
         let fits = |part: &Value| wanted.iter().all(|(name, value)| part[name] == *value);
         while !self.parts.iter().any(|(name, part)| name.starts_with(kind) && fits(part)) {
             let mut line = String::new();
-            assert!(self.told.read_line(&mut line).unwrap() > 0, "the console has closed");
+            assert!(self.events.read_line(&mut line).unwrap() > 0, "the console has closed");
             if let Some(parts) = line.strip_prefix("data: ") {
                 self.parts.extend(serde_json::from_str::<Map<_, _>>(parts).unwrap());
             }
@@ -48,8 +48,8 @@ impl Page {
 }
 
 /// Sends an action request, and returns the status line and body of the response.
-fn wish(console: &Book, origin: &str, wish: &Value) -> (String, Value) {
-    let (mut stream, body) = (TcpStream::connect(console.host()).unwrap(), wish.to_string());
+fn post_action(console: &Book, origin: &str, action: &Value) -> (String, Value) {
+    let (mut stream, body) = (TcpStream::connect(console.host()).unwrap(), action.to_string());
     let (path, length) = (console.address.split_once(console.host()).unwrap().1, body.len());
     let head = format!("POST {path}do HTTP/1.1\r\nHost: {}\r\nOrigin: {origin}\r\n", console.host());
     write!(stream, "{head}Content-Length: {length}\r\n\r\n{body}").unwrap();
@@ -74,23 +74,31 @@ fn pages_receive_updates_and_changes_need_permission() {
 
     let id = cluster.ok("manager1 service inspect shop --format {{.ID}}").trim().to_owned();
     let remove = json!({ "do": "remove", "service": id });
-    assert_eq!(wish(&console, &own_of(&console), &remove).0, "HTTP/1.1 403 Forbidden", "the console is read-only");
+    assert_eq!(
+        post_action(&console, &origin_of(&console), &remove).0,
+        "HTTP/1.1 403 Forbidden",
+        "the console is read-only"
+    );
     let path = console.address.split_once(console.host()).unwrap().1;
     for (path, host) in [("/", console.host()), (path, "example.org"), ("/live", console.host())] {
         assert_eq!(console.get(path, host).0, "HTTP/1.1 404 Not Found", "{path} of {host}");
     }
 
     let console = open(&cluster, "two", &["--allow-changes"]);
-    assert_eq!(wish(&console, "http://example.org", &remove).0, "HTTP/1.1 403 Forbidden", "cross-origin request");
+    assert_eq!(
+        post_action(&console, "http://example.org", &remove).0,
+        "HTTP/1.1 403 Forbidden",
+        "cross-origin request"
+    );
     let stale = json!({ "do": "scale", "service": id, "version": 1, "replicas": 5 });
-    let (status, said) = wish(&console, &own_of(&console), &stale);
+    let (status, printed) = post_action(&console, &origin_of(&console), &stale);
     assert_eq!(status, "HTTP/1.1 502 Bad Gateway");
-    assert!(said["trouble"].as_str().unwrap().contains("out of sequence"), "{said}");
-    assert_eq!(wish(&console, &own_of(&console), &remove).0, "HTTP/1.1 200 OK");
+    assert!(printed["trouble"].as_str().unwrap().contains("out of sequence"), "{printed}");
+    assert_eq!(post_action(&console, &origin_of(&console), &remove).0, "HTTP/1.1 200 OK");
     assert_eq!(cluster.ok("manager1 service ls -q"), "");
 }
 
-fn own_of(console: &Book) -> String {
+fn origin_of(console: &Book) -> String {
     format!("http://{}", console.host())
 }
 

@@ -41,8 +41,8 @@ fn container_lifecycle_matches_docker() {
         c.refused(&d("rm cup1"), 1, "container is running");
         assert_eq!(c.ok(&d("stop -t 0 cup1")), "cup1");
         assert_eq!(c.ok(&d("inspect -f '{{.State.Status}} {{.State.ExitCode}}' cup1")), "exited 137");
-        let told = c.ok(&d("events --since 1h --until 0s -f event=kill -f event=die -f event=disconnect -f event=stop --format {{.Action}}"));
-        assert!(told.ends_with("kill\nkill\ndie\ndisconnect\nstop"), "not in Docker's order: {told}");
+        let output = c.ok(&d("events --since 1h --until 0s -f event=kill -f event=die -f event=disconnect -f event=stop --format {{.Action}}"));
+        assert!(output.ends_with("kill\nkill\ndie\ndisconnect\nstop"), "not in Docker's order: {output}");
         assert_eq!(c.ok(&d("wait cup1")), "137");
         c.refused(&d("exec cup1 true"), 1, "is not running");
         c.refused(&d("kill cup1"), 1, "is not running");

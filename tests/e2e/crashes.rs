@@ -16,7 +16,7 @@ const MANAGERS: [&str; 3] = ["manager1", "manager2", "manager3"];
 /// The delay between a client's writes, which keeps the store small.
 const PAUSE: Duration = Duration::from_millis(20);
 /// The request timeout. A partitioned manager makes clients wait.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A write that was acknowledged.
 struct Written {
@@ -28,7 +28,7 @@ struct Written {
 /// Sends a request to a manager's API. Returns `None` if the connection breaks.
 fn ask(socket: &Path, request: &str, body: &str) -> Option<String> {
     let mut stream = UnixStream::connect(socket).ok()?;
-    stream.set_read_timeout(Some(PATIENCE)).ok()?;
+    stream.set_read_timeout(Some(TIMEOUT)).ok()?;
     let head = format!("{request} HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json");
     write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).ok()?;
     let mut answer = String::new();

@@ -24,7 +24,7 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
     let socket = "type=bind,src=/var/run/docker.sock,dst=/var/run/docker.sock";
     let redeploy = format!("--mount {socket} --constraint node.role==manager swarmlab/redeploy:1.0 --interval 1");
     cluster.ok(&format!("manager1 service create -q --name redeploy {redeploy}"));
-    let says = |words: &str| cluster.until("manager1 service logs --raw redeploy", |said| said.contains(words));
+    let says = |words: &str| cluster.until("manager1 service logs --raw redeploy", |printed| printed.contains(words));
     says("shop: runs");
 
     release(&cluster, "2.0");

@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
 
 use crate::serve::Book;
-use crate::support::{Cluster, Done};
+use crate::support::{Cluster, CommandResult};
 
 /// Creates a CA and certificates for the engine and a client. Writes the client's files, and returns the engine's
 /// configuration.
@@ -100,14 +100,15 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
             command.env("PATH", &path).env("HOME", &home).envs(way.iter().copied());
             command
         };
-        let services = Done::of(run(&["docker", "service", "ls", "--format", "{{.Name}}"]).output().unwrap());
+        let services = CommandResult::of(run(&["docker", "service", "ls", "--format", "{{.Name}}"]).output().unwrap());
         assert_eq!((services.code, services.out.trim()), (Some(0), "kept"), "{way:?}: {services:?}");
         // `docker run` hijacks the connection for streaming.
-        let said = Done::of(run(&["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]).output().unwrap());
-        assert_eq!((said.code, said.out.trim()), (Some(0), "hi"), "{way:?}: {said:?}");
+        let printed =
+            CommandResult::of(run(&["docker", "run", "--rm", "swarmlab/tools:1.0", "echo", "hi"]).output().unwrap());
+        assert_eq!((printed.code, printed.out.trim()), (Some(0), "hi"), "{way:?}: {printed:?}");
 
         let step = ["run", "chapter-3", "--engine", "remote", "--step", "inspect", "--format", "plain"];
-        let chapter = Done::of(run(&step).output().unwrap());
+        let chapter = CommandResult::of(run(&step).output().unwrap());
         assert_eq!(chapter.code, Some(0), "{way:?}: {chapter:?}");
 
         let console = Book::of(run(&["console", "--port", "0"]));
@@ -117,7 +118,7 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     let refused = |set: &[(&str, &str)], says: &str| {
         let mut command = c.user.command(&["docker", "ps"]);
         command.env("PATH", &path).env("HOME", &home).envs(set.iter().copied());
-        let done = Done::of(command.output().unwrap());
+        let done = CommandResult::of(command.output().unwrap());
         assert!(done.code == Some(1) && done.err.contains(says), "{set:?}: {done:?}");
     };
     refused(&[("DOCKER_HOST", "ssh://near")], "stderr=who is -o ConnectTimeout=30 -T -- near docker system dial-stdio");

@@ -40,8 +40,8 @@ fn refused(user: &User, line: &str, words: &str) {
     let mut args = vec!["fault", "--cluster", "c"];
     args.extend(line.split(' '));
     let output = user.run(&args);
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.code() == Some(2) && said.contains(words), "as {}: {line}: {said}", user.name());
+    let printed = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.code() == Some(2) && printed.contains(words), "as {}: {line}: {printed}", user.name());
 }
 
 #[test]
@@ -84,9 +84,9 @@ fn network_faults_survive_a_node_restart() {
         up(&user);
         fault(&user, "partition node1 --from node2");
         assert_eq!(fault(&user, "kill node1"), "node1: power cut\n");
-        let told: Value = serde_json::from_str(&fault(&user, "ls --format json")).unwrap();
-        assert_eq!(told["faults"], json!([{"kind": "partition", "nodes": ["node1"], "from": ["node2"]}]));
-        assert_eq!(told["nodes"], json!([{"name": "node1", "paused": false}]));
+        let output: Value = serde_json::from_str(&fault(&user, "ls --format json")).unwrap();
+        assert_eq!(output["faults"], json!([{"kind": "partition", "nodes": ["node1"], "from": ["node2"]}]));
+        assert_eq!(output["nodes"], json!([{"name": "node1", "paused": false}]));
         refused(&user, "block node1 --port 80", "node1 is switched off: `swarmlab fault start node1` first");
         assert_eq!(fault(&user, "start node1"), "node1: running\n");
         serve(&user);
@@ -126,8 +126,8 @@ fn connecting(user: &User) -> Duration {
 
 /// Returns whether this machine can delay packets, with netem or with a relay between two tap devices.
 fn delays(user: &User) -> bool {
-    let told: Value = serde_json::from_str(&user.ok(&["doctor", "--format", "json"])).unwrap();
-    let found = told["findings"].as_array().unwrap();
+    let output: Value = serde_json::from_str(&user.ok(&["doctor", "--format", "json"])).unwrap();
+    let found = output["findings"].as_array().unwrap();
     ["netem", "tap"].iter().any(|way| found.iter().any(|one| one["id"] == *way && one["severity"] == "ok"))
 }
 

@@ -16,14 +16,14 @@ use crate::support::{User, eventually, processes, users};
 
 /// A fake Docker API for one node.
 #[derive(Clone, Default)]
-struct Said(Arc<Mutex<(Value, Value, Vec<UnixStream>)>>);
+struct FakeApi(Arc<Mutex<(Value, Value, Vec<UnixStream>)>>);
 
-impl Said {
+impl FakeApi {
     /// Replaces the services and containers, and sends an event to all subscribers.
-    fn now(&self, services: Value, containers: Value) {
-        let mut said = self.0.lock().unwrap();
-        (said.0, said.1) = (services, containers);
-        for listener in &mut said.2 {
+    fn set(&self, services: Value, containers: Value) {
+        let mut api = self.0.lock().unwrap();
+        (api.0, api.1) = (services, containers);
+        for listener in &mut api.2 {
             let _ = listener.write_all(b"3\r\n{}\n\r\n");
         }
     }
@@ -33,16 +33,16 @@ impl Said {
         let length = client.read(&mut bytes).unwrap_or(0);
         let request = String::from_utf8_lossy(&bytes[..length]).into_owned();
         let path = request.split(' ').nth(1).unwrap_or_default();
-        let mut said = self.0.lock().unwrap();
+        let mut api = self.0.lock().unwrap();
         let node = |addr| json!({"Spec": {"Role": "manager"}, "Status": {"State": "ready", "Addr": addr}});
         let body = match path.split('?').next().unwrap_or_default() {
             "/events" => {
                 let _ = client.write_all(b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n");
-                said.2.push(client);
+                api.2.push(client);
                 return;
             }
-            "/services" => said.0.clone(),
-            "/containers/json" => said.1.clone(),
+            "/services" => api.0.clone(),
+            "/containers/json" => api.1.clone(),
             "/nodes" => json!([node("10.77.0.11"), node("10.77.0.12")]),
             _ => json!({"ID": "swarm"}),
         };
@@ -52,22 +52,22 @@ impl Said {
 }
 
 /// Serves a fake Docker API for a node of the cluster `c`.
-fn play(user: &User, node: &str) -> Said {
+fn fake_api(user: &User, node: &str) -> FakeApi {
     let socket = user.state().join("c/nodes").join(node).join("docker.sock");
     let listener = UnixListener::bind(&socket).unwrap();
     chown(&socket, user.uid(), user.uid()).unwrap();
-    let said = Said::default();
-    said.now(json!([]), json!([]));
-    let playing = said.clone();
+    let api = FakeApi::default();
+    api.set(json!([]), json!([]));
+    let server = api.clone();
     std::thread::spawn(move || {
         for client in listener.incoming() {
             match client {
-                Ok(client) => playing.answer(client),
+                Ok(client) => server.answer(client),
                 Err(_) => return,
             }
         }
     });
-    said
+    api
 }
 
 fn published(name: &str, protocol: &str, port: u16) -> Value {
@@ -96,8 +96,8 @@ fn web(user: &User, node: &str, port: u16) {
 }
 
 fn ports(user: &User) -> Vec<Value> {
-    let told: Value = serde_json::from_str(&user.ok(&["cluster", "ports", "c", "--format", "json"])).unwrap();
-    told["ports"].as_array().unwrap().clone()
+    let output: Value = serde_json::from_str(&user.ok(&["cluster", "ports", "c", "--format", "json"])).unwrap();
+    output["ports"].as_array().unwrap().clone()
 }
 
 fn up(user: &User, more: &[&str]) {
@@ -110,18 +110,18 @@ fn up(user: &User, more: &[&str]) {
 fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
     for user in users() {
         up(&user, &[]);
-        let said = play(&user, "node1");
+        let api = fake_api(&user, "node1");
         let port = free_port();
         web(&user, "node1", port);
-        said.now(json!([published("web", "tcp", port)]), json!([]));
+        api.set(json!([published("web", "tcp", port)]), json!([]));
         eventually("the port is reachable", || get((Ipv4Addr::LOCALHOST, port)).map(drop));
         let answer = get((Ipv4Addr::LOCALHOST, port)).unwrap();
         assert!(answer.contains("hostname: node1") && answer.contains("client: 10.77.0.1"), "{answer}");
         if UdpSocket::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() {
             get((Ipv6Addr::LOCALHOST, port)).unwrap();
         }
-        let told = user.ok(&["cluster", "ports", "c"]);
-        assert_eq!(told, format!("web  http://localhost:{port}  (published port {port})\n"));
+        let output = user.ok(&["cluster", "ports", "c"]);
+        assert_eq!(output, format!("web  http://localhost:{port}  (published port {port})\n"));
         assert_eq!(ports(&user)[0]["url"], format!("http://localhost:{port}"));
 
         // When node1 stops responding, the forwarder uses another node of the routing mesh.
@@ -132,7 +132,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             if answer.contains("hostname: node2") { Ok(()) } else { Err(answer) }
         });
 
-        said.now(json!([]), json!([]));
+        api.set(json!([]), json!([]));
         eventually("the port is closed", || match TcpStream::connect((Ipv4Addr::LOCALHOST, port)) {
             Ok(_) => Err("open".into()),
             Err(_) => Ok(()),
@@ -150,7 +150,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
 fn unavailable_port_is_forwarded_from_another_and_reported() {
     for user in users() {
         up(&user, &[]);
-        let said = play(&user, "node1");
+        let api = fake_api(&user, "node1");
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
         web(&user, "node1", port);
@@ -158,8 +158,8 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
         let own = json!([{"Names": ["/own"], "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]}]);
         // Both managers belong to one swarm, so they report the same services.
         let services = json!([published("web", "tcp", port)]);
-        said.now(services.clone(), json!([]));
-        play(&user, "node2").now(services, own);
+        api.set(services.clone(), json!([]));
+        fake_api(&user, "node2").set(services, own);
         eventually("both are forwarded", || {
             if ports(&user).len() == 2 { Ok(()) } else { Err(format!("{:?}", ports(&user))) }
         });
@@ -172,8 +172,8 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
             assert_ne!(at(&all[1]), 80, "an ordinary user may not listen there");
         }
         assert!(get((Ipv4Addr::LOCALHOST, at(&all[1]))).unwrap().contains("hostname: node2"));
-        let told = user.ok(&["cluster", "ports", "c"]);
-        assert!(told.contains(&format!("own  http://localhost:{}  (port 80 of node2)", at(&all[1]))), "{told}");
+        let output = user.ok(&["cluster", "ports", "c"]);
+        assert!(output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", at(&all[1]))), "{output}");
         user.ok(&["cluster", "down", "c"]);
     }
 }
@@ -186,7 +186,7 @@ fn udp_is_forwarded_in_both_directions() {
     }
     for user in users() {
         up(&user, &[]);
-        let said = play(&user, "node1");
+        let api = fake_api(&user, "node1");
         let echo = in_node(&user, "node1", || UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap());
         let port = echo.local_addr().unwrap().port();
         std::thread::spawn(move || {
@@ -195,7 +195,7 @@ fn udp_is_forwarded_in_both_directions() {
                 let _ = echo.send_to(&bytes[..length], from);
             }
         });
-        said.now(json!([published("dns", "udp", port)]), json!([]));
+        api.set(json!([published("dns", "udp", port)]), json!([]));
         eventually("it is forwarded", || if ports(&user).len() == 1 { Ok(()) } else { Err("not yet".into()) });
         let local = u16::try_from(ports(&user)[0]["port"].as_u64().unwrap()).unwrap();
         let clients: Vec<UdpSocket> = (0..3).map(|_| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
@@ -240,10 +240,10 @@ fn other_addresses_are_bound_only_with_listen() {
         let other = Ipv4Addr::new(127, 0, 0, 2);
         for (args, listened) in [(&[] as &[&str], false), (&["--listen", "127.0.0.2"], true)] {
             up(&user, args);
-            let said = play(&user, "node1");
+            let api = fake_api(&user, "node1");
             let port = free_port();
             web(&user, "node1", port);
-            said.now(json!([published("web", "tcp", port)]), json!([]));
+            api.set(json!([published("web", "tcp", port)]), json!([]));
             eventually("the port is reachable", || get((Ipv4Addr::LOCALHOST, port)).map(drop));
             assert_eq!(get((other, port)).is_ok(), listened);
             user.ok(&["cluster", "down", "c"]);

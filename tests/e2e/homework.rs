@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::Value;
 
-use crate::support::{Done, Terminal, User, users};
+use crate::support::{CommandResult, Terminal, User, users};
 
 const PROMPT: &str = "manager1$ ";
 const GREEN: &str = "docker node update --label-add tea=green manager1";
@@ -75,7 +75,7 @@ impl Student {
     /// Runs `swarmlab ARGS`, which must succeed, and returns all that it printed.
     #[track_caller]
     fn ok(&self, args: &[&str]) -> String {
-        let done = Done::of(self.command(args).output().unwrap());
+        let done = CommandResult::of(self.command(args).output().unwrap());
         assert_eq!(done.code, Some(0), "{args:?}: {done:?}");
         done.out + &done.err
     }
@@ -165,8 +165,8 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
         "test -f parts/p && docker config inspect typed >/dev/null &&\ndocker node update --label-add tea=$A$B $FIRST",
     );
     student.ok(&["check"]);
-    let said = student.submit(&[]);
-    assert!(said.contains("Replay: solved") && said.contains("# Ctrl-C after"), "{said}");
+    let printed = student.submit(&[]);
+    assert!(printed.contains("Replay: solved") && printed.contains("# Ctrl-C after"), "{printed}");
     student.gets_all_points();
 }
 
@@ -187,8 +187,11 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
     student.sh("manager1", &format!("until {GREEN}; do sleep 0.2; done"));
     student.ok(&["start", "tea"]);
     student.sh("manager1", "docker node update --label-add just=looking manager1");
-    let said = student.submit(&[]);
-    assert!(said.contains("This is attempt 1 of 2") && said.contains("Your edits in sheet.md were kept"), "{said}");
+    let printed = student.submit(&[]);
+    assert!(
+        printed.contains("This is attempt 1 of 2") && printed.contains("Your edits in sheet.md were kept"),
+        "{printed}"
+    );
     let order = "manager1$ echo mine > /tmp/a\nlab$ swarmlab fault kill manager1\nlab$ swarmlab fault start manager1\nmanager1$ until";
     assert!(student.sheet().contains(order), "{}", student.sheet());
     student.gets_all_points();
@@ -202,9 +205,9 @@ fn submit_explains_a_different_verdict_and_fresh_asks_before_it_discards_points(
     student.ok(&["check"]);
     fs::write(student.folder.join("sheet.md"), student.sheet().replace(PROMPT, "manager1$ docker node update x"))
         .unwrap();
-    let said = student.submit(&[]);
+    let printed = student.submit(&[]);
     for part in ["Your lab counted this exercise as solved", "`docker node update x` failed in the replay", "--anew"] {
-        assert!(said.contains(part), "{said}");
+        assert!(printed.contains(part), "{printed}");
     }
     let mut fresh = Terminal::open(student.command(&["start", "--fresh"]), (40, 200));
     fresh.until("including 1 point.");
@@ -219,8 +222,8 @@ fn submit_shows_no_verdict_when_checks_are_hidden() {
     let student = Student::with("show_checks = false", &[("tea", "tea/label")]);
     student.ok(&["start"]);
     student.sh("manager1", GREEN);
-    let said = student.submit(&[]);
-    assert!(said.contains(GREEN) && !said.contains("Replay"), "{said}");
+    let printed = student.submit(&[]);
+    assert!(printed.contains(GREEN) && !printed.contains("Replay"), "{printed}");
 }
 
 /// Set `SWARMLAB_CHAPTERS=2,10` to test only some chapters.
@@ -263,7 +266,7 @@ fn solve_submit_and_grade(from: &str, step: &lab::Step) {
     let again = student.ok(&["start", "--fresh", "--yes"]);
     assert!(!again.contains("can't be restored"), "{again}");
     if again.contains("Restored the state") {
-        let unsolved = Done::of(student.command(&["check"]).output().unwrap());
+        let unsolved = CommandResult::of(student.command(&["check"]).output().unwrap());
         assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
     }
     // Where the solution saves output in a variable, a student would copy it from the screen.

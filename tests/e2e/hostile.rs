@@ -58,8 +58,8 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
         ("POST", "/v1.50/images/load", "no archive", "400", "tar"),
     ] {
         let answer = exchange(&c, &request(method, path, body));
-        let told = answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(words);
-        assert!(told, "{method} {path} {:.40}: {answer:.600}", body);
+        let matches = answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(words);
+        assert!(matches, "{method} {path} {:.40}: {answer:.600}", body);
     }
     assert!(exchange(&c, b"\x00\x01garbage\r\n\r\n").starts_with("HTTP/1.1 400"));
     let long = format!("GET /{} HTTP/1.1\r\nHost: d\r\n\r\n", "a".repeat(100_000));

@@ -92,7 +92,7 @@ impl Laptops {
     fn until(&self, number: u8, line: &str, fact: impl Fn(&str) -> bool) {
         eventually(line, || match self.docker(number, line) {
             Ok(out) if fact(&out) => Ok(()),
-            Ok(said) | Err(said) => Err(said),
+            Ok(printed) | Err(printed) => Err(printed),
         });
     }
 

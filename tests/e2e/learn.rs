@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::support::{Done, Terminal, User, eventually, users};
+use crate::support::{CommandResult, Terminal, User, eventually, users};
 
 const CHAPTER: &str = "# Labels
 
@@ -98,7 +98,7 @@ impl Learner {
     }
 
     fn ends(&self) {
-        let done = Done::of(self.command(&["stop", "--discard"]).output().unwrap());
+        let done = CommandResult::of(self.command(&["stop", "--discard"]).output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {done:?}", self.user.name());
         eventually(&format!("as {}: nothing is left", self.user.name()), || match self.user.traces() {
             left if left.is_empty() => Ok(()),
@@ -155,10 +155,10 @@ fn a_learner_works_through_a_chapter_in_one_window() {
 fn learn_prints_plain_text_without_a_terminal() {
     for learner in Learner::all() {
         let mut command = learner.command(&["learn", "7"]);
-        let mut told = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut typed = told.stdin.take().unwrap();
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        let mut typed = child.stdin.take().unwrap();
         typed.write_all(b"solve\nnext\nsolve\nnext\nshell manager1\nhostname\nexit\nquit\n").unwrap();
-        let done = Done::of(told.wait_with_output().unwrap());
+        let done = CommandResult::of(child.wait_with_output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {done:?}", learner.user.name());
         for part in
             ["A node can carry a label.", "disk=fast worker1", "Give `manager1` the label", "\nmanager1\n", "Back in"]

@@ -10,7 +10,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::support::{Done, Learner, Terminal, eventually};
+use crate::support::{CommandResult, Learner, Terminal, eventually};
 
 const CHAPTER: &str = "# A lab
 
@@ -188,9 +188,9 @@ fn contains(text: &str, parts: &[&str]) {
 fn learner_works_through_a_lab_and_resumes_it() {
     for learner in learners() {
         contains(&learner.says("status", 2), &["swarmlab start CHAPTER"]);
-        let said = learner.says("start 7", 0);
+        let printed = learner.says("start 7", 0);
         contains(
-            &said,
+            &printed,
             &["chapter-7: A lab", "manager1, worker1", "Step 1: Look at the nodes (look)", "docker node ls"],
         );
         contains(&learner.says("start 7", 0), &["still running; nothing in it was changed"]);
@@ -200,8 +200,8 @@ fn learner_works_through_a_lab_and_resumes_it() {
             &status,
             &[">           1  Look at the nodes", "            2  Two of a kind       exercise, 1 point"],
         );
-        let said = learner.says("check", 0);
-        contains(&said, &["pass  Both nodes are ready.\n", "Exercise 2: Two of a kind (scale)", "two replicas"]);
+        let printed = learner.says("check", 0);
+        contains(&printed, &["pass  Both nodes are ready.\n", "Exercise 2: Two of a kind (scale)", "two replicas"]);
         assert_eq!(learner.state("look"), "done");
 
         contains(
@@ -225,8 +225,8 @@ fn learner_works_through_a_lab_and_resumes_it() {
         learner.docker("network create -d overlay inside");
         learner.docker("service create -q --name web --network inside swarmlab/web:1.0");
         learner.docker("service scale -d web=2");
-        let said = learner.says("check 2", 0);
-        contains(&said, &["pass  `tasks.web` means both of them.\n", "A task reaches `web` by its name."]);
+        let printed = learner.says("check 2", 0);
+        contains(&printed, &["pass  `tasks.web` means both of them.\n", "A task reaches `web` by its name."]);
         assert_eq!(learner.state("scale"), "done");
         contains(&learner.says("reset", 0), &["You can try this step again: Exercise 2: Two of a kind (scale)."]);
         assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
@@ -235,8 +235,8 @@ fn learner_works_through_a_lab_and_resumes_it() {
 
         contains(&learner.says("solve publish", 0), &["Your own browser sees it.", "A node has one name."]);
         let status = learner.says("status", 0);
-        let told = format!("web  http://localhost:{port}  (published port {port})", port = learner.port);
-        contains(&status, &[&told, "  skipped   3  Out into the world", ">           4  Reach it"]);
+        let port_line = format!("web  http://localhost:{port}  (published port {port})", port = learner.port);
+        contains(&status, &[&port_line, "  skipped   3  Out into the world", ">           4  Reach it"]);
         contains(&learner.says("solve", 0), &["Exercise 5: Nothing is left (tidy)"]);
         contains(&learner.says("fault pause worker1", 0), &["worker1: frozen"]);
         contains(&learner.says("status", 0), &["fault: worker1: frozen; `swarmlab fault start worker1` lets it run"]);
@@ -248,7 +248,10 @@ fn learner_works_through_a_lab_and_resumes_it() {
         contains(&learner.says("stop", 0), &["Shut down the cluster", "resume where you left off"]);
         contains(&learner.says("status", 2), &["no lab is open"]);
         // Without an argument, `start` resumes the most recent chapter.
-        contains(&learner.says("start", 0), &["Resumed chapter-7 where you left off", &told, "Nothing is left (tidy)"]);
+        contains(
+            &learner.says("start", 0),
+            &["Resumed chapter-7 where you left off", &port_line, "Nothing is left (tidy)"],
+        );
         let found = learner.sh("worker1", "cat /root/note; docker ps --filter name=alone --format '{{.Names}}'");
         assert_eq!(
             (found.as_str(), learner.docker("service ls --format {{.Name}}").as_str()),
@@ -259,7 +262,7 @@ fn learner_works_through_a_lab_and_resumes_it() {
         contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
         learner.leaves_nothing();
         let again = learner.says("start sample", 0);
-        contains(&again, &["Doing again what was done: 4 steps.", "Reach it", "Nothing is left (tidy)", &told]);
+        contains(&again, &["Doing again what was done: 4 steps.", "Reach it", "Nothing is left (tidy)", &port_line]);
         assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
         contains(&learner.says("start 7 --fresh", 0), &["Look at the nodes (look)"]);
         assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
@@ -273,9 +276,9 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
     for learner in learners() {
         learner.says("start 7", 0);
         // The check passes on a fresh lab, without any work by the learner.
-        let said = learner.says("check tidy", 1);
+        let printed = learner.says("check tidy", 1);
         contains(
-            &said,
+            &printed,
             &[
                 "pass  There is no service.",
                 "pass only because the exercise isn't set up yet",
@@ -285,8 +288,8 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         assert_eq!(learner.state("tidy"), "open");
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
         assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
-        let said = learner.says("solve 5", 0);
-        contains(&said, &["isn't set up. It requires:", "Doing again what was done: 2 steps."]);
+        let printed = learner.says("solve 5", 0);
+        contains(&printed, &["isn't set up. It requires:", "Doing again what was done: 2 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
         contains(
             &learner.says("reset 5", 0),
@@ -299,9 +302,9 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
 
         // Neither `check` nor `hint` reveals the answer to a riddle.
         learner.sh("worker1", "echo worker1 > /root/leader");
-        let said = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
-        contains(&said, &["not yet: The file names the leader.", "no answer yet, or another"]);
-        assert!(!said.contains("manager1"), "{said}");
+        let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
+        contains(&printed, &["not yet: The file names the leader.", "no answer yet, or another"]);
+        assert!(!printed.contains("manager1"), "{printed}");
         learner.says("stop --discard", 0);
     }
 }
@@ -334,13 +337,13 @@ fn own_work_is_not_discarded_without_confirmation() {
         learner.docker("config create mine /etc/hostname");
         learner.sh("worker1", "echo mine > /root/note");
         for line in ["start 7 --at publish", "reset look"] {
-            let said = learner.says(line, 2);
-            contains(&said, &["would be lost", "the config mine", "/root/note on worker1", "`--yes`"]);
+            let printed = learner.says(line, 2);
+            contains(&printed, &["would be lost", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
         // The first `solve` needs no rebuild, but the second one does.
         learner.says("solve tidy", 0);
-        let said = learner.says("solve tidy", 2);
-        contains(&said, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
+        let printed = learner.says("solve tidy", 2);
+        contains(&printed, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
         learner.says("stop", 0);
         contains(&learner.says("start 7 --at publish", 2), &["the config mine", "`--yes`"]);
         learner.says("start 7", 0);
@@ -408,8 +411,8 @@ words = "The tasks of `web` are those that were there."
     learner.says("start 7", 0);
     learner.docker("service create -q --name web --replicas 2 swarmlab/web:1.0");
     learner.docker("service update -d -q --label-add a=b --image swarmlab/web:2.0 web");
-    let said = learner.says("check mark", 1);
-    contains(&said, &["pass  `web` has its label.", "not yet: The tasks of `web`"]);
+    let printed = learner.says("check mark", 1);
+    contains(&printed, &["pass  `web` has its label.", "not yet: The tasks of `web`"]);
     learner.says("stop --discard", 0);
 }
 
@@ -420,13 +423,13 @@ fn concurrent_reset_waits_for_the_lock_with_a_message() {
     let lock = fs::File::open(learner.home.join(".local/state/swarmlab/open.lock")).unwrap();
     let turn = Flock::lock(lock, FlockArg::LockExclusive).unwrap();
     let mut second = learner.command(&["reset", "look"]).stderr(Stdio::piped()).spawn().unwrap();
-    let mut said = BufReader::new(second.stderr.take().unwrap());
+    let mut printed = BufReader::new(second.stderr.take().unwrap());
     let mut first_line = String::new();
-    said.read_line(&mut first_line).unwrap();
+    printed.read_line(&mut first_line).unwrap();
     contains(&first_line, &["Another terminal is preparing this lab"]);
     drop(turn);
     let mut rest = String::new();
-    said.read_to_string(&mut rest).unwrap();
+    printed.read_to_string(&mut rest).unwrap();
     assert!(second.wait().unwrap().success(), "{rest}");
     learner.says("stop --discard", 0);
     learner.leaves_nothing();
@@ -437,7 +440,7 @@ fn lab_survives_a_rebuild_of_the_binary() {
     // Only the binary's owner may hard-link it, which is what protects a lab from a rebuild.
     let learner = learners().next().unwrap();
     learner.says("start 7", 0);
-    learner.user.build_anew();
+    learner.user.replace_binary();
     assert_eq!(learner.sh("worker1", "docker run --rm swarmlab/tools:1.0 echo goes on"), "goes on\n");
     learner.says("stop --discard", 0);
     learner.leaves_nothing();
@@ -453,13 +456,14 @@ fn node_shell_offers_lab_commands_but_no_host_commands() {
         contains(&inside("hint", 0), &["Two tasks of `web` run."]);
         contains(&inside("stop", 2), &["this is worker1, a node of the lab", "belongs on your own machine"]);
         contains(&inside("start 3", 2), &["belongs on your own machine"]);
-        let done = Done::of(learner.command(&["shell", "worker1", "--", "sh", "-c", "exit 7"]).output().unwrap());
+        let done =
+            CommandResult::of(learner.command(&["shell", "worker1", "--", "sh", "-c", "exit 7"]).output().unwrap());
         assert_eq!(done.code, Some(7));
 
         let mut shell = learner.command(&["shell", "worker1"]);
         let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         shell.stdin.take().unwrap().write_all(b"hostname; exit 7\n").unwrap();
-        let done = Done::of(shell.wait_with_output().unwrap());
+        let done = CommandResult::of(shell.wait_with_output().unwrap());
         assert_eq!((done.code, done.out.as_str()), (Some(7), "worker1\n"));
 
         let mut shell = Terminal::open(learner.command(&["shell"]), (30, 120));
@@ -490,8 +494,8 @@ fn interrupted_and_concurrent_starts_are_safe() {
     learner.says("solve 3", 0);
     learner.says("stop --discard", 0);
     let mut start = learner.command(&["start", "7"]).stderr(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
-    let told = BufReader::new(start.stderr.take().unwrap()).lines().map_while(Result::ok);
-    assert!(told.take_while(|line| !line.contains("Two of a kind")).count() > 0);
+    let lines = BufReader::new(start.stderr.take().unwrap()).lines().map_while(Result::ok);
+    assert!(lines.take_while(|line| !line.contains("Two of a kind")).count() > 0);
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(start.id().cast_signed()), nix::sys::signal::Signal::SIGINT)
         .unwrap();
     start.wait().unwrap();
@@ -506,7 +510,7 @@ fn interrupted_and_concurrent_starts_are_safe() {
         fs::copy(learner.home.join(name), other(name)).unwrap();
     }
     let both = ["7", "8"].map(|chapter| learner.command(&["start", chapter, "--fresh"]).stderr(Stdio::piped()).spawn());
-    let both = both.map(|start| Done::of(start.unwrap().wait_with_output().unwrap()));
+    let both = both.map(|start| CommandResult::of(start.unwrap().wait_with_output().unwrap()));
     let mut codes = both.each_ref().map(|done| done.code);
     codes.sort();
     assert_eq!(codes, [Some(0), Some(2)], "{both:?}");
@@ -518,13 +522,13 @@ fn interrupted_and_concurrent_starts_are_safe() {
 #[test]
 fn run_and_verify_pass_on_a_chapter() {
     for learner in learners() {
-        let said = learner.says("run 7 --format plain", 0);
-        contains(&said, &["Reach it", "Your own browser sees it."]);
+        let printed = learner.says("run 7 --format plain", 0);
+        contains(&printed, &["Reach it", "Your own browser sees it."]);
         learner.leaves_nothing();
     }
     let learner = learners().last().unwrap();
-    let said = learner.says("verify 7", 0);
-    contains(&said, &["every check fails before its step and passes after it"]);
+    let printed = learner.says("verify 7", 0);
+    contains(&printed, &["every check fails before its step and passes after it"]);
     learner.leaves_nothing();
 }
 
@@ -533,15 +537,15 @@ fn invalid_host_commands_are_reported_with_file_and_line() {
     let learner = learners().last().unwrap();
     let chapter = learner.home.join("book/src/chapter-7.md");
     let text = fs::read_to_string(&chapter).unwrap();
-    for (from, to, told) in [
+    for (from, to, expected) in [
         ("fault partition worker1", "fault partiton worker1", "unrecognized subcommand 'partiton'"),
         ("fault partition worker1", "fault partition worker2", "the node `worker2` of"),
         ("curl -s localhost", "curl -s example.org", "only a port of this machine can be asked"),
         ("lab$ curl -s", "lab$ wget -q", "wget"),
     ] {
         fs::write(&chapter, text.replace(from, to)).unwrap();
-        let said = learner.says("run 7", 2);
-        contains(&said, &["book/src/chapter-7.md:", told]);
+        let printed = learner.says("run 7", 2);
+        contains(&printed, &["book/src/chapter-7.md:", expected]);
     }
 }
 
@@ -553,9 +557,9 @@ fn solve_waits_for_a_starting_task_instead_of_resetting() {
         learner.says("start 7", 0);
         // The task only counts as running after its first health check.
         learner.docker("service create -d --name web --health-cmd true --health-interval 6s swarmlab/web:1.0");
-        let said = learner.says("solve tidy", 0);
-        contains(&said, &["Waiting for the swarm: a task of `web` is starting.", "docker service rm web"]);
-        assert!(!said.contains("has to be reset"), "{said}");
+        let printed = learner.says("solve tidy", 0);
+        contains(&printed, &["Waiting for the swarm: a task of `web` is starting.", "docker service rm web"]);
+        assert!(!printed.contains("has to be reset"), "{printed}");
         learner.says("stop", 0);
     }
 }
@@ -575,7 +579,7 @@ fn cluster_env_points_docker_at_a_playground() {
         let names = ["manager1", "worker1"];
         for (host, name) in hosts.iter().zip(names) {
             let mut docker = learner.command(&["docker", "info", "--format", "{{.Name}} {{.Swarm.LocalNodeState}}"]);
-            let done = Done::of(docker.env("DOCKER_HOST", host).output().unwrap());
+            let done = CommandResult::of(docker.env("DOCKER_HOST", host).output().unwrap());
             assert_eq!(done.out, format!("{name} active\n"), "{done:?}");
         }
         contains(&learner.says("cluster env mine worker7", 2), &["no node `worker7`", "did you mean `worker1`"]);
@@ -595,8 +599,8 @@ fn naming_a_later_step_does_not_return_to_a_demo() {
         learner.says("fault partition worker1", 0);
         learner.says("fault heal", 0);
         learner.says("hint riddle", 0);
-        let said = learner.says("check", 1);
-        assert!(said.contains("(riddle)"), "{said}");
+        let printed = learner.says("check", 1);
+        assert!(printed.contains("(riddle)"), "{printed}");
         learner.says("stop", 0);
     }
 }

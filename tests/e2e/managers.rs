@@ -1,7 +1,7 @@
 //! Tests leader failover, quorum loss and disaster recovery with three managers.
 #![allow(clippy::unwrap_used)]
 
-use crate::support::{Cluster, Done};
+use crate::support::{Cluster, CommandResult};
 
 #[test]
 fn leader_fails_over_and_the_old_leader_rejoins() {
@@ -77,7 +77,7 @@ fn backup_restores_a_locked_swarm_on_another_node() {
     assert_eq!(c.feed("manager1 secret create code -", b"4711").code, Some(0));
     c.ok("manager1 service create -d --name safe --mode global --secret code swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "4/4");
-    let backup = |action: &str, node: &str| Done::of(c.user.run(&["backup", action, node, "--cluster", "c"]));
+    let backup = |action: &str, node: &str| CommandResult::of(c.user.run(&["backup", action, node, "--cluster", "c"]));
     let refused = |action: &str, node: &str, why: &str| {
         let done = backup(action, node);
         assert!(done.code == Some(2) && done.err.contains(why), "{done:?}");

@@ -36,7 +36,7 @@ fn spreads(c: &Cluster, node: &str, container: impl Fn() -> String, url: &str, t
     let even = vec![2; tasks];
     let what = format!("as {}: an even spread of {url} from {node}", c.user.name());
     let even = |shares: &Shares| !shares.contains_key("-") && shares.values().copied().collect::<Vec<_>>() == even;
-    poll(&what, || c.tried(node, &container(), url, tasks * 2), even);
+    poll(&what, || c.count_responses(node, &container(), url, tasks * 2), even);
 }
 
 /// Like [`spreads`], but for the published port at `address`, from a node's host network.
@@ -48,8 +48,9 @@ fn published(c: &Cluster, node: &str, address: &str, tasks: usize) {
 fn on(c: &Cluster, node: &str, service: &str) -> Vec<String> {
     let ids = c.ok(&format!("{node} ps -q -f label=com.docker.swarm.service.name={service}"));
     let ids: Vec<&str> = ids.split_whitespace().collect();
-    let told = c.ok(&format!("{node} inspect -f '{{{{.NetworkSettings.Networks.shop.IPAddress}}}}' {}", ids.join(" ")));
-    let mut addresses: Vec<String> = told.split_whitespace().map(str::to_owned).collect();
+    let output =
+        c.ok(&format!("{node} inspect -f '{{{{.NetworkSettings.Networks.shop.IPAddress}}}}' {}", ids.join(" ")));
+    let mut addresses: Vec<String> = output.split_whitespace().map(str::to_owned).collect();
     addresses.sort();
     addresses
 }
@@ -59,7 +60,7 @@ fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
     let nodes = ["manager1", "manager2", "manager3", "worker1", "worker2"];
     for c in Cluster::each(3, 2) {
         shop(&c, &nodes, 4);
-        let all = c.given("web");
+        let all = c.allocated_addresses("web");
         assert_eq!(all.len(), 4);
         let parts = [["manager1", "worker1"], ["manager2", "worker2"]];
         let tasks = parts.map(|[_, worker]| on(&c, worker, "web"));
@@ -103,7 +104,7 @@ fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
         c.ok("manager2 service update -d --image swarmlab/web:2.0 --update-parallelism 0 web");
         let image = "manager3 service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' web";
         c.until(image, |out| out.lines().filter(|line| line.starts_with("swarmlab/web:2.0 Running")).count() == 4);
-        let new = c.given("web");
+        let new = c.allocated_addresses("web");
         assert_eq!(new.len(), 4);
         for node in nodes {
             finds(&c, node, "web", &new);
@@ -123,7 +124,7 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
         c.running("api", "2/2");
         let services = ["web", "api"];
         for service in services {
-            finds(&c, "worker2", service, &c.given(service));
+            finds(&c, "worker2", service, &c.allocated_addresses(service));
         }
 
         assert_eq!(c.fault("partition worker2"), "worker2 is cut off from manager1, worker1\n");
@@ -134,8 +135,8 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
                 "manager1 service ps -f desired-state=running --format '{{{{.Node}}}} {{{{.CurrentState}}}}' {service}"
             );
             c.until(&nodes, |out| out.lines().filter(|line| line.starts_with("worker1 Running")).count() == 2);
-            finds(&c, "worker1", service, &c.given(service));
-            finds(&c, "manager1", service, &c.given(service));
+            finds(&c, "worker1", service, &c.allocated_addresses(service));
+            finds(&c, "manager1", service, &c.allocated_addresses(service));
         }
         c.until("manager1 node ls --format '{{.Hostname}} {{.Status}}'", |out| out.contains("worker2 Down"));
 
@@ -149,7 +150,7 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
         });
         for node in nodes {
             for service in services {
-                finds(&c, node, service, &c.given(service));
+                finds(&c, node, service, &c.allocated_addresses(service));
             }
             published(&c, node, "127.0.0.1", 2);
         }
@@ -161,7 +162,7 @@ fn blocked_gossip_only_breaks_connections_to_unknown_tasks_and_recovers() {
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         shop(&c, &nodes, 2);
-        let all = c.given("web");
+        let all = c.allocated_addresses("web");
         // Open one connection to each task, and keep the requests unfinished until `/tmp/finish` exists.
         let request = "trap \"\" PIPE; \
                        for at in 3 4; do eval \"exec $at<>/dev/tcp/web/80\"; printf \"GET / HTTP/1.0\\r\\n\" >&$at; done; \

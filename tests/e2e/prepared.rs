@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use crate::support::{Done, Learner, eventually};
+use crate::support::{CommandResult, Learner, eventually};
 
 const CHAPTER: &str = "# A lab
 
@@ -76,7 +76,7 @@ fn start(learner: &Learner) -> String {
 /// Runs a command with a cache that is private to this test.
 fn prepare(learner: &Learner, args: &[&str]) -> String {
     let mut command = learner.command(args);
-    let done = Done::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
+    let done = CommandResult::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
     assert_eq!(done.code, Some(0), "as {}: {done:?}", learner.user.name());
     done.err
 }
@@ -95,13 +95,16 @@ fn a_state_that_was_prepared_before_is_restored() {
         let prepared = state(&learner);
         learner.sh("manager1", "touch /root/mine; docker service update -d --replicas 3 web");
         learner.says("check", 0);
-        let said = learner.says("check three", 0);
-        assert!(said.contains("you haven't run this step's commands") && learner.state("three") != "done", "{said}");
+        let printed = learner.says("check three", 0);
+        assert!(
+            printed.contains("you haven't run this step's commands") && learner.state("three") != "done",
+            "{printed}"
+        );
 
         // The exercise's own reset can't bring the file back.
         learner.sh("manager1", "rm /root/run");
-        let said = prepare(&learner, &["reset", "scale", "--yes"]);
-        assert!(said.contains(RESTORED), "{said}");
+        let printed = prepare(&learner, &["reset", "scale", "--yes"]);
+        assert!(printed.contains(RESTORED), "{printed}");
         learner.sh("manager1", &format!("curl -sf 127.0.0.1:{}", learner.port));
         assert_eq!(state(&learner), prepared);
         assert!(learner.says("fault ls", 0).contains("worker2"));
@@ -123,8 +126,8 @@ fn a_state_that_was_prepared_before_is_restored() {
 
         let entry = fs::read_dir(learner.home.join(".cache/swarmlab/prepared")).unwrap().next().unwrap().unwrap();
         fs::write(entry.path().join("disks/kept"), "damaged").unwrap();
-        let said = start(&learner);
-        assert!(said.contains("Running the steps instead"), "{said}");
+        let printed = start(&learner);
+        assert!(printed.contains("Running the steps instead"), "{printed}");
         assert_ne!(state(&learner), prepared);
         learner.says("stop --discard", 0);
         learner.leaves_nothing();

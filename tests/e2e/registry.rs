@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 #![cfg(target_arch = "x86_64")]
 
-use crate::clients::genuine;
+use crate::clients::docker_client;
 use crate::image::{archive, layer, program, sha256};
 use crate::support::Cluster;
 
@@ -50,8 +50,8 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
 
     // A missing image is reported as the task's error.
     c.ok("manager1 service create -d --name none --no-resolve-image 127.0.0.1:5000/nosuch:1");
-    let told = "No such image: 127.0.0.1:5000/nosuch:1";
-    c.until("manager1 service ps none --no-trunc --format {{.Error}}", |out| out.contains(told));
+    let error = "No such image: 127.0.0.1:5000/nosuch:1";
+    c.until("manager1 service ps none --no-trunc --format {{.Error}}", |out| out.contains(error));
 }
 
 #[test]
@@ -104,10 +104,10 @@ fn both_clients_push_and_pull_with_the_same_output() {
         "run --rm --pull never 127.0.0.1:5000/nosuch",
         "run --rm 127.0.0.1:5000/nosuch",
     ] {
-        let (ours, theirs) = (c.docker(&format!("manager1 {line}")), genuine(&c, line));
+        let (ours, theirs) = (c.docker(&format!("manager1 {line}")), docker_client(&c, line));
         assert_eq!((ours.code, ours.out, ours.err), (theirs.code, theirs.out, theirs.err), "{line}");
     }
-    let (ours, theirs) = (c.docker("manager1 save made:1"), genuine(&c, "save made:1"));
+    let (ours, theirs) = (c.docker("manager1 save made:1"), docker_client(&c, "save made:1"));
     assert!(theirs.code == Some(0) && ours.out == theirs.out);
 }
 

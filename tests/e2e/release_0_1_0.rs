@@ -12,7 +12,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use serde_json::Value;
 
-use crate::support::{Account, Done, subdirectories, users};
+use crate::support::{Account, CommandResult, subdirectories, users};
 
 /// The files are compiled in because the tests also run as a user who can't read the checkout.
 macro_rules! fixtures {
@@ -79,7 +79,7 @@ fn learner() -> Account {
 }
 
 fn json(account: &Account, args: &[&str]) -> Value {
-    let done = Done::of(account.command(args).output().unwrap());
+    let done = CommandResult::of(account.command(args).output().unwrap());
     assert_eq!(done.code, Some(0), "{args:?}: {done:?}");
     serde_json::from_str(&done.out).unwrap()
 }
@@ -261,7 +261,7 @@ fn every_docker_command_and_flag_is_still_offered() {
         let mut help = user.command(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
         // A command that ignored `--help` must not reach this machine's Docker.
         help.env("DOCKER_HOST", format!("unix://{}/no.sock", user.state().display()));
-        let help = Done::of(help.output().unwrap()).out;
+        let help = CommandResult::of(help.output().unwrap()).out;
         assert!(
             help.contains(&format!("Usage:  {command} ")) || help.contains(&format!("Usage:  {command}\n")),
             "{help}"

@@ -14,7 +14,7 @@ use lab_learner::class::client;
 use serde_json::Value;
 use tokio::task::JoinSet;
 
-use crate::support::{Done, Learner, eventually};
+use crate::support::{CommandResult, Learner, eventually};
 
 const CHAPTER: &str = "# A lab
 
@@ -68,7 +68,7 @@ words = "The file is there."
 /// An open class, which is closed on drop.
 struct Class {
     process: Child,
-    _said: BufReader<ChildStdout>,
+    _stdout: BufReader<ChildStdout>,
     join: String,
     page: String,
 }
@@ -80,12 +80,12 @@ impl Class {
         let mut command = learner.command(&args);
         command.env("HOME", home).stdout(Stdio::piped());
         let mut process = command.spawn().unwrap();
-        let mut said = BufReader::new(process.stdout.take().unwrap());
+        let mut printed = BufReader::new(process.stdout.take().unwrap());
         let mut line = String::new();
-        said.read_line(&mut line).unwrap();
-        let told: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line:?}: {error}"));
-        let text = |key: &str| told[key].as_str().unwrap().to_owned();
-        Self { process, _said: said, join: text("class"), page: text("page") }
+        printed.read_line(&mut line).unwrap();
+        let output: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{line:?}: {error}"));
+        let text = |key: &str| output[key].as_str().unwrap().to_owned();
+        Self { process, _stdout: printed, join: text("class"), page: text("page") }
     }
 
     /// Returns the data behind the teacher's page.
@@ -146,11 +146,14 @@ fn a_lesson(learner: &Learner) {
     let class = Class::open(learner, &teacher, &["--listen", "127.0.0.1:0"]);
     let join = class.join.clone();
 
-    let said = learner.says(&format!("start --class {join}"), 2);
-    assert!(said.contains("with `--name NAME`") && said.contains("none of your commands"), "{said}");
+    let printed = learner.says(&format!("start --class {join}"), 2);
+    assert!(printed.contains("with `--name NAME`") && printed.contains("none of your commands"), "{printed}");
     assert_eq!(class.sees()["students"], serde_json::json!([]), "nothing is sent before there is a name");
-    let said = learner.says(&format!("start --class {join} --name Ada"), 0);
-    assert!(said.contains("none of your commands") && said.contains("Ada, you are in the class `A lab`."), "{said}");
+    let printed = learner.says(&format!("start --class {join} --name Ada"), 0);
+    assert!(
+        printed.contains("none of your commands") && printed.contains("Ada, you are in the class `A lab`."),
+        "{printed}"
+    );
     class.awaits("Ada is at the first step", |ada| ada["name"] == "Ada" && ada["at"] == "file");
 
     learner.says("check", 1);
@@ -195,10 +198,10 @@ fn joining_requires_the_right_certificate_and_secret() {
     let (_, elsewhere) = impostor.join.split_once('/').unwrap();
     // Try the right certificate with another class's secret, and vice versa.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
-    let said = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
-    assert!(said.contains("the last part of the class code is wrong"), "{said}");
-    let said = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
-    assert!(said.contains("is not the class of this code, and was told nothing"), "{said}");
+    let printed = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
+    assert!(printed.contains("the last part of the class code is wrong"), "{printed}");
+    let printed = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
+    assert!(printed.contains("is not the class of this code, and was told nothing"), "{printed}");
     assert!(refused(address.to_owned()).contains("not all of a class's address"));
     let gone = impostor.join.clone();
     drop(impostor);
@@ -212,7 +215,7 @@ fn joining_requires_the_right_certificate_and_secret() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with("HTTP/1.1 404"), "{path}: {answer}");
     }
-    let second = Done::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
+    let second = CommandResult::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
     assert!(second.code == Some(2) && second.err.contains("a class is already open"), "{second:?}");
 }
 

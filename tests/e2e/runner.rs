@@ -195,8 +195,8 @@ fn the_preprocessor_speaks_mdbooks_protocol_and_says_what_is_malformed() {
     let page: serde_json::Value = serde_json::from_slice(&good.get_output().stdout).unwrap();
     assert!(page["items"][0]["Chapter"]["content"].as_str().unwrap().contains("id=\"step-look\""));
     let bad = CHAPTER.replace("manager1$", "manager3$");
-    let told = contains("book/src/chapter-7.md:8: the node `manager3`");
-    swarmlab(labs.path()).arg("preprocessor").write_stdin(book(&bad)).assert().failure().stdout("").stderr(told);
+    let error = contains("book/src/chapter-7.md:8: the node `manager3`");
+    swarmlab(labs.path()).arg("preprocessor").write_stdin(book(&bad)).assert().failure().stdout("").stderr(error);
 }
 
 #[test]

@@ -68,7 +68,7 @@ const BOOK: &str = "[book]\ntitle = \"A book\"\nsrc = \"book/src\"\n";
 /// A running `swarmlab serve` or `swarmlab console`, which is stopped on drop.
 pub struct Book {
     process: Child,
-    _said: BufReader<ChildStdout>,
+    _stdout: BufReader<ChildStdout>,
     /// `http://127.0.0.1:PORT/KEY/`
     pub address: String,
 }
@@ -81,14 +81,14 @@ impl Book {
     /// Runs a command and reads the URL that it prints.
     pub fn of(mut command: Command) -> Self {
         let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
-        let mut said = BufReader::new(process.stdout.take().unwrap());
+        let mut printed = BufReader::new(process.stdout.take().unwrap());
         let mut line = String::new();
         while !line.contains("http://") {
             line.clear();
-            assert!(said.read_line(&mut line).unwrap() > 0, "the server exited");
+            assert!(printed.read_line(&mut line).unwrap() > 0, "the server exited");
         }
         let address = line.trim().rsplit_once('/').unwrap().0.to_owned() + "/";
-        Self { process, _said: said, address }
+        Self { process, _stdout: printed, address }
     }
 
     /// `127.0.0.1:PORT`

@@ -11,7 +11,7 @@ use std::time::Instant;
 use crate::support::{Browser, User, users};
 
 /// Serves a directory as static files and returns its URL. The first download of a machine image is cut off halfway.
-fn hand_out(folder: PathBuf) -> String {
+fn serve_files(folder: PathBuf) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/", listener.local_addr().unwrap());
     let breaks = Arc::new(AtomicBool::new(true));
@@ -49,7 +49,7 @@ fn answer(mut client: TcpStream, folder: &Path, breaks: &AtomicBool) -> Option<(
 }
 
 /// Waits until the message at the bottom of the page contains `words`, and then dismisses it.
-fn told(browser: &mut Browser, words: &str) {
+fn expect_message(browser: &mut Browser, words: &str) {
     browser.until(&format!("document.querySelector('.live-message').textContent.includes({words:?})"));
     browser.click(".live-message button");
 }
@@ -60,7 +60,7 @@ fn publish(user: &User) -> String {
         std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE must point to the output of book/online/make");
     let book = user.folder("book");
     user.ok(&["book", "build", "--dest", book.to_str().unwrap(), "--online", &machine]);
-    hand_out(book)
+    serve_files(book)
 }
 
 /// Run with `--nocapture` to see the timings.
@@ -71,7 +71,7 @@ fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
     let mut browser = Browser::open(&format!("{}chapter-2.html", publish(&user)));
     browser.until("document.querySelector('#step-init .live-run')");
     browser.click("#step-init .live-run");
-    told(&mut browser, "the connection broke off");
+    expect_message(&mut browser, "the connection broke off");
     let began = Instant::now();
     browser.run("step-init", 0);
     println!("the machine loaded, and its first command done: {:.1?}", began.elapsed());
@@ -90,15 +90,15 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     // Errors are shown with advice.
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .live-run");
-    told(&mut browser, "has no WebAssembly");
+    expect_message(&mut browser, "has no WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
     browser.click("#step-init .live-run");
-    told(&mut browser, "the connection broke off. Try again");
+    expect_message(&mut browser, "the connection broke off. Try again");
     // The first click loads the machine.
     browser.run("step-init", 0);
     browser.until("/done/.test(document.querySelector('#step-init .live-state').textContent)");
-    let said = browser.value("document.querySelector('#step-init .live-ran pre').textContent");
-    assert!(said.as_str().unwrap().starts_with("Swarm initialized"), "{said}");
+    let printed = browser.value("document.querySelector('#step-init .live-ran pre').textContent");
+    assert!(printed.as_str().unwrap().starts_with("Swarm initialized"), "{printed}");
     // Open a shell.
     browser.click(".live-toggle");
     browser.until("/manager1.*#|manager1\\$/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows')?.textContent)");

@@ -68,15 +68,15 @@ pub fn read(folder: &Path) -> Result<Files, Failure> {
 }
 
 /// Lists the submissions in `folder`. If `one` is set, `folder` itself is the only submission.
-pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Waiting>, Failure> {
+pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<UnreadSubmission>, Failure> {
     let unreadable = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display()));
     let own = |path: PathBuf, submitted| {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-        Waiting { name, path, submitted }
+        UnreadSubmission { name, path, submitted }
     };
     let whole = folder.canonicalize().map_err(unreadable)?;
     if one {
-        let (by, submitted) = told_by_gradescope(&whole);
+        let (by, submitted) = gradescope_metadata(&whole);
         let mut one = own(whole, submitted);
         // A checkout is named after its repository, so use the folder name only if the student isn't known otherwise.
         one.name = student.map(str::to_owned).or(by).unwrap_or(one.name);
@@ -103,13 +103,13 @@ pub fn parcels(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<Wa
 }
 
 /// A submission that hasn't been read yet, so that they don't all have to be in memory at once.
-pub struct Waiting {
+pub struct UnreadSubmission {
     name: String,
     path: PathBuf,
     submitted: Option<Timestamp>,
 }
 
-impl Waiting {
+impl UnreadSubmission {
     /// Reads the submission from disk.
     pub fn read(self) -> Parcel {
         let content = match entry(&self.path) {
@@ -133,8 +133,8 @@ fn entry(path: &Path) -> Entry {
         _ => return Entry::NoFile,
     }
     let mut bytes = Vec::new();
-    let most = limits::FILES_BYTES as u64 + 1;
-    match File::open(path).and_then(|file| file.take(most).read_to_end(&mut bytes)) {
+    let limit = limits::FILES_BYTES as u64 + 1;
+    match File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes)) {
         Ok(_) => Entry::File(bytes),
         Err(_) => Entry::NoFile,
     }
@@ -180,9 +180,9 @@ fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
 }
 
 /// Returns the student and the submission time from Gradescope's metadata, if present.
-fn told_by_gradescope(submission: &Path) -> (Option<String>, Option<Timestamp>) {
+fn gradescope_metadata(submission: &Path) -> (Option<String>, Option<Timestamp>) {
     #[derive(Deserialize)]
-    struct Told {
+    struct Metadata {
         created_at: Option<String>,
         #[serde(default)]
         users: Vec<User>,
@@ -191,15 +191,18 @@ fn told_by_gradescope(submission: &Path) -> (Option<String>, Option<Timestamp>) 
     struct User {
         email: Option<String>,
     }
-    let told = submission.parent().map(|above| entry(&above.join(GRADESCOPE)));
-    let Some(Entry::File(bytes)) = told else { return (None, None) };
-    let Ok(told) = serde_json::from_slice::<Told>(&bytes) else { return (None, None) };
-    (told.users.into_iter().next().and_then(|user| user.email), told.created_at.as_deref().and_then(due::moment))
+    let metadata = submission.parent().map(|above| entry(&above.join(GRADESCOPE)));
+    let Some(Entry::File(bytes)) = metadata else { return (None, None) };
+    let Ok(metadata) = serde_json::from_slice::<Metadata>(&bytes) else { return (None, None) };
+    (
+        metadata.users.into_iter().next().and_then(|user| user.email),
+        metadata.created_at.as_deref().and_then(due::moment),
+    )
 }
 
 /// Returns whether `path` is a single submission rather than a folder of them. If one is `expected`, a folder with
 /// exactly one visible entry counts too.
-pub fn is_one(path: &Path, expected: bool) -> bool {
+pub fn is_single_submission(path: &Path, expected: bool) -> bool {
     let packed = || {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with('.')).count() == 1
@@ -209,7 +212,7 @@ pub fn is_one(path: &Path, expected: bool) -> bool {
 
 /// Reads the files to submit: the sheet and the files next to it, except for the handout's own files and earlier
 /// archives.
-pub fn beside(folder: &Path, assignment: &str) -> Result<Files, Failure> {
+pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, Failure> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
     let mut files = Files::new();

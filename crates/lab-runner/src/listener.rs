@@ -10,24 +10,24 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Semaphore;
 
 /// How many ports to try, starting at the default port.
-const NEXT: u16 = 10;
+const PORT_ATTEMPTS: u16 = 10;
 
-/// Listens on the loopback address, on `port` if given, or else on the first free port from `usual` up.
-pub fn here(port: Option<u16>, usual: u16) -> io::Result<std::net::TcpListener> {
+/// Listens on the loopback address, on `port` if given, or else on the first free port from `default_port` up.
+pub fn here(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
     let at = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match port {
         Some(port) => at(port),
-        None => (usual..usual + NEXT).find_map(|port| at(port).ok()).map_or_else(|| at(0), Ok),
+        None => (default_port..default_port + PORT_ATTEMPTS).find_map(|port| at(port).ok()).map_or_else(|| at(0), Ok),
     }
 }
 
-/// Accepts and serves connections forever, at most `most` at a time. Further clients wait.
+/// Accepts and serves connections forever, at most `max_connections` at a time. Further clients wait.
 pub async fn connections<F: Future<Output = ()> + Send + 'static>(
     listener: TcpListener,
-    most: usize,
+    max_connections: usize,
     serve: impl Fn(TcpStream, SocketAddr) -> F,
 ) {
-    let permits = Arc::new(Semaphore::new(most));
+    let permits = Arc::new(Semaphore::new(max_connections));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, from)) = listener.accept().await else {
@@ -44,19 +44,19 @@ pub async fn connections<F: Future<Output = ()> + Send + 'static>(
 }
 
 /// Listens for Ctrl-C, SIGTERM and SIGHUP, and replaces their default action of terminating the process.
-pub struct End {
+pub struct ShutdownSignal {
     terminated: Signal,
     hung_up: Signal,
 }
 
-impl End {
+impl ShutdownSignal {
     /// Installs the signal handlers.
     pub fn new() -> io::Result<Self> {
         Ok(Self { terminated: signal(SignalKind::terminate())?, hung_up: signal(SignalKind::hangup())? })
     }
 
     /// Waits for one of the signals.
-    pub async fn comes(&mut self) {
+    pub async fn recv(&mut self) {
         tokio::select! {
             _ = tokio::signal::ctrl_c() => {}
             _ = self.terminated.recv() => {}

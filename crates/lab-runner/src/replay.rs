@@ -20,8 +20,8 @@ use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 use crate::content::Content;
 use crate::digest;
 use crate::executor::answer_shell;
-use crate::executor::{Executor, Memory, NoStart, Proof, Snapshot, boot, cluster_spec, verify_step};
-use crate::worker_pool::{self, Gate, Jobs};
+use crate::executor::{Executor, ExecutorState, NoStart, Proof, Snapshot, boot, cluster_spec, verify_step};
+use crate::worker_pool::{self, Jobs, Semaphore};
 use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 
 /// The maximum number of replays of one answer. After that, the last result counts.
@@ -46,12 +46,12 @@ pub struct Site<'a> {
     scratch: tempfile::TempDir,
     /// The directories mounted at `/lab`, by lab id and content hash.
     fixtures: Mutex<BTreeMap<String, Option<PathBuf>>>,
-    boots: Gate,
+    boots: Semaphore,
     clusters: AtomicUsize,
     /// Whether clusters get resource limits, which untrusted commands need.
     strict: bool,
     /// Saved starting states, by [`start_key`].
-    starts: BTreeMap<String, (Snapshot, Memory)>,
+    starts: BTreeMap<String, (Snapshot, ExecutorState)>,
 }
 
 impl Drop for Site<'_> {
@@ -84,7 +84,7 @@ fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
 
 /// How long the replay of an answer took.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Took {
+pub struct ReplayTiming {
     /// The time from booting the cluster to the exercise's starting state, excluding the wait for other clusters to
     /// boot.
     pub start: Duration,
@@ -105,7 +105,7 @@ pub struct Answer<'a> {
 }
 
 /// Returns the exercise's step with all its checks, including hidden ones.
-pub fn asked(exercise: &Exercise) -> Step {
+pub fn step_with_all_checks(exercise: &Exercise) -> Step {
     let checks = exercise.checks.iter().map(|weighed| weighed.check.clone()).collect();
     Step { checks, ..exercise.step().clone() }
 }
@@ -118,7 +118,7 @@ impl<'a> Site<'a> {
             content,
             scratch: tempfile::tempdir()?,
             fixtures: Mutex::default(),
-            boots: Gate::new(worker_pool::processors()),
+            boots: Semaphore::new(worker_pool::cpu_count()),
             clusters: AtomicUsize::new(0),
             strict: lab_sandbox::state::privileged() && engine.name() == "embedded",
             starts: BTreeMap::new(),
@@ -126,7 +126,11 @@ impl<'a> Site<'a> {
     }
 
     /// Snapshots the starting states that several of these replays share and that are slow to reach.
-    pub fn expect<'e>(&mut self, replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>, jobs: Jobs) {
+    pub fn prepare_snapshots<'e>(
+        &mut self,
+        replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>,
+        jobs: Jobs,
+    ) {
         let mut groups = BTreeMap::new();
         for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
             groups.entry(start_key(exercise, fixtures)).or_insert((exercise, fixtures, 0)).2 += 1;
@@ -144,46 +148,51 @@ impl<'a> Site<'a> {
 
     /// Prepares and snapshots a starting state. Errors are ignored here, because the replays then run the steps
     /// themselves and report them.
-    fn save_start(&self, key: &str, exercise: &Exercise, fixtures: Option<&Files>) -> Option<(Snapshot, Memory)> {
+    fn save_start(
+        &self,
+        key: &str,
+        exercise: &Exercise,
+        fixtures: Option<&Files>,
+    ) -> Option<(Snapshot, ExecutorState)> {
         // Only the author's steps run here, and the disks of a strict cluster can't be read from outside.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
-        let (mut executor, before) = (Executor::for_grades(&*cluster, &lacks), exercise.before());
+        let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
         let prepared = executor.prepare(&before, Some(exercise.step()), &mut |_| {});
         let take = || Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten();
         let snapshot = prepared.is_ok().then(take).flatten();
         let _ = cluster.shutdown();
-        Some((snapshot?, executor.memory()))
+        Some((snapshot?, executor.state()))
     }
 
     /// Replays an answer until the result is reliable, and also returns how long that took.
-    pub fn replay(&self, answer: &Answer<'_>) -> (Replay, Took) {
-        let (began, mut took) = (Instant::now(), Took::default());
-        let replay = self.until_sure(answer, &mut took.start);
+    pub fn replay(&self, answer: &Answer<'_>) -> (Replay, ReplayTiming) {
+        let (began, mut took) = (Instant::now(), ReplayTiming::default());
+        let replay = self.replay_until_reliable(answer, &mut took.start);
         took.all = began.elapsed();
         (replay, took)
     }
 
     /// Replays an answer up to [`ATTEMPTS`] times, adding the time spent on reaching the starting state to `start`.
-    fn until_sure(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
-        let step = asked(answer.exercise);
+    fn replay_until_reliable(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
+        let step = step_with_all_checks(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
         let mut last = blank.clone();
         for _ in 0..ATTEMPTS {
             let began = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, took| {
                 *start += took;
-                hand_out(cluster, answer)?;
+                copy_submitted_files(cluster, answer)?;
                 let (commands, ran) = executor.answer(&step, answer.commands);
                 let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
-                let holds = judged.checks.iter().all(|check| check.status == Status::Pass);
-                let sure = holds || (ran && !judged.slow);
-                Ok((commands, judged.checks, sure))
+                let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
+                let reliable = passes || (ran && !judged.slow);
+                Ok((commands, judged.checks, reliable))
             });
             match began {
-                Ok((commands, checks, sure)) => {
-                    let sure = sure && checks.iter().all(|check| check.status != Status::Error);
+                Ok((commands, checks, reliable)) => {
+                    let reliable = reliable && checks.iter().all(|check| check.status != Status::Error);
                     last = Replay { commands, checks, ..blank.clone() };
-                    if sure {
+                    if reliable {
                         return last;
                     }
                 }
@@ -202,7 +211,7 @@ impl<'a> Site<'a> {
 
     /// Verifies that an exercise's checks fail in its starting state and pass after its solution.
     pub fn prove(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<Vec<Proof>, NoStart> {
-        let step = asked(exercise);
+        let step = step_with_all_checks(exercise);
         self.in_cluster(exercise, fixtures, |executor, _, _| Ok(verify_step(executor, &step, &mut |_| {})))
     }
 
@@ -217,10 +226,10 @@ impl<'a> Site<'a> {
         let lacks = |feature: &str| self.engine.lacks(feature);
         let before = exercise.before();
         let saved = (!self.starts.is_empty()).then(|| self.starts.get(&start_key(exercise, fixtures))).flatten();
-        let restored = saved.and_then(|(snapshot, memory)| {
+        let restored = saved.and_then(|(snapshot, saved_state)| {
             let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
             let (cluster, began) = self.boot(&spec).ok()?;
-            let executor = Executor::for_grades(&*cluster, &lacks);
+            let executor = Executor::for_grading(&*cluster, &lacks);
             if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
                 eprintln!(
                     "{}: cannot restore the saved starting state, so running the earlier steps instead: {why}",
@@ -229,16 +238,16 @@ impl<'a> Site<'a> {
                 let _ = cluster.shutdown();
                 return None;
             }
-            Some((cluster, began, Some(memory.clone())))
+            Some((cluster, began, Some(saved_state.clone())))
         });
-        let (cluster, began, memory) = match restored {
+        let (cluster, began, saved_state) = match restored {
             Some(restored) => restored,
             None => self.boot(&self.spec(exercise, fixtures)?).map(|(cluster, began)| (cluster, began, None))?,
         };
-        let mut executor = Executor::for_grades(&*cluster, &lacks);
-        let prepared = match memory {
-            Some(memory) => {
-                executor.recall(memory);
+        let mut executor = Executor::for_grading(&*cluster, &lacks);
+        let prepared = match saved_state {
+            Some(saved_state) => {
+                executor.restore_state(saved_state);
                 Ok(())
             }
             None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
@@ -259,7 +268,7 @@ impl<'a> Site<'a> {
 
     /// Waits for a boot slot and boots a cluster. Also returns when the boot started.
     fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
-        let _pass = self.boots.pass();
+        let _permit = self.boots.acquire();
         let began = Instant::now();
         Ok((boot(self.engine, spec, &mut |_| {})?, began))
     }
@@ -296,7 +305,7 @@ pub fn write(files: &Files, folder: &Path) -> io::Result<()> {
 }
 
 /// Copies the submitted files to the working directory of every node that the answer uses.
-fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineError> {
+fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineError> {
     if answer.files.is_empty() {
         return Ok(());
     }
@@ -320,7 +329,7 @@ fn hand_out(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<(), EngineErro
 }
 
 /// Adapts a replay to another sheet with equivalent commands, whose line numbers and copied ids may differ.
-pub fn as_in(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
+pub fn adapt_to_sheet(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {
         ran.line = command.source_line;

@@ -16,16 +16,16 @@ pub fn columns() -> usize {
 /// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
-    let (mut code, mut goes_on) = (false, false);
+    let (mut code, mut in_paragraph) = (false, false);
     for line in text.lines() {
         let fence = line.trim_start().starts_with("```");
         code ^= fence;
         if code || fence || line.trim().is_empty() || line.starts_with('|') {
             lines.push(line.to_owned());
-            goes_on = false;
+            in_paragraph = false;
             continue;
         }
-        if !goes_on || line.starts_with(['-', '>', ' ']) {
+        if !in_paragraph || line.starts_with(['-', '>', ' ']) {
             lines.push(String::new());
         }
         for word in line.split_whitespace() {
@@ -38,7 +38,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
                 _ => lines.push(word.to_owned()),
             }
         }
-        goes_on = true;
+        in_paragraph = true;
     }
     lines
 }

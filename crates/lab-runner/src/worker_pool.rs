@@ -10,18 +10,18 @@ use std::sync::{Condvar, Mutex, PoisonError, mpsc};
 use std::time::{Duration, Instant};
 
 /// The number of concurrent clusters that usually keeps one CPU busy.
-const EACH: u64 = 5;
+const JOBS_PER_CPU: u64 = 5;
 /// The cap on jobs that run regardless of CPU load, and the cap on all jobs.
-const AT_ONCE: u64 = 32;
-const MOST: usize = 96;
+const MAX_BASE_JOBS: u64 = 32;
+const MAX_JOBS: usize = 96;
 /// How often to consider starting an extra job, and the fraction of CPU time that must have been idle.
-const LOOK: Duration = Duration::from_millis(500);
-const FREE: f64 = 0.25;
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const MIN_IDLE_FRACTION: f64 = 0.25;
 /// The memory that a cluster may need during a replay, in bytes.
-const MEMORY: u64 = 200 << 20;
+const CLUSTER_MEMORY: u64 = 200 << 20;
 
 /// Returns the number of CPUs.
-pub fn processors() -> usize {
+pub fn cpu_count() -> usize {
     std::thread::available_parallelism().map_or(1, NonZero::get)
 }
 
@@ -29,38 +29,38 @@ pub fn processors() -> usize {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Jobs {
     /// The number of jobs that run regardless of CPU load.
-    pub always: usize,
+    pub base: usize,
     /// The maximum number of jobs while the machine has idle CPU time.
-    pub most: usize,
+    pub max: usize,
 }
 
 impl Jobs {
     /// Returns exactly the requested number of jobs, or else limits based on this machine's CPUs and memory.
     pub fn of(asked: Option<u16>) -> Self {
         if let Some(asked) = asked {
-            return Self { always: asked.into(), most: asked.into() };
+            return Self { base: asked.into(), max: asked.into() };
         }
-        let always = (processors() as u64 * EACH).min(room()).clamp(1, AT_ONCE);
-        Self { always: usize::try_from(always).unwrap_or(1), most: MOST }
+        let base = (cpu_count() as u64 * JOBS_PER_CPU).min(clusters_fitting_in_memory()).clamp(1, MAX_BASE_JOBS);
+        Self { base: usize::try_from(base).unwrap_or(1), max: MAX_JOBS }
     }
 }
 
 /// Returns how many clusters fit into half of the available memory.
-fn room() -> u64 {
+fn clusters_fitting_in_memory() -> u64 {
     let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let free =
         text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse().ok());
-    free.map_or(AT_ONCE, |free: u64| free * 1024 / 2 / MEMORY)
+    free.map_or(MAX_BASE_JOBS, |free: u64| free * 1024 / 2 / CLUSTER_MEMORY)
 }
 
 /// CPU time since boot, in hundredths of a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Spent {
+struct CpuTimes {
     idle: u64,
     all: u64,
 }
 
-impl Spent {
+impl CpuTimes {
     fn now() -> Option<Self> {
         Self::read(&fs::read_to_string("/proc/stat").ok()?)
     }
@@ -74,37 +74,37 @@ impl Spent {
     }
 
     /// Returns the fraction of CPU time that was idle since `before`.
-    fn free_since(self, before: Self) -> f64 {
+    fn idle_since(self, before: Self) -> f64 {
         let all = self.all.saturating_sub(before.all).max(1);
         self.idle.saturating_sub(before.idle) as f64 / all as f64
     }
 }
 
 /// A blocking counting semaphore.
-pub struct Gate {
+pub struct Semaphore {
     free: Mutex<usize>,
     left: Condvar,
 }
 
 /// A semaphore permit, which is released on drop.
-pub struct Pass<'g>(&'g Gate);
+pub struct Permit<'g>(&'g Semaphore);
 
-impl Gate {
+impl Semaphore {
     /// Creates a semaphore with `width` permits.
     pub fn new(width: usize) -> Self {
         Self { free: Mutex::new(width.max(1)), left: Condvar::new() }
     }
 
     /// Blocks until a permit is available.
-    pub fn pass(&self) -> Pass<'_> {
+    pub fn acquire(&self) -> Permit<'_> {
         let free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
         let mut free = self.left.wait_while(free, |free| *free == 0).unwrap_or_else(PoisonError::into_inner);
         *free -= 1;
-        Pass(self)
+        Permit(self)
     }
 }
 
-impl Drop for Pass<'_> {
+impl Drop for Permit<'_> {
     fn drop(&mut self) {
         *self.0.free.lock().unwrap_or_else(PoisonError::into_inner) += 1;
         self.0.left.notify_one();
@@ -114,18 +114,18 @@ impl Drop for Pass<'_> {
 /// Runs `work` on every item in parallel, starting them in order and within the limits of `jobs`. `done` is called on
 /// this thread as each item finishes.
 pub fn side_by_side<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T) -> R + Sync, done: impl FnMut(&T, R)) {
-    let mut before = Spent::now();
+    let mut before = CpuTimes::now();
     let idle = || {
-        let now = Spent::now();
-        let free = now.zip(before).is_some_and(|(now, before)| now.free_since(before) >= FREE);
+        let now = CpuTimes::now();
+        let free = now.zip(before).is_some_and(|(now, before)| now.idle_since(before) >= MIN_IDLE_FRACTION);
         before = now;
-        free && room() > 0
+        free && clusters_fitting_in_memory() > 0
     };
-    with_more_while(idle, jobs, items, work, done);
+    run_with_idle_test(idle, jobs, items, work, done);
 }
 
 /// Like [`side_by_side`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
-fn with_more_while<T: Sync, R: Send>(
+fn run_with_idle_test<T: Sync, R: Send>(
     mut idle: impl FnMut() -> bool,
     jobs: Jobs,
     items: &[T],
@@ -139,19 +139,19 @@ fn with_more_while<T: Sync, R: Send>(
         ended.send((item, work(item))).ok()
     };
     std::thread::scope(|scope| {
-        for _ in 0..jobs.always.min(items.len()) {
+        for _ in 0..jobs.base.min(items.len()) {
             let (ended, one) = (ended.clone(), &one);
             scope.spawn(move || while one(&ended).is_some() {});
         }
         // This sender is dropped once every item has started, so that the channel closes with the last thread.
-        let mut spare = (jobs.most > jobs.always).then_some(ended);
+        let mut spare = (jobs.max > jobs.base).then_some(ended);
         let mut seen = Instant::now();
         loop {
             if next.load(Ordering::SeqCst) >= items.len() {
                 spare = None;
             }
-            if let Some(ended) = spare.as_ref().filter(|_| seen.elapsed() >= LOOK) {
-                if idle() && jobs.always + more.load(Ordering::SeqCst) < jobs.most {
+            if let Some(ended) = spare.as_ref().filter(|_| seen.elapsed() >= POLL_INTERVAL) {
+                if idle() && jobs.base + more.load(Ordering::SeqCst) < jobs.max {
                     more.fetch_add(1, Ordering::SeqCst);
                     let (ended, one, more) = (ended.clone(), &one, &more);
                     scope.spawn(move || {
@@ -161,7 +161,7 @@ fn with_more_while<T: Sync, R: Send>(
                 }
                 seen = Instant::now();
             }
-            match if spare.is_some() { all.recv_timeout(LOOK) } else { all.recv().map_err(Into::into) } {
+            match if spare.is_some() { all.recv_timeout(POLL_INTERVAL) } else { all.recv().map_err(Into::into) } {
                 Ok((item, result)) => done(item, result),
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Err(mpsc::RecvTimeoutError::Disconnected) => break,
@@ -177,17 +177,17 @@ mod tests {
 
     #[test]
     fn each_item_runs_once_and_the_semaphore_limits_concurrency() {
-        let (gate, inside, most) = (Gate::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
+        let (semaphore, inside, most) = (Semaphore::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
         let items: Vec<usize> = (0..100).collect();
         let mut seen = Vec::new();
         let work = |item: &usize| {
-            let _pass = gate.pass();
+            let _permit = semaphore.acquire();
             most.fetch_max(inside.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             std::thread::yield_now();
             inside.fetch_sub(1, Ordering::SeqCst);
             item * 2
         };
-        side_by_side(Jobs { always: 8, most: 8 }, &items, work, |item, twice| {
+        side_by_side(Jobs { base: 8, max: 8 }, &items, work, |item, twice| {
             assert_eq!(item * 2, twice);
             seen.push(*item);
         });
@@ -201,9 +201,9 @@ mod tests {
         // No job can finish until all four are running at the same time.
         let all = std::sync::Barrier::new(4);
         let mut ended = 0;
-        with_more_while(
+        run_with_idle_test(
             || true,
-            Jobs { always: 1, most: 4 },
+            Jobs { base: 1, max: 4 },
             &[(); 4],
             |()| all.wait().is_leader(),
             |(), _| ended += 1,
@@ -213,10 +213,10 @@ mod tests {
 
     #[test]
     fn iowait_and_steal_time_are_not_idle() {
-        let at = |stat| Spent::read(stat).unwrap();
+        let at = |stat| CpuTimes::read(stat).unwrap();
         let (before, after) =
             (at("cpu  10 0 10 100 5 0 0 5 0 0\ncpu0 1"), at("cpu  20 0 20 160 15 0 0 15 7 0\ncpu0 1"));
-        assert!((after.free_since(before) - 0.6).abs() < 1e-9);
-        assert_eq!(Spent::read("intr 1 2 3"), None);
+        assert!((after.idle_since(before) - 0.6).abs() < 1e-9);
+        assert_eq!(CpuTimes::read("intr 1 2 3"), None);
     }
 }

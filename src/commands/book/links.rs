@@ -6,7 +6,7 @@ use std::{fs, io};
 
 /// The result of a link check.
 #[derive(Debug, Default)]
-pub struct Found {
+pub struct LinkReport {
     /// The number of pages read.
     pub pages: usize,
     /// The number of links and images checked.
@@ -21,17 +21,17 @@ struct Page {
 }
 
 /// Checks every page below `root`.
-pub fn check(root: &Path) -> io::Result<Found> {
+pub fn check(root: &Path) -> io::Result<LinkReport> {
     let mut pages = BTreeMap::new();
     read_pages(root, root, &mut pages)?;
-    let mut found = Found { pages: pages.len(), ..Found::default() };
+    let mut found = LinkReport { pages: pages.len(), ..LinkReport::default() };
     for (path, page) in &pages {
         for link in &page.links {
-            if outside(link) {
+            if is_external(link) {
                 continue;
             }
             found.links += 1;
-            if let Some(why) = broken(root, &pages, path, link) {
+            if let Some(why) = why_broken(root, &pages, path, link) {
                 found.broken.push(format!("{}: {link}: {why}", path.display()));
             }
         }
@@ -94,14 +94,14 @@ fn attribute(tag: &str, name: &str) -> Option<String> {
     Some(value.replace("&amp;", "&"))
 }
 
-fn outside(link: &str) -> bool {
+fn is_external(link: &str) -> bool {
     let scheme = link
         .split_once(':')
         .is_some_and(|(s, _)| !s.is_empty() && s.chars().all(|c| c.is_ascii_alphanumeric() || c == '+'));
     scheme || link.starts_with("//") || link.is_empty()
 }
 
-fn broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str) -> Option<String> {
+fn why_broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str) -> Option<String> {
     let (file, anchor) = link.split_once('#').map_or((link, None), |(f, a)| (f, Some(a)));
     let file = decode(file.split('?').next().unwrap_or_default());
     let target = if file.is_empty() {
@@ -110,7 +110,7 @@ fn broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str)
         // Only the 404 page has absolute links.
         PathBuf::from(absolute)
     } else {
-        match normal(&from.parent().unwrap_or(Path::new("")).join(&file)) {
+        match normalize(&from.parent().unwrap_or(Path::new("")).join(&file)) {
             Some(inside) => inside,
             None => return Some("points outside the book".to_owned()),
         }
@@ -127,7 +127,7 @@ fn broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str)
 }
 
 /// Resolves `..` components. Returns `None` if the path leaves the book.
-fn normal(path: &Path) -> Option<PathBuf> {
+fn normalize(path: &Path) -> Option<PathBuf> {
     let mut out = PathBuf::new();
     for part in path.components() {
         match part {

@@ -19,13 +19,13 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::Failure;
 use lab_runner::folder;
-use lab_runner::listener::End;
+use lab_runner::listener::ShutdownSignal;
 use lab_teach::live_class::addresses;
 use lab_teach::live_class::server::{self, serve};
-use lab_teach::live_class::store::{Keeper, Kept};
+use lab_teach::live_class::store::{ClassStore, SavedClass};
 
 /// How often the class is saved to disk if it has changed.
-const KEEP: Duration = Duration::from_secs(5);
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Arguments of `swarmlab class open`.
 #[derive(Debug, clap::Args)]
@@ -75,63 +75,63 @@ fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
 /// Serves the class until Ctrl-C.
 pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     let plan = plan(&args.what, content)?;
-    let keeper = Keeper::open()?;
-    let last = keeper.last()?.filter(|last| !args.fresh && last.room.plan == plan);
-    let goes_on = last.is_some();
+    let store = ClassStore::open()?;
+    let last = store.last()?.filter(|last| !args.fresh && last.room.plan == plan);
+    let resumed = last.is_some();
     let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), PORT);
-    let mut kept = match last {
+    let mut saved = match last {
         Some(last) => last,
-        None => Kept::new(Room::new(plan), everywhere)?,
+        None => SavedClass::new(Room::new(plan), everywhere)?,
     };
-    kept.listen = args.listen.unwrap_or(kept.listen);
+    saved.listen = args.listen.unwrap_or(saved.listen);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(Failure::io("cannot start the server"))?.block_on(hold(args, keeper, kept, goes_on))
+    runtime.map_err(Failure::io("cannot start the server"))?.block_on(run_server(args, store, saved, resumed))
 }
 
-async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) -> Result<(), Failure> {
-    let wanted = kept.listen;
+async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, resumed: bool) -> Result<(), Failure> {
+    let wanted = saved.listen;
     let refused = |error| {
         Failure::usage(format!(
             "cannot listen on {wanted}: {error}; choose another port or local address with `--listen`"
         ))
     };
     let listener = TcpListener::bind(wanted).await.map_err(refused)?;
-    kept.listen = listener.local_addr().map_err(refused)?;
-    let (at, port) = (kept.listen.ip(), kept.listen.port());
+    saved.listen = listener.local_addr().map_err(refused)?;
+    let (at, port) = (saved.listen.ip(), saved.listen.port());
     // The teacher's page is served without TLS only on the loopback address, so listen there too.
     let own = match at.is_unspecified() || at.is_loopback() {
         true => None,
         false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?),
     };
-    let mut reached = if at.is_unspecified() { addresses::own() } else { vec![at] };
+    let mut reached = if at.is_unspecified() { addresses::local_addresses() } else { vec![at] };
     if reached.is_empty() {
         eprintln!("This machine isn't connected to a network, so only labs on this machine can join.");
         reached.push(Ipv4Addr::LOCALHOST.into());
     }
-    let code = kept.code()?;
+    let code = saved.code()?;
     let reached: Vec<SocketAddr> = reached.into_iter().map(|address| SocketAddr::new(address, port)).collect();
-    let first = reached.first().copied().unwrap_or(kept.listen);
+    let first = reached.first().copied().unwrap_or(saved.listen);
     let class = Invitation { address: first.to_string(), code };
     let join = format!("swarmlab start --class {class}");
-    let tls = TlsAcceptor::from(kept.identity.server().map_err(Failure::io("cannot load the class certificate"))?);
-    let open = Arc::new(server::Class::new(kept.room.clone(), code, kept.page.clone(), join.clone()));
+    let tls = TlsAcceptor::from(saved.identity.server().map_err(Failure::io("cannot load the class certificate"))?);
+    let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
     for listener in [Some(listener), own].into_iter().flatten() {
         tokio::spawn(serve(listener, tls.clone(), open.clone()));
     }
-    keeper.keep(&kept)?;
-    let page = format!("http://127.0.0.1:{port}/{}", kept.page);
-    let elsewhere = format!("https://{first}/{}", kept.page);
+    store.save(&saved)?;
+    let page = format!("http://127.0.0.1:{port}/{}", saved.page);
+    let remote_page = format!("https://{first}/{}", saved.page);
     match args.format {
         Format::Json => {
-            say!("{}", json!({ "format_version": 1, "class": class, "page": page, "page_elsewhere": elsewhere }))
+            say!("{}", json!({ "format_version": 1, "class": class, "page": page, "page_elsewhere": remote_page }))
         }
         Format::Table => {
-            say!("{}: your class is open.\n", kept.room.plan.title);
+            say!("{}: your class is open.\n", saved.room.plan.title);
             say!("  students run    {join}");
             say!("  your page       {page}");
-            say!("  on a tablet     {elsewhere}");
+            say!("  on a tablet     {remote_page}");
             say!("                  (the browser warns about the self-signed certificate; it's yours, so continue)\n");
-            if goes_on {
+            if resumed {
                 say!(
                     "Resumed the previous class, so students don't need to join again. Use `--fresh` to start a new one."
                 );
@@ -149,24 +149,24 @@ async fn hold(args: &Args, mut keeper: Keeper, mut kept: Kept, goes_on: bool) ->
         }
     }
     let _ = std::io::stdout().flush();
-    let mut end = End::new().map_err(Failure::io("cannot install signal handlers"))?;
+    let mut end = ShutdownSignal::new().map_err(Failure::io("cannot install signal handlers"))?;
     loop {
         let over = tokio::select! {
-            () = end.comes() => true,
-            () = tokio::time::sleep(KEEP) => false,
+            () = end.recv() => true,
+            () = tokio::time::sleep(SAVE_INTERVAL) => false,
         };
         let room = open.room().clone();
-        if over || room.version() != kept.room.version() {
-            (kept.room, kept.at) = (room, now());
+        if over || room.version() != saved.room.version() {
+            (saved.room, saved.at) = (room, now());
             // Write on another thread, so that a slow disk doesn't delay responses to students.
-            let keeping = tokio::task::spawn_blocking(move || {
+            let saving = tokio::task::spawn_blocking(move || {
                 // A full disk shouldn't end the class.
-                if let Err(failure) = keeper.keep(&kept) {
+                if let Err(failure) = store.save(&saved) {
                     eprintln!("swarmlab: {failure}");
                 }
-                (keeper, kept)
+                (store, saved)
             });
-            (keeper, kept) = keeping.await.map_err(Failure::io("cannot save the class"))?;
+            (store, saved) = saving.await.map_err(Failure::io("cannot save the class"))?;
         }
         if over {
             eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");

@@ -133,7 +133,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
         }
     }
     let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
-    let files = folder::beside(&home, &assignment.id)?;
+    let files = folder::submission_files(&home, &assignment.id)?;
     let packed = home.join(format!("{name}.zip"));
     replace(&packed, &archive::pack(&name, &files)).map_err(Failure::io("cannot write the .zip file"))?;
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
@@ -166,7 +166,7 @@ fn choose<'h>(
         interrupt::watch();
         interrupt::farewell("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
         let mut files = classroom::Files::new();
-        for (path, content) in folder::beside(&homework.folder, &homework.class.assignment.id)?.iter() {
+        for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {
                 files.add(sheet::FILE, path, content.to_vec()).map_err(|found| Failure::usage(found.to_string()))?;
             }

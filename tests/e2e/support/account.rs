@@ -6,7 +6,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::{Done, User, eventually, processes};
+use super::{CommandResult, User, eventually, processes};
 
 /// A user with a home directory and a runtime directory.
 pub struct Account {
@@ -71,7 +71,7 @@ impl Account {
     /// Runs a line such as `check web`, which must exit with `code` and print all of `parts`. Returns all its output.
     #[track_caller]
     pub fn expect(&self, line: &str, code: i32, parts: &[&str]) -> String {
-        let done = Done::of(self.command(&line.split(' ').collect::<Vec<_>>()).output().unwrap());
+        let done = CommandResult::of(self.command(&line.split(' ').collect::<Vec<_>>()).output().unwrap());
         let output = format!("{}{}", done.out, done.err);
         let as_expected = done.code == Some(code) && parts.iter().all(|part| output.contains(part));
         assert!(as_expected, "as {}: {line}: wanted exit code {code} and {parts:?}: {done:?}", self.user.name());
@@ -81,7 +81,8 @@ impl Account {
     /// Waits until a shell line on `manager1` succeeds and prints `expected`.
     pub fn expect_on_manager(&self, line: &str, expected: &str) {
         eventually(&format!("as {}: {line}", self.user.name()), || {
-            let done = Done::of(self.command(&["shell", "manager1", "--", "sh", "-c", line]).output().unwrap());
+            let done =
+                CommandResult::of(self.command(&["shell", "manager1", "--", "sh", "-c", line]).output().unwrap());
             if done.code == Some(0) && done.out.trim() == expected { Ok(()) } else { Err(format!("{done:?}")) }
         });
     }

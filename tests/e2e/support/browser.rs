@@ -17,7 +17,7 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 /// The timeout for one message or condition.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A blocking WebSocket connection.
 pub struct Socket {
@@ -47,7 +47,7 @@ impl Socket {
 
     /// Waits for the next message.
     pub fn next(&mut self) -> Message {
-        let next = async { tokio::time::timeout(PATIENCE, self.stream.next()).await };
+        let next = async { tokio::time::timeout(TIMEOUT, self.stream.next()).await };
         self.runtime
             .block_on(next)
             .expect("no message within a minute")
@@ -79,17 +79,17 @@ impl Browser {
         }
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
         let mut process = command.spawn().expect("chromium is installed");
-        let mut said = BufReader::new(process.stderr.take().unwrap());
+        let mut printed = BufReader::new(process.stderr.take().unwrap());
         let mut line = String::new();
         let at = loop {
             line.clear();
-            assert!(said.read_line(&mut line).unwrap() > 0, "chromium exited");
+            assert!(printed.read_line(&mut line).unwrap() > 0, "chromium exited");
             if let Some(at) = line.trim().strip_prefix("DevTools listening on ") {
                 break at.to_owned();
             }
         };
         // Drain the pipe, so that Chromium doesn't block on writing to it.
-        std::thread::spawn(move || said.lines().for_each(drop));
+        std::thread::spawn(move || printed.lines().for_each(drop));
         let socket = Socket::connect(&at, None).unwrap();
         let mut browser = Self { process, socket, session: String::new(), asked: 0, _profile: profile };
         let target = browser.call("Target.createTarget", json!({ "url": address }));
@@ -133,7 +133,7 @@ impl Browser {
     pub fn until(&mut self, expression: &str) {
         let began = Instant::now();
         while self.value(&format!("Boolean({expression})")) != true {
-            assert!(began.elapsed() < PATIENCE, "not true within a minute: {expression}");
+            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}");
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -185,7 +185,7 @@ impl Browser {
                 return;
             }
             let instead = self.value("window.missed");
-            assert!(began.elapsed() < PATIENCE, "a click on {selector} goes to {instead}");
+            assert!(began.elapsed() < TIMEOUT, "a click on {selector} goes to {instead}");
         }
     }
 

@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 use super::{User, eventually, parent, processes, users};
 
 /// How long to wait for a condition. It's generous because test machines are busy.
-const PATIENCE: Duration = Duration::from_secs(40);
+const TIMEOUT: Duration = Duration::from_secs(40);
 
 /// A user's cluster, named `c`. The first word of each command line is the node to run it against.
 pub struct Cluster {
@@ -21,7 +21,7 @@ pub struct Cluster {
 
 /// The result of a finished command.
 #[derive(Debug)]
-pub struct Done {
+pub struct CommandResult {
     /// Exit code.
     pub code: Option<i32>,
     /// Standard output.
@@ -66,7 +66,7 @@ impl Cluster {
     /// Opens a raw connection to a node's socket.
     pub fn connect(&self, node: &str) -> UnixStream {
         let stream = UnixStream::connect(self.socket(node)).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         stream
     }
 
@@ -81,10 +81,10 @@ impl Cluster {
     }
 
     /// Runs a line such as `manager1 node ls`. It's split at whitespace, except within single quotes.
-    pub fn docker(&self, line: &str) -> Done {
+    pub fn docker(&self, line: &str) -> CommandResult {
         let words = words(line);
         let args: Vec<&str> = words[1..].iter().map(String::as_str).collect();
-        Done::of(self.command(&words[0], &args).output().unwrap())
+        CommandResult::of(self.command(&words[0], &args).output().unwrap())
     }
 
     /// Runs a line that must succeed, and returns its trimmed standard output.
@@ -97,13 +97,13 @@ impl Cluster {
     /// Runs a line that must exit with `code` and print `words` to standard error.
     pub fn refused(&self, line: &str, code: i32, words: &str) {
         let done = self.docker(line);
-        let told = done.code == Some(code) && done.err.contains(words);
-        assert!(told, "as {}: {line}: wanted exit {code} and {words:?}: {done:?}", self.user.name());
+        let matches = done.code == Some(code) && done.err.contains(words);
+        assert!(matches, "as {}: {line}: wanted exit {code} and {words:?}: {done:?}", self.user.name());
     }
 
     /// Repeats a line until it succeeds and its output satisfies `fact`.
     pub fn until(&self, line: &str, fact: impl Fn(&str) -> bool) -> String {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             let done = self.docker(line);
             if done.code == Some(0) && fact(done.out.trim()) {
@@ -145,7 +145,7 @@ impl Cluster {
     }
 
     /// Runs a line with `input` on standard input.
-    pub fn feed(&self, line: &str, input: &[u8]) -> Done {
+    pub fn feed(&self, line: &str, input: &[u8]) -> CommandResult {
         use std::io::Write as _;
         let words = words(line);
         let args: Vec<&str> = words[1..].iter().map(String::as_str).collect();
@@ -154,7 +154,7 @@ impl Cluster {
         let mut child = command.spawn().unwrap();
         // The write may fail, because the command can exit without reading all its input.
         let _ = child.stdin.take().unwrap().write_all(input);
-        Done::of(child.wait_with_output().unwrap())
+        CommandResult::of(child.wait_with_output().unwrap())
     }
 }
 
@@ -164,7 +164,7 @@ impl Drop for Cluster {
     }
 }
 
-impl Done {
+impl CommandResult {
     /// Converts the output of a finished process.
     pub fn of(output: Output) -> Self {
         Self {

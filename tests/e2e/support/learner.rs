@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{Done, User, eventually, users};
+use super::{CommandResult, User, eventually, users};
 
 /// A learner with a home directory that contains one lab.
 pub struct Learner {
@@ -47,7 +47,7 @@ impl Learner {
     /// Runs a line such as `check scale`, which must exit with `code`, and returns all its output.
     pub fn says(&self, line: &str, code: i32) -> String {
         let args: Vec<&str> = line.split(' ').collect();
-        let done = Done::of(self.command(&args).output().unwrap());
+        let done = CommandResult::of(self.command(&args).output().unwrap());
         assert_eq!(done.code, Some(code), "as {}: {line}: {done:?}", self.user.name());
         done.out + &done.err
     }
@@ -58,14 +58,15 @@ impl Learner {
         args.extend(line.split(' '));
         let socket = self.user.state().join("lab-chapter-7/nodes/manager1/docker.sock");
         let mut command = self.command(&args);
-        let done = Done::of(command.env("DOCKER_HOST", format!("unix://{}", socket.display())).output().unwrap());
+        let done =
+            CommandResult::of(command.env("DOCKER_HOST", format!("unix://{}", socket.display())).output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {line}: {done:?}", self.user.name());
         done.out.trim().to_owned()
     }
 
     /// Runs a shell line on a node, and returns its standard output.
     pub fn sh(&self, node: &str, line: &str) -> String {
-        let done = Done::of(self.command(&["shell", node, "--", "sh", "-c", line]).output().unwrap());
+        let done = CommandResult::of(self.command(&["shell", node, "--", "sh", "-c", line]).output().unwrap());
         assert_eq!(done.code, Some(0), "as {}: {line}: {done:?}", self.user.name());
         done.out
     }

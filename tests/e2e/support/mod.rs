@@ -11,7 +11,7 @@ mod traffic;
 
 pub use account::{Account, subdirectories};
 pub use browser::{Browser, Message, Socket};
-pub use cluster::{Cluster, Done, words};
+pub use cluster::{Cluster, CommandResult, words};
 pub use learner::Learner;
 pub use terminal::Terminal;
 pub use traffic::{Shares, poll};
@@ -24,7 +24,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// The UID of the ordinary user when root runs the tests. It doesn't have to exist in `/etc/passwd`.
-const SOMEBODY: u32 = 54_321;
+const UNPRIVILEGED_UID: u32 = 54_321;
 
 /// Returns the binary under test: `SWARMLAB_BIN` if set, or else the one that Cargo built. The variable is for users
 /// who can't read Cargo's target directory.
@@ -42,7 +42,7 @@ pub struct User {
 pub fn users() -> Vec<User> {
     let mut users = vec![User::new(None)];
     if nix::unistd::geteuid().is_root() {
-        users.push(User::new(Some(SOMEBODY)));
+        users.push(User::new(Some(UNPRIVILEGED_UID)));
     }
     users
 }
@@ -72,7 +72,7 @@ impl User {
     }
 
     /// Replaces the binary with a new file, as a rebuild does.
-    pub fn build_anew(&self) {
+    pub fn replace_binary(&self) {
         let next = self.home.path().join("next");
         fs::copy(self.binary(), &next).unwrap();
         fs::rename(next, self.binary()).unwrap();

@@ -15,7 +15,7 @@ use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 /// How long to wait for output. It's generous because test machines are busy.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The master side of a pseudoterminal. The program is killed on drop.
 pub struct Terminal {
@@ -77,7 +77,7 @@ impl Terminal {
     /// Waits until `text` appears in the raw output after the previous match.
     #[track_caller]
     pub fn until(&mut self, text: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Some(at) = self.seen.find(text) {
                 self.seen.drain(..at + text.len());
@@ -90,7 +90,7 @@ impl Terminal {
     /// Waits until `text` appears on the emulated screen. Use this for full-screen programs.
     #[track_caller]
     pub fn until_shown(&mut self, text: &str) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while !self.screen.shows().contains(text) {
             assert!(self.reads(deadline), "no {text:?} on\n{}", self.screen.shows());
         }
@@ -99,7 +99,7 @@ impl Terminal {
     /// Waits for the program to exit, and returns its exit code.
     #[track_caller]
     pub fn finish(mut self) -> Option<i32> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while self.reads(deadline) {}
         assert!(Instant::now() < deadline, "the program didn't exit: {:?}", self.seen);
         self.child.wait().unwrap().code()

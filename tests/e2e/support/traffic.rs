@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 use super::Cluster;
 
 /// How long a swarm may take to converge. It's generous because test machines are busy.
-const PATIENCE: Duration = Duration::from_secs(90);
+const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Calls `ask` until its result satisfies `wanted`. On timeout, panics with the last result.
 #[track_caller]
 pub fn poll<T: std::fmt::Debug>(what: &str, ask: impl Fn() -> T, wanted: impl Fn(&T) -> bool) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let answer = ask();
         if wanted(&answer) {
@@ -33,7 +33,7 @@ impl Cluster {
     }
 
     /// Sends `count` requests from a container, and counts the responses by hostname. Failures are counted under `-`.
-    pub fn tried(&self, node: &str, container: &str, url: &str, count: usize) -> Shares {
+    pub fn count_responses(&self, node: &str, container: &str, url: &str, count: usize) -> Shares {
         let mut shares = Shares::new();
         for _ in 0..count {
             let page = self.fetch(node, container, url).unwrap_or_else(|| "-".into());
@@ -64,12 +64,12 @@ impl Cluster {
     }
 
     /// Returns the sorted addresses in `10.5.0.0/24` that the managers allocated to a service's desired tasks.
-    pub fn given(&self, service: &str) -> Vec<String> {
+    pub fn allocated_addresses(&self, service: &str) -> Vec<String> {
         let tasks = self.ok(&format!("manager1 service ps -q --no-trunc -f desired-state=running {service}"));
         let tasks: Vec<&str> = tasks.split_whitespace().collect();
         let format = "{{range .NetworksAttachments}}{{range .Addresses}}{{.}} {{end}}{{end}}";
-        let told = self.ok(&format!("manager1 inspect --type task -f '{format}' {}", tasks.join(" ")));
-        let addresses = told.split_whitespace().filter(|address| address.starts_with("10.5.0."));
+        let output = self.ok(&format!("manager1 inspect --type task -f '{format}' {}", tasks.join(" ")));
+        let addresses = output.split_whitespace().filter(|address| address.starts_with("10.5.0."));
         let mut addresses: Vec<String> = addresses.map(|address| address.split('/').next().unwrap().into()).collect();
         addresses.sort();
         addresses

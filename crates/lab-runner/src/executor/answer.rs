@@ -14,9 +14,9 @@ use lab_cluster::engine::{self, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
 
 /// The timeout for a command that would run forever, such as `docker events`.
-const LOOKS_ON: Duration = Duration::from_secs(10);
+const ENDLESS_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a whole answer, as a multiple of the step's timeout for one command.
-const TIMES: u32 = 4;
+const TOTAL_TIMEOUT_FACTOR: u32 = 4;
 /// Interrupted commands don't count against that limit until they have taken at least this long together.
 const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
 /// A `docker` command isn't interrupted sooner than this, so that it sends its request on a busy machine too.
@@ -26,13 +26,13 @@ const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
 /// How much longer than the student a replay waits for a command to succeed, because a grading machine is busier.
 const WAIT_MARGIN: Duration = Duration::from_secs(15);
 /// How many times a command is retried after a transient refusal.
-const AGAIN: u32 = 5;
+const MAX_RETRIES: u32 = 5;
 /// The maximum wait between two commands for a node's role change to finish.
-const BREATH: Duration = Duration::from_secs(5);
+const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between retries.
-const A_MOMENT: Duration = Duration::from_millis(300);
+const RETRY_DELAY: Duration = Duration::from_millis(300);
 /// How many other objects to try for an id that the student copied.
-const OTHERS: usize = 4;
+const MAX_ALTERNATIVE_IDS: usize = 4;
 /// The heartbeat period for exercises that lose a node. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
 /// The timeout for one Docker API request.
@@ -40,7 +40,7 @@ const API_TIMEOUT: Duration = Duration::from_secs(10);
 /// The exit code of a command that was interrupted by Ctrl-C. Higher codes mean other signals.
 const INTERRUPTED: i32 = 130;
 /// How many bytes of a command's output are stored.
-const KEPT: usize = 16 << 10;
+const MAX_STORED_OUTPUT: usize = 16 << 10;
 
 impl Executor<'_> {
     /// Shortens the heartbeat period, so that managers notice a lost node in a few seconds instead of fifteen. Returns
@@ -48,7 +48,7 @@ impl Executor<'_> {
     ///
     /// This speeds up the grading of exercises that lose a node. Use it only for those: on a busy machine, healthy
     /// nodes sometimes miss such a short deadline, and the managers then report the wrong state for their tasks.
-    pub(super) fn quicken(&self) -> bool {
+    pub(super) fn shorten_heartbeat(&self) -> bool {
         let Some(manager) = self.cluster.nodes().first() else { return false };
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
         let call = |method, path: &str, body: Option<&Value>| api::call(&socket, method, path, body, API_TIMEOUT).ok();
@@ -64,35 +64,39 @@ impl Executor<'_> {
     /// The flag is `false` if a command couldn't be started at all, for example because its node was powered off.
     pub fn answer(&mut self, step: &Step, commands: &[Command]) -> (Vec<Ran>, bool) {
         if commands.iter().any(|command| command.node == LAB_NODE) {
-            self.quicken();
+            self.shorten_heartbeat();
         }
-        let mut end = Instant::now() + step.timeout * TIMES;
-        let mut spare = INTERRUPTED_TOTAL.max(step.timeout * TIMES);
+        let mut end = Instant::now() + step.timeout * TOTAL_TIMEOUT_FACTOR;
+        let mut spare = INTERRUPTED_TOTAL.max(step.timeout * TOTAL_TIMEOUT_FACTOR);
         let interrupted = |command: &Command| matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)));
         let share =
             spare / u32::try_from(commands.iter().filter(|one| interrupted(one)).count().max(1)).unwrap_or(u32::MAX);
-        let (mut all, mut sure) = (Vec::new(), true);
+        let (mut all, mut all_started) = (Vec::new(), true);
         for (at, command) in commands.iter().enumerate() {
             // In the student's lab, role changes finished while the student read the previous output.
-            let breath = (Instant::now() + BREATH).min(end);
-            while at > 0 && Instant::now() < breath && convergence::changes_role(self.cluster).is_some() {
-                std::thread::sleep(A_MOMENT);
+            let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(end);
+            while at > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
+                std::thread::sleep(RETRY_DELAY);
             }
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 let why = format!(
                     "the time limit of {} s for the whole exercise was exceeded",
-                    (step.timeout * TIMES).as_secs()
+                    (step.timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
                 );
                 all.push(ran(command, End::Stopped(why), String::new()));
                 break;
             }
-            let own = if looks_on(&command.line) { LOOKS_ON.min(step.timeout) } else { step.timeout };
+            let own = if runs_until_interrupted(&command.line) {
+                ENDLESS_COMMAND_TIMEOUT.min(step.timeout)
+            } else {
+                step.timeout
+            };
             // A command that hangs must leave time for the ones after it.
             let left = if at + 1 < commands.len() { left / 2 } else { left };
             let (began, timeout) = (Instant::now(), own.min(if interrupted(command) { share } else { left }));
             all.push(self.annotated(command, timeout).unwrap_or_else(|error| {
-                sure = false;
+                all_started = false;
                 ran(
                     command,
                     End::Stopped(format!("cannot run the command on {}: {error}", command.node)),
@@ -103,9 +107,9 @@ impl Executor<'_> {
                 let free = began.elapsed().min(spare);
                 (end, spare) = (end + free, spare - free);
             }
-            self.tell_losses_after(commands, at);
+            self.report_lost_nodes_after(commands, at);
         }
-        (all, sure)
+        (all, all_started)
     }
 
     /// Runs one command. If it succeeded in the lab only after a pause, it is retried until that pause is over.
@@ -116,8 +120,8 @@ impl Executor<'_> {
         };
         let began = Instant::now();
         let mut done = self.typed(command, timeout)?;
-        while matches!(done.end, End::Exit(1..)) && began.elapsed() + A_MOMENT < wait {
-            std::thread::sleep(A_MOMENT);
+        while matches!(done.end, End::Exit(1..)) && began.elapsed() + RETRY_DELAY < wait {
+            std::thread::sleep(RETRY_DELAY);
             done = self.typed(command, timeout)?;
         }
         Ok(done)
@@ -126,13 +130,14 @@ impl Executor<'_> {
     /// Runs one command, translating the ids and tokens that the student copied from another cluster. Each is mapped to
     /// the newest value of its kind in this cluster; if the command then fails, older values are tried.
     fn typed(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
-        self.bind_loose(&command.line);
+        self.bind_unrecorded(&command.line);
         let once = || self.once(command, &self.as_now(&command.line), timeout);
-        let mut done = until_unchanged(once, |done| &done.output)?;
+        let mut done = retry_transient(once, |done| &done.output)?;
         let copied =
             recording::values(&command.line).into_iter().find(|(_, quoted)| self.bindings.contains_key(quoted));
         if let (End::Exit(1..INTERRUPTED), Some((class, quoted))) = (&done.end, copied) {
-            let of_kind = self.loose.iter().rev().filter(|(own, _)| *own == class).map(|(_, value)| value.clone());
+            let of_kind =
+                self.seen_values.iter().rev().filter(|(own, _)| *own == class).map(|(_, value)| value.clone());
             let tried = self.bindings.get(&quoted).cloned();
             let mut others: Vec<String> = Vec::new();
             for other in of_kind.filter(|value| Some(value) != tried.as_ref()) {
@@ -140,7 +145,7 @@ impl Executor<'_> {
                     others.push(other);
                 }
             }
-            for other in others.into_iter().take(OTHERS) {
+            for other in others.into_iter().take(MAX_ALTERNATIVE_IDS) {
                 self.bindings.insert(quoted.clone(), other);
                 let again = self.once(command, &self.as_now(&command.line), timeout)?;
                 if again.end == End::Exit(0) {
@@ -149,7 +154,7 @@ impl Executor<'_> {
                 }
             }
         }
-        self.loose.extend(recording::values(&recording::tidy(&done.output)));
+        self.seen_values.extend(recording::values(&recording::tidy(&done.output)));
         self.saved.extend(command.save.clone().map(|name| (name, done.output.trim().to_owned())));
         Ok(done)
     }
@@ -169,11 +174,11 @@ impl Executor<'_> {
             let output = format!("no node `{}` in this cluster; the nodes are {}\n", command.node, known.join(", "));
             return Ok(ran(command, End::Exit(127), output));
         }
-        let env = self.saved.clone().into_iter().chain(patience()).collect();
+        let env = self.saved.clone().into_iter().chain(monitor_env()).collect();
         let interrupt = interrupt_after(line, timeout);
         let timeout = interrupt.map_or(timeout, |after| after + INTERRUPT_GRACE);
         let options =
-            ExecOptions { timeout, env, output_limit: answer_shell::MOST_OUTPUT + 1, ..ExecOptions::default() };
+            ExecOptions { timeout, env, output_limit: answer_shell::MAX_OUTPUT_BYTES + 1, ..ExecOptions::default() };
         let mut argv = vec!["swarmlab".to_owned(), answer_shell::MODE.to_owned()];
         if let Some(after) = interrupt {
             argv.extend([answer_shell::INTERRUPT.to_owned(), after.as_millis().to_string()]);
@@ -182,26 +187,27 @@ impl Executor<'_> {
         let result = self.cluster.exec(&command.node, &engine::Command::Argv(argv), &options);
         lab_cluster::interrupt::hold_if_stopping();
         let result = result?;
-        let end = if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { how(&result, timeout) };
+        let end =
+            if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { outcome(&result, timeout) };
         Ok(ran(command, end, String::from_utf8_lossy(&result.output).into_owned()))
     }
 }
 
 /// Docker errors that may be transient: an object changed between the client's two requests, or a manager on a busy
 /// machine was briefly unreachable.
-const PASSING: [&str; 2] = ["update out of sequence", "this would result in a loss of quorum"];
+const TRANSIENT_ERRORS: [&str; 2] = ["update out of sequence", "this would result in a loss of quorum"];
 
 /// Retries a command while Docker refuses it with a transient error, as a person would.
-pub(super) fn until_unchanged<T>(
+pub(super) fn retry_transient<T>(
     mut once: impl FnMut() -> Result<T, EngineError>,
     output: impl Fn(&T) -> &str,
 ) -> Result<T, EngineError> {
     let mut done = once()?;
-    for _ in 0..AGAIN {
-        if !PASSING.iter().any(|refusal| output(&done).contains(refusal)) {
+    for _ in 0..MAX_RETRIES {
+        if !TRANSIENT_ERRORS.iter().any(|refusal| output(&done).contains(refusal)) {
             break;
         }
-        std::thread::sleep(A_MOMENT);
+        std::thread::sleep(RETRY_DELAY);
         done = once()?;
     }
     Ok(done)
@@ -209,27 +215,27 @@ pub(super) fn until_unchanged<T>(
 
 /// Returns the environment variable that shortens how long `docker service create` monitors running tasks. The checks
 /// verify stability more reliably.
-pub(super) fn patience() -> Option<(String, String)> {
+pub(super) fn monitor_env() -> Option<(String, String)> {
     Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
 }
 
 fn ran(command: &Command, end: End, mut output: String) -> Ran {
-    if let Some((cut, _)) = output.char_indices().find(|(at, _)| *at >= KEPT) {
+    if let Some((cut, _)) = output.char_indices().find(|(at, _)| *at >= MAX_STORED_OUTPUT) {
         output.truncate(cut);
     }
     Ran { line: command.source_line, node: command.node.clone(), command: command.line.clone(), end, output }
 }
 
-fn how(result: &ExecResult, timeout: Duration) -> End {
+fn outcome(result: &ExecResult, timeout: Duration) -> End {
     let of_signal = |signal: nix::sys::signal::Signal| 128 + signal as i32;
-    if result.truncated || result.output.len() > answer_shell::MOST_OUTPUT {
-        End::Flooded(answer_shell::MOST_OUTPUT as u64)
+    if result.truncated || result.output.len() > answer_shell::MAX_OUTPUT_BYTES {
+        End::Flooded(answer_shell::MAX_OUTPUT_BYTES as u64)
     } else if result.timed_out {
         End::TimedOut(timeout.as_secs().max(1))
     } else if result.exit_code == of_signal(nix::sys::signal::SIGXCPU) {
-        End::Stopped(format!("exceeded the CPU time limit of {} s", answer_shell::MOST_SECONDS))
+        End::Stopped(format!("exceeded the CPU time limit of {} s", answer_shell::MAX_CPU_SECONDS))
     } else if result.exit_code == of_signal(nix::sys::signal::SIGXFSZ) {
-        End::Stopped(format!("exceeded the file size limit of {} MiB", answer_shell::MOST_FILE >> 20))
+        End::Stopped(format!("exceeded the file size limit of {} MiB", answer_shell::MAX_FILE_BYTES >> 20))
     } else {
         End::Exit(result.exit_code)
     }
@@ -260,7 +266,7 @@ fn without_terminal(line: &str) -> String {
 }
 
 /// Returns whether a command runs until the user presses Ctrl-C.
-fn looks_on(line: &str) -> bool {
+fn runs_until_interrupted(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     let begins = |with: &[&str]| words.starts_with(with);
     let follows = words.iter().any(|word| ["-f", "--follow"].contains(word)) && words.contains(&"logs");
@@ -291,10 +297,10 @@ mod tests {
     #[test]
     fn detects_commands_that_run_until_interrupted() {
         for line in ["docker service logs -f web", "watch docker node ls", "docker events", "docker logs --follow a"] {
-            assert!(looks_on(line), "{line}");
+            assert!(runs_until_interrupted(line), "{line}");
         }
         for line in ["docker service logs web", "docker rm -f web", "docker service create --name top a"] {
-            assert!(!looks_on(line), "{line}");
+            assert!(!runs_until_interrupted(line), "{line}");
         }
     }
 }

@@ -26,16 +26,16 @@ pub const INTERRUPT: &str = "--interrupt";
 /// The file that holds the number of the current shell; see [`annotation::shell_of`].
 const CURRENT_SHELL: &str = "/tmp/.shell-number";
 /// The maximum output of one command, in bytes.
-pub const MOST_OUTPUT: usize = lab::limits::OUTPUT_BYTES;
+pub const MAX_OUTPUT_BYTES: usize = lab::limits::OUTPUT_BYTES;
 /// The maximum CPU time of one process, in seconds.
-pub const MOST_SECONDS: u64 = 30;
+pub const MAX_CPU_SECONDS: u64 = 30;
 /// The maximum size of a file that a command writes, in bytes.
-pub const MOST_FILE: u64 = 256 << 20;
+pub const MAX_FILE_BYTES: u64 = 256 << 20;
 /// The maximum memory of one process, in bytes.
-const MOST_MEMORY: u64 = 768 << 20;
+const MAX_MEMORY_BYTES: u64 = 768 << 20;
 /// The maximum number of processes and threads in the cluster, including daemons and containers. A few hundred is
 /// normal.
-const MOST_PROCESSES: u64 = 800;
+const MAX_PROCESSES: u64 = 800;
 
 /// A wrapper script that carries variables, functions, aliases and the working directory over from the previous
 /// command, as an interactive shell would.
@@ -70,15 +70,15 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8> {
-    for (what, most) in [
-        (Resource::RLIMIT_NPROC, MOST_PROCESSES),
-        (Resource::RLIMIT_DATA, MOST_MEMORY),
-        (Resource::RLIMIT_CPU, MOST_SECONDS),
-        (Resource::RLIMIT_FSIZE, MOST_FILE),
+    for (what, limit) in [
+        (Resource::RLIMIT_NPROC, MAX_PROCESSES),
+        (Resource::RLIMIT_DATA, MAX_MEMORY_BYTES),
+        (Resource::RLIMIT_CPU, MAX_CPU_SECONDS),
+        (Resource::RLIMIT_FSIZE, MAX_FILE_BYTES),
         (Resource::RLIMIT_CORE, 0),
     ] {
         // This fails if the limit is already lower, which is fine.
-        let _ = setrlimit(what, most, most);
+        let _ = setrlimit(what, limit, limit);
     }
     // The cluster's daemons take priority over the answer.
     // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
@@ -99,7 +99,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     // `command` owns the pipe's write ends, and reading wouldn't reach EOF while they are open.
     drop(command);
     let mut bytes = [0u8; 16 << 10];
-    let mut told = 0;
+    let mut written = 0;
     loop {
         let mut fds = [PollFd::new(output.as_fd(), PollFlags::POLLIN)];
         // Poll with a timeout, because a background process may keep the pipe open forever.
@@ -114,11 +114,11 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             continue;
         }
         let count = output.read(&mut bytes)?;
-        told += count;
+        written += count;
         if count == 0 || std::io::stdout().write_all(&bytes[..count]).is_err() {
             break;
         }
-        if told > MOST_OUTPUT {
+        if written > MAX_OUTPUT_BYTES {
             // The caller can tell from the output's length why the command was killed.
             let _ = child.kill();
             break;

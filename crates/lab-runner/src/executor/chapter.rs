@@ -57,7 +57,7 @@ fn settings(cluster: &lab::ClusterNeeds, node: &str) -> DaemonSettings {
 }
 
 /// Returns a cluster name that is unique to this process.
-pub fn own_name(lab: &Lab) -> String {
+pub fn unique_name(lab: &Lab) -> String {
     let stem: String = lab.id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(12).collect();
     format!("{stem}-{}", std::process::id())
 }
@@ -82,7 +82,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
         None => lab.steps.iter().collect(),
     };
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
-    let name = options.keep.clone().unwrap_or_else(|| own_name(lab));
+    let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
     let spec = ClusterSpec { listen: options.listen, ..cluster_spec(lab, name, lifetime, options.fixtures.clone()) };
     let cluster = match engine.refuses(&names(&wanted)).and_then(|()| boot(engine, &spec, listen)) {
         Ok(cluster) => cluster,

@@ -120,7 +120,7 @@ impl Summary {
             }
         }
         // A task in a crash loop will have exited before the summary is compared.
-        let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.fails_again(task)).collect();
+        let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.is_crash_looping(task)).collect();
         let lasts = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
         facts.extend(running.map(|task| text(task, "/ID")).filter(|id| lasts(id)).map(|id| format!("task {id} runs")));

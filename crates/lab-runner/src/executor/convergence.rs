@@ -12,7 +12,7 @@ use lab_cluster::engine::{Cluster, Role, api};
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a leader.
-const ELECTION: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Describes one change in progress that affects `step`. Returns `None` if the swarm has converged or can't be queried.
 pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
@@ -46,10 +46,10 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
 
 /// Waits until a restarted cluster has elected a leader. Returns immediately if it can't elect one.
 pub fn await_leader(cluster: &dyn Cluster) {
-    let end = Instant::now() + ELECTION;
-    let mut told = false;
+    let end = Instant::now() + ELECTION_TIMEOUT;
+    let mut announced = false;
     while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < end {
-        if !std::mem::replace(&mut told, true) {
+        if !std::mem::replace(&mut announced, true) {
             eprintln!("Waiting for the managers to elect a leader ...");
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -71,13 +71,13 @@ pub fn can_elect(cluster: &dyn Cluster) -> bool {
 }
 
 /// Describes a change in progress on the nodes, ignoring services.
-pub fn of_nodes(cluster: &dyn Cluster) -> Option<String> {
+pub fn node_activity(cluster: &dyn Cluster) -> Option<String> {
     View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
 }
 
 /// Describes a node whose daemon hasn't adopted its new role yet. Until it has, it refuses requests that need the new
 /// role.
-pub fn changes_role(cluster: &dyn Cluster) -> Option<String> {
+pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     let (_, nodes) = nodes(cluster)?;
     let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
     ready.map(|node| (text(node, "/Description/Hostname"), text(node, "/ID"), text(node, "/Spec/Role"))).find_map(
@@ -140,26 +140,26 @@ impl View {
     }
 
     /// Returns whether this task's slot is in a crash loop, in which case the next task won't change anything.
-    pub fn fails_again(&self, task: &Value) -> bool {
+    pub fn is_crash_looping(&self, task: &Value) -> bool {
         // A global service has one task per node and no slots.
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
         // Failures of an earlier spec say nothing about a task that is meant to fix them.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let ended = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
-        let was_lost = |task: &Value| LOST.iter().any(|error| text(task, "/Status/Err").contains(error));
-        list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= FAILURES
+        let was_lost = |task: &Value| NODE_LOSS_ERRORS.iter().any(|error| text(task, "/Status/Err").contains(error));
+        list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= CRASH_LOOP_FAILURES
     }
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
-        let named = |name: &str| step.checks.iter().any(|check| names(check, name));
+        let named = |name: &str| step.checks.iter().any(|check| mentions(check, name));
         let services: Vec<&Value> = list(&self.services).collect();
         let ready: Vec<&str> = list(&self.nodes)
             .filter(|node| text(node, "/Status/State") == "ready")
             .map(|node| text(node, "/ID"))
             .collect();
         // The state of a task on a lost node is never updated again.
-        let heard_of = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
+        let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
         let any_named = services.iter().any(|service| named(text(service, "/Spec/Name")));
         services.into_iter().find_map(|service| {
             let name = text(service, "/Spec/Name");
@@ -175,17 +175,19 @@ impl View {
                 "rollback_started" if !waits => return Some(format!("`{name}` is being rolled back")),
                 _ => {}
             }
-            own.filter(heard_of).filter(|task| !self.fails_again(task)).find_map(|task| moving(name, task))
+            own.filter(is_reachable)
+                .filter(|task| !self.is_crash_looping(task))
+                .find_map(|task| task_activity(name, task))
         })
     }
 }
 
 /// The number of exited tasks in one slot that counts as a crash loop.
-const FAILURES: usize = 2;
+const CRASH_LOOP_FAILURES: usize = 2;
 
 /// Errors of a task whose container was lost with its node's power or disk, in swarmlab and in Docker. Its replacement
 /// may well succeed.
-const LOST: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
+const NODE_LOSS_ERRORS: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
 /// Returns whether the task is pending because no node is suitable.
 fn is_stuck(task: &Value) -> bool {
@@ -193,7 +195,7 @@ fn is_stuck(task: &Value) -> bool {
 }
 
 /// Describes a task that is moving towards its desired state. Unschedulable and finished tasks don't count.
-fn moving(service: &str, task: &Value) -> Option<String> {
+fn task_activity(service: &str, task: &Value) -> Option<String> {
     let (wanted, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
     match (wanted, state) {
         ("running" | "ready", "new" | "pending" | "assigned" | "accepted" | "preparing" | "ready" | "starting")
@@ -207,7 +209,7 @@ fn moving(service: &str, task: &Value) -> Option<String> {
 }
 
 /// Returns whether a check mentions this service.
-fn names(check: &Check, service: &str) -> bool {
+fn mentions(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
     let asked = match &check.kind {
         CheckKind::Api { path, .. } => path.as_str(),
@@ -272,7 +274,8 @@ mod tests {
     fn tasks_lost_with_their_node_are_not_a_crash_loop() {
         let is_crash_loop = |errors: [&str; 2]| {
             let failed = |error| serde_json::json!({ "Slot": 1, "Status": { "State": "failed", "Err": error } });
-            View { tasks: errors.map(failed).into(), ..View::default() }.fails_again(&serde_json::json!({ "Slot": 1 }))
+            View { tasks: errors.map(failed).into(), ..View::default() }
+                .is_crash_looping(&serde_json::json!({ "Slot": 1 }))
         };
         assert!(is_crash_loop(["task: non-zero exit (1)", "task: non-zero exit (137)"]));
         assert!(!is_crash_loop(["task: non-zero exit (1)", "No such container: 7765cf51"]));
@@ -283,7 +286,7 @@ mod tests {
     fn only_tasks_that_can_change_state_are_in_progress() {
         let task = |wanted: &str, state: &str, error: &str| {
             let task = serde_json::json!({ "DesiredState": wanted, "Status": { "State": state, "Err": error } });
-            moving("web", &task).is_some()
+            task_activity("web", &task).is_some()
         };
         assert!(task("running", "preparing", ""));
         assert!(task("ready", "ready", ""));

@@ -96,7 +96,8 @@ impl Executor<'_> {
         // Query activity first, so that an exercise's checks only count if the swarm had converged before they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);
         let observer = Observer::new(self.cluster);
-        let results: Vec<CheckResult> = judge.checks().iter().map(|check| self.look_with(&observer, check)).collect();
+        let results: Vec<CheckResult> =
+            judge.checks().iter().map(|check| self.observe_with(&observer, check)).collect();
         let (activity, latency) = before.or_else(|| judge.needs_activity(&results).then(activity)).unwrap_or_default();
         Round { at: self.began.elapsed(), results, activity, latency }
     }

@@ -12,8 +12,8 @@ use super::convergence::{self, text};
 use lab_cluster::engine::api::{self, ApiError};
 
 /// How long to wait for a leader to notify.
-const LEADER: Duration = Duration::from_secs(15);
-const A_MOMENT: Duration = Duration::from_millis(100);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -22,15 +22,15 @@ impl Executor<'_> {
     ///
     /// This does nothing if no leader can be elected or the engine doesn't support it. The heartbeat timeout applies
     /// then.
-    pub(super) fn tell_losses_after(&self, commands: &[Command], at: usize) {
+    pub(super) fn report_lost_nodes_after(&self, commands: &[Command], at: usize) {
         let of_lab = |at: usize| commands.get(at).is_some_and(|command| command.node == LAB_NODE);
         if self.grades && of_lab(at) && !of_lab(at + 1) {
-            self.tell_losses();
+            self.report_lost_nodes();
         }
     }
 
-    fn tell_losses(&self) {
-        let end = Instant::now() + LEADER;
+    fn report_lost_nodes(&self) {
+        let end = Instant::now() + LEADER_TIMEOUT;
         while Instant::now() < end {
             let Ok(broken) = self.cluster.broken() else { return };
             if broken.nodes.is_empty() {
@@ -40,7 +40,7 @@ impl Executor<'_> {
                 if !convergence::can_elect(self.cluster) {
                     return;
                 }
-                std::thread::sleep(A_MOMENT);
+                std::thread::sleep(POLL_INTERVAL);
                 continue;
             };
             let Ok(socket) = self.cluster.socket(&manager) else { return };
@@ -49,12 +49,12 @@ impl Executor<'_> {
                 .filter(|node| off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
                 .map(|node| text(node, "/ID"))
                 .collect();
-            let told = unnoticed.iter().try_for_each(|id| {
+            let result = unnoticed.iter().try_for_each(|id| {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
             // Retry after other errors, such as a demoted manager. A 404 means that the engine doesn't support the
             // request.
-            if unnoticed.is_empty() || matches!(told, Err(ApiError::Refused { status: 404, .. })) {
+            if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {
                 return;
             }
         }

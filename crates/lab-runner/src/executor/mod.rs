@@ -63,10 +63,10 @@ pub type Listener<'l> = dyn FnMut(Event<'_>) + 'l;
 /// The variables and id mappings that an executor has collected. They remain valid for a cluster restored from a
 /// snapshot.
 #[derive(Clone)]
-pub struct Memory {
+pub struct ExecutorState {
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
-    loose: Vec<(&'static str, String)>,
+    seen_values: Vec<(&'static str, String)>,
 }
 
 /// Runs steps on one cluster.
@@ -80,13 +80,13 @@ pub struct Executor<'a> {
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
     /// Ids and tokens that commands have printed, with the newest last.
-    loose: Vec<(&'static str, String)>,
+    seen_values: Vec<(&'static str, String)>,
     /// Whether results are shown to a learner, so that the answers to riddles must be hidden.
     conceals: bool,
     /// Whether this executor grades answers, concurrently with others.
     grades: bool,
     /// Whether a learner is waiting, in which case a failed command is retried only while the swarm is converging.
-    hurries: bool,
+    fails_fast: bool,
     /// Retries after transient Docker errors that haven't been reported yet.
     retries: Vec<CheckResult>,
     began: Instant,
@@ -100,10 +100,10 @@ impl<'a> Executor<'a> {
             lacks,
             saved: BTreeMap::new(),
             bindings: BTreeMap::new(),
-            loose: Vec::new(),
+            seen_values: Vec::new(),
             conceals: false,
             grades: false,
-            hurries: false,
+            fails_fast: false,
             retries: Vec::new(),
             began: Instant::now(),
         }
@@ -115,35 +115,39 @@ impl<'a> Executor<'a> {
     }
 
     /// Creates an executor for grading.
-    pub fn for_grades(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
+    pub fn for_grading(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { grades: true, ..Self::new(cluster, lacks) }
     }
 
     /// Makes the executor retry a failed command only while the swarm is converging. Use this when a learner is
     /// waiting.
-    pub fn in_a_hurry(self) -> Self {
-        Self { hurries: true, ..self }
+    pub fn fail_fast(self) -> Self {
+        Self { fails_fast: true, ..self }
     }
 
     /// Returns the variables and id mappings collected so far.
-    pub fn memory(&self) -> Memory {
-        Memory { saved: self.saved.clone(), bindings: self.bindings.clone(), loose: self.loose.clone() }
+    pub fn state(&self) -> ExecutorState {
+        ExecutorState {
+            saved: self.saved.clone(),
+            bindings: self.bindings.clone(),
+            seen_values: self.seen_values.clone(),
+        }
     }
 
     /// Restores the variables and id mappings of another executor.
-    pub fn recall(&mut self, memory: Memory) {
-        Memory { saved: self.saved, bindings: self.bindings, loose: self.loose } = memory;
+    pub fn restore_state(&mut self, saved_state: ExecutorState) {
+        ExecutorState { saved: self.saved, bindings: self.bindings, seen_values: self.seen_values } = saved_state;
     }
 
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Instant::now();
-        let elsewhere = || self.cluster.elsewhere().and_then(|swarm| reach::out_of_reach(step, swarm));
+        let elsewhere = || self.cluster.elsewhere().and_then(|swarm| reach::remote_skip_reason(step, swarm));
         if let Some(reason) = self.skips(&step.skip, &step.requires).or_else(elsewhere) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
         let mut report = StepReport::new(step, Status::Pass, None);
-        match self.way(step, &mut report, listen) {
+        match self.run_commands(step, &mut report, listen) {
             Ok(true) => report.checks.extend(self.judge(step, WaitPolicy::Timeouts, listen).checks),
             Ok(false) => {}
             Err(error) => report.reason = Some(error.to_string()),
@@ -157,7 +161,12 @@ impl<'a> Executor<'a> {
     }
 
     /// Runs the commands of a step. Returns `false` if one failed and the rest were skipped.
-    fn way(&mut self, step: &Step, report: &mut StepReport, listen: &mut Listener<'_>) -> Result<bool, EngineError> {
+    fn run_commands(
+        &mut self,
+        step: &Step,
+        report: &mut StepReport,
+        listen: &mut Listener<'_>,
+    ) -> Result<bool, EngineError> {
         let last = step.way().len();
         for (at, command) in step.way().iter().enumerate() {
             let number = at + 1;
@@ -165,7 +174,7 @@ impl<'a> Executor<'a> {
             let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&done));
             for retry in std::mem::take(&mut self.retries) {
-                self.tell(
+                self.add_check(
                     CheckReport::implied(&format!("{}/retry-{number}", step.id), "retry", RETRIED, retry),
                     report,
                     listen,
@@ -181,12 +190,16 @@ impl<'a> Executor<'a> {
             report.commands.push(done);
             if !step.continue_on_error || timed_out {
                 let id = format!("{}/exit-{number}", step.id);
-                self.tell(CheckReport::implied(&id, "exit", "The command exits as expected.", exit), report, listen);
+                self.add_check(
+                    CheckReport::implied(&id, "exit", "The command exits as expected.", exit),
+                    report,
+                    listen,
+                );
             }
             if let Some(result) = compared.filter(|_| exit_good) {
                 let id = format!("{}/recording-{number}", step.id);
                 let words = "The output matches the chapter.";
-                self.tell(CheckReport::implied(&id, "recording", words, result), report, listen);
+                self.add_check(CheckReport::implied(&id, "recording", words, result), report, listen);
             }
             if !exit_good {
                 return Ok(false);
@@ -214,7 +227,7 @@ impl<'a> Executor<'a> {
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
                 return Ok((done, timed_out, None));
             };
-            if done.exit == command.exit || !self.hurries || convergence::under_way(self.cluster, step).is_some() {
+            if done.exit == command.exit || !self.fails_fast || convergence::under_way(self.cluster, step).is_some() {
                 quiet_since = Instant::now();
             }
             if held || quiet_since.elapsed() >= lab::PROPAGATION {
@@ -227,7 +240,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    fn tell(&self, check: CheckReport, report: &mut StepReport, listen: &mut Listener<'_>) {
+    fn add_check(&self, check: CheckReport, report: &mut StepReport, listen: &mut Listener<'_>) {
         listen(Event::CheckDone(&check));
         report.checks.push(check);
     }
@@ -240,7 +253,7 @@ impl<'a> Executor<'a> {
     ) -> Result<Result<(), CommandReport>, EngineError> {
         for (at, command) in commands.iter().enumerate() {
             let (done, timed_out) = self.command(command, timeout)?;
-            self.tell_losses_after(commands, at);
+            self.report_lost_nodes_after(commands, at);
             if let Some(recording) = &command.recording {
                 self.learn(&recording.text, &done.output);
             }
@@ -255,18 +268,18 @@ impl<'a> Executor<'a> {
     fn learn(&mut self, recorded: &str, output: &str) {
         let observed = recording::tidy(output);
         self.bindings.extend(recording::bindings(recorded, &observed));
-        self.loose.extend(recording::values(&observed));
+        self.seen_values.extend(recording::values(&observed));
     }
 
     /// Maps each unknown id or token in `line` to the newest value of its kind, as a reader would copy the latest
     /// output. This is needed for chapters that haven't been recorded yet.
-    fn bind_loose(&mut self, line: &str) {
+    fn bind_unrecorded(&mut self, line: &str) {
         for (class, quoted) in recording::values(line) {
-            let real = self.loose.iter().any(|(_, value)| *value == quoted);
+            let real = self.seen_values.iter().any(|(_, value)| *value == quoted);
             if real || self.bindings.contains_key(&quoted) {
                 continue;
             }
-            if let Some((_, value)) = self.loose.iter().rev().find(|(c, _)| *c == class) {
+            if let Some((_, value)) = self.seen_values.iter().rev().find(|(c, _)| *c == class) {
                 self.bindings.insert(quoted, value.clone());
             }
         }
@@ -275,7 +288,7 @@ impl<'a> Executor<'a> {
     /// Runs one command, and also returns whether it timed out.
     fn command(&mut self, command: &lab::Command, timeout: Duration) -> Result<(CommandReport, bool), EngineError> {
         if command.recording.is_some() {
-            self.bind_loose(&command.line);
+            self.bind_unrecorded(&command.line);
         }
         let line = self.as_now(&command.line);
         let result = if command.node == LAB_NODE {
@@ -292,7 +305,7 @@ impl<'a> Executor<'a> {
             let once = || self.cluster.exec(&command.node, &shell, &options);
             let mut attempts = Vec::new();
             let once = || once().inspect(|done| attempts.push(String::from_utf8_lossy(&done.output).trim().to_owned()));
-            let result = answer::until_unchanged(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
+            let result = answer::retry_transient(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
             attempts.pop();
             let retry = |seen| CheckResult {
                 status: Status::Pass,
@@ -324,10 +337,10 @@ impl<'a> Executor<'a> {
 
     /// Observes a check once.
     pub fn look(&self, check: &Check) -> CheckResult {
-        self.look_with(&Observer::new(self.cluster), check)
+        self.observe_with(&Observer::new(self.cluster), check)
     }
 
-    fn look_with(&self, observer: &Observer<'_>, check: &Check) -> CheckResult {
+    fn observe_with(&self, observer: &Observer<'_>, check: &Check) -> CheckResult {
         if let Some(reason) = self.skips(&check.skip, &check.requires) {
             return CheckResult::skipped(check, &reason);
         }
@@ -347,13 +360,15 @@ impl<'a> Executor<'a> {
         observer: &Observer<'_>,
         checks: impl IntoIterator<Item = &'c Check>,
     ) -> Option<&'c Check> {
-        checks.into_iter().find(|check| !matches!(self.look_with(observer, check).status, Status::Pass | Status::Skip))
+        checks
+            .into_iter()
+            .find(|check| !matches!(self.observe_with(observer, check).status, Status::Pass | Status::Skip))
     }
 
     fn skips(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
         let engine = self.cluster.engine();
-        let told = skip.get(engine).map(|reason| format!("not available on the {engine} engine: {reason}"));
-        told.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))
+        let reason = skip.get(engine).map(|reason| format!("not available on the {engine} engine: {reason}"));
+        reason.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))
     }
 
     /// Sleeps until the next observation is due. State is polled over a socket, so there is no event to wait for.

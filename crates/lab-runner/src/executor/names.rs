@@ -11,7 +11,7 @@ use lab_cluster::engine::{Cluster, Role, api};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The length of a swarm object's id.
-const ID: usize = 25;
+const ID_LENGTH: usize = 25;
 
 /// The names of a swarm's objects, by id.
 #[derive(Debug, Default)]
@@ -46,7 +46,7 @@ impl Names {
     }
 
     /// Replaces every known id in `text` with its name.
-    fn put(&self, text: &str) -> String {
+    fn replace_ids(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut word = String::new();
         for c in text.chars().chain(std::iter::once('\0')) {
@@ -67,9 +67,9 @@ impl Names {
 /// Replaces the ids in a check result with names. `names` is only called if the result contains an id.
 pub fn substitute<'n>(result: &mut CheckResult, names: &dyn Fn() -> &'n Names) {
     for text in [&mut result.seen, &mut result.expected] {
-        let has_id = |text: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.len() == ID);
+        let has_id = |text: &str| text.split(|c: char| !c.is_ascii_alphanumeric()).any(|word| word.len() == ID_LENGTH);
         if has_id(text) {
-            *text = names().put(text);
+            *text = names().replace_ids(text);
         }
     }
 }
@@ -82,7 +82,7 @@ mod tests {
     fn replaces_known_ids_and_keeps_unknown_ones() {
         let names = Names([("7h8sbovyjcujj83exq3k4q9ze".to_owned(), "worker2".to_owned())].into());
         let text = "[\"7h8sbovyjcujj83exq3k4q9ze\", \"2lotgxjww1m1mm6xbkehuh8ur\"]";
-        assert_eq!(names.put(text), "[\"worker2\", \"2lotgxjww1m1mm6xbkehuh8ur\"]");
-        assert_eq!(names.put("7h8sbovyjcujj83exq3k4q9ze"), "worker2");
+        assert_eq!(names.replace_ids(text), "[\"worker2\", \"2lotgxjww1m1mm6xbkehuh8ur\"]");
+        assert_eq!(names.replace_ids("7h8sbovyjcujj83exq3k4q9ze"), "worker2");
     }
 }

@@ -203,17 +203,19 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
     // the size.
     let line = format!("{at}test -f '{path}' && {at}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
     let done = shell(cluster, node, &line, FILE_TIMEOUT)?;
-    let said = String::from_utf8_lossy(&done.stderr).to_lowercase();
+    let stderr_text = String::from_utf8_lossy(&done.stderr).to_lowercase();
     Ok(match done.exit_code {
         _ if done.timed_out => {
             Observation::Trouble(format!("{node}: {path}: reading timed out after {} s", FILE_TIMEOUT.as_secs()))
         }
         0 => Observation::File(Some(String::from_utf8_lossy(&done.stdout).into_owned())),
         // The container may exit between the lookup and the read.
-        _ if said.is_empty() || ["not running", "no such container"].iter().any(|gone| said.contains(gone)) => {
+        _ if stderr_text.is_empty()
+            || ["not running", "no such container"].iter().any(|gone| stderr_text.contains(gone)) =>
+        {
             Observation::File(None)
         }
-        DOCKER_FAILED => Observation::Trouble(format!("{node}: {path}: {}", said.trim())),
-        _ => Observation::Missing(format!("{path} on {node} cannot be read: {}", said.trim())),
+        DOCKER_FAILED => Observation::Trouble(format!("{node}: {path}: {}", stderr_text.trim())),
+        _ => Observation::Missing(format!("{path} on {node} cannot be read: {}", stderr_text.trim())),
     })
 }

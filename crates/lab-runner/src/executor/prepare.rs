@@ -9,14 +9,14 @@ use super::{Executor, answer, convergence};
 use lab_cluster::engine::EngineError;
 
 /// How long the starting state may take to appear after the steps before it.
-const STARTING_STATE: Duration = Duration::from_secs(20);
+const STARTING_STATE_TIMEOUT: Duration = Duration::from_secs(20);
 const START_WAIT: WaitPolicy =
-    WaitPolicy::WhileConverging { grace: STARTING_STATE, limit: STARTING_STATE.saturating_mul(3) };
+    WaitPolicy::WhileConverging { grace: STARTING_STATE_TIMEOUT, limit: STARTING_STATE_TIMEOUT.saturating_mul(3) };
 /// The cap on an earlier step's `stable_for`. The full period is only for the reader to watch, and the starting state
 /// is checked anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// The interval for polling the nodes.
-const POLL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reason why a step can't start.
 #[derive(Debug)]
@@ -48,13 +48,13 @@ impl Executor<'_> {
         if let Some(reason) = steps.find_map(|one| self.skips(&one.skip, &one.requires)).filter(|_| self.grades) {
             return Err(NoStart::Lacks(reason));
         }
-        self.saved.extend(answer::patience());
+        self.saved.extend(answer::monitor_env());
         // A shorter heartbeat would show in a learner's `docker info`.
         let mut loses_nodes =
             self.grades && before.iter().flat_map(|one| one.way()).any(|command| command.node == LAB_NODE);
         for one in before {
             started(one);
-            loses_nodes = loses_nodes && !self.quicken();
+            loses_nodes = loses_nodes && !self.shorten_heartbeat();
             if self.skips(&one.skip, &one.requires).is_none() {
                 let result = self.redo(one)?;
                 let failed = |why| {
@@ -104,11 +104,11 @@ impl Executor<'_> {
     fn await_start(&self, step: &Step) -> Result<(), NoStart> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // A reader takes a while to get to an exercise, and by then no node is still changing its role.
-        let end = Instant::now() + STARTING_STATE;
+        let end = Instant::now() + STARTING_STATE_TIMEOUT;
         while missing.is_none() && step.kind == StepKind::Exercise {
-            let Some(activity) = convergence::of_nodes(self.cluster) else { break };
+            let Some(activity) = convergence::node_activity(self.cluster) else { break };
             missing = (Instant::now() > end).then_some(activity);
-            std::thread::sleep(POLL);
+            std::thread::sleep(POLL_INTERVAL);
         }
         missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("the starting state wasn't reached: {missing}"))))
     }

@@ -8,16 +8,16 @@ use lab::{Check, CheckKind, LAB_NODE, Location, Step};
 use lab_cluster::engine::Elsewhere;
 
 /// The `docker` subcommands that act on the swarm rather than on one machine.
-const OF_THE_SWARM: [&str; 8] = ["service", "network", "secret", "config", "stack", "node", "info", "version"];
+const SWARM_COMMANDS: [&str; 8] = ["service", "network", "secret", "config", "stack", "node", "info", "version"];
 
 /// The `docker` subcommands that modify nodes.
-const OF_MACHINES: [&str; 4] = ["node update", "node rm", "node promote", "node demote"];
+const NODE_COMMANDS: [&str; 4] = ["node update", "node rm", "node promote", "node demote"];
 
 /// Programs that use the network of the machine they run on.
-const OF_A_NETWORK: [&str; 5] = ["netview", "curl", "wget", "ping", "tcpdump"];
+const NETWORK_TOOLS: [&str; 5] = ["netview", "curl", "wget", "ping", "tcpdump"];
 
 /// Text that indicates that a step depends on the number or names of the nodes.
-const COUNTED: [&str; 10] = [
+const NODE_REFERENCES: [&str; 10] = [
     "/nodes",
     "/node/",
     "nodes\"",
@@ -31,10 +31,10 @@ const COUNTED: [&str; 10] = [
 ];
 
 /// The prefixes of a lab's node names.
-const MACHINES: [&str; 2] = ["manager", "worker"];
+const NODE_PREFIXES: [&str; 2] = ["manager", "worker"];
 
 /// Returns the reason why `step` can't run on a remote swarm, if there is one.
-pub fn out_of_reach(step: &Step, swarm: Elsewhere) -> Option<String> {
+pub fn remote_skip_reason(step: &Step, swarm: Elsewhere) -> Option<String> {
     let commands = step.way().iter().map(|command| (command.node.as_str(), command.line.as_str()));
     let asked = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
     for (node, line) in commands.chain(asked) {
@@ -44,13 +44,13 @@ pub fn out_of_reach(step: &Step, swarm: Elsewhere) -> Option<String> {
         if node != "manager1" {
             return Some(format!("it runs on {node} itself, but only a manager's API is accessible on a remote swarm"));
         }
-        if let Some(command) = about_a_machine(line) {
+        if let Some(command) = machine_command(line) {
             return Some(format!(
                 "`docker {command}` acts on a machine, but only a manager's API is accessible on a remote swarm"
             ));
         }
         let mut programs = line.split(['|', ';', '&', '(', '\n']).filter_map(|part| part.split_whitespace().next());
-        if let Some(program) = programs.find(|program| OF_A_NETWORK.contains(program)) {
+        if let Some(program) = programs.find(|program| NETWORK_TOOLS.contains(program)) {
             return Some(format!(
                 "`{program}` uses a machine's network, but only a manager's API is accessible on a remote swarm"
             ));
@@ -78,15 +78,15 @@ fn line_of(check: &Check) -> &str {
 }
 
 /// Returns the first `docker` subcommand in `line` that acts on a machine rather than on the swarm.
-fn about_a_machine(line: &str) -> Option<String> {
+fn machine_command(line: &str) -> Option<String> {
     line.split("docker ").skip(1).find_map(|rest| {
         let mut words = rest.split_whitespace();
         let (noun, verb) = (words.next()?, words.next().unwrap_or_default());
         let both = format!("{noun} {verb}");
-        if OF_MACHINES.contains(&both.as_str()) {
+        if NODE_COMMANDS.contains(&both.as_str()) {
             return Some(both);
         }
-        (!OF_THE_SWARM.contains(&noun) && !noun.starts_with('-')).then(|| noun.to_owned())
+        (!SWARM_COMMANDS.contains(&noun) && !noun.starts_with('-')).then(|| noun.to_owned())
     })
 }
 
@@ -99,10 +99,11 @@ fn counts_machines(step: &Step) -> bool {
     let checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote"));
     texts.extend(checks.map(|check| format!("{:?} {:?}", check.kind, check.expect)));
     let digit = |c: char| c.is_ascii_digit();
-    let names = |text: &str| MACHINES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));
+    let names =
+        |text: &str| NODE_PREFIXES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));
     // Matches text such as "on 5 nodes".
     let counts = |text: &str| text.match_indices(" nodes").any(|(at, _)| text[..at].ends_with(digit));
-    texts.iter().any(|text| names(text) || counts(text) || COUNTED.iter().any(|word| text.contains(word)))
+    texts.iter().any(|text| names(text) || counts(text) || NODE_REFERENCES.iter().any(|word| text.contains(word)))
 }
 
 #[cfg(test)]
@@ -116,7 +117,7 @@ mod tests {
         let read = |path: &str| std::fs::read_to_string(format!("{root}{path}")).unwrap();
         let (chapter, file) = ("book/src/chapter-3.md", "labs/chapter-3/lab.toml");
         let lab = lab::parse(chapter, &read(chapter), file, &read(file)).unwrap();
-        let why = |id: &str, same_machines| out_of_reach(lab.step(id).unwrap(), Elsewhere { same_machines });
+        let why = |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), Elsewhere { same_machines });
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
             assert_eq!(why(id, false), None, "{id}");
         }

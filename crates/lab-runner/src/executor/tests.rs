@@ -168,7 +168,7 @@ fn fail_fast_does_not_wait_for_a_failing_command() {
     let lab = lab("```console {step=a}\nmanager1$ ls\nDown\n```\n", steps);
     let script = Script::new(&[("ls", 1, "no such service")]);
     let lacks = |_: &str| None;
-    let report = Executor::new(&script, &lacks).in_a_hurry().step(&lab.steps[0], &mut |_| {});
+    let report = Executor::new(&script, &lacks).fail_fast().step(&lab.steps[0], &mut |_| {});
     assert_eq!(report.status, Status::Fail);
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use lab::{Check, Lab, Status, Step, StepKind, WaitPolicy};
 
-use super::chapter::{boot, cluster_spec, own_name};
+use super::chapter::{boot, cluster_spec, unique_name};
 use super::{Event, Executor, Listener, Options};
 use lab_cluster::engine::{Engine, EngineError, Lifetime};
 
@@ -34,7 +34,7 @@ pub struct Proof {
 const RESET_WAIT: Duration = Duration::from_secs(30);
 
 /// The interval for polling a check until it fails.
-const BETWEEN: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Verifies every step of a chapter. Fails only on infrastructure errors.
 pub fn verify_chapter(
@@ -44,16 +44,16 @@ pub fn verify_chapter(
     listen: &mut Listener<'_>,
 ) -> Result<Vec<Proof>, EngineError> {
     listen(Event::Chapter(lab));
-    let spec = cluster_spec(lab, own_name(lab), Lifetime::Foreground, options.fixtures.clone());
+    let spec = cluster_spec(lab, unique_name(lab), Lifetime::Foreground, options.fixtures.clone());
     let cluster = boot(engine, &spec, listen)?;
     let _guard = lab_cluster::interrupt::end_on_signal(&cluster, false);
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
     let mut proofs = Vec::new();
-    let mut credit = Credit::default();
+    let mut detector = EarlyPassDetector::default();
     for step in &lab.steps {
         listen(Event::Step(step));
-        proofs.extend(credit.before(&executor, lab, step));
+        proofs.extend(detector.before(&executor, lab, step));
         proofs.extend(verify_step(&mut executor, step, listen));
     }
     drop(executor);
@@ -65,12 +65,12 @@ pub fn verify_chapter(
 ///
 /// It uses the same rule as `swarmlab check`: the starting state was seen, and the checks pass.
 #[derive(Default)]
-struct Credit {
+struct EarlyPassDetector {
     begun: BTreeSet<String>,
-    told: BTreeSet<String>,
+    reported: BTreeSet<String>,
 }
 
-impl Credit {
+impl EarlyPassDetector {
     /// Examines every remaining exercise just before the step `now` starts.
     fn before(&mut self, executor: &Executor<'_>, lab: &Lab, now: &Step) -> Vec<Proof> {
         let mut proofs = Vec::new();
@@ -85,7 +85,7 @@ impl Credit {
             }
             let why = if !self.begun.contains(&step.id) {
                 (step.id == now.id).then(|| "its starting state (`given`) isn't met when it starts".to_owned())
-            } else if !self.told.contains(&step.id) && holds(executor, step) {
+            } else if !self.reported.contains(&step.id) && passes(executor, step) {
                 let done = if now.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", now.id) };
                 Some(format!(
                     "it counts as solved {done}, without any work; describe its starting state in [[step.given]]"
@@ -94,8 +94,8 @@ impl Credit {
                 None
             };
             if let Some(why) = why {
-                self.told.insert(step.id.clone());
-                proofs.push(only_wrong(step, "not solved in advance", Status::Fail, why));
+                self.reported.insert(step.id.clone());
+                proofs.push(problem_row(step, "not solved in advance", Status::Fail, why));
             }
         }
         proofs
@@ -103,7 +103,7 @@ impl Credit {
 }
 
 /// Returns whether the step passes. API checks run first, because they are cheap and usually decisive.
-fn holds(executor: &Executor<'_>, step: &Step) -> bool {
+fn passes(executor: &Executor<'_>, step: &Step) -> bool {
     let cheap = step.checks.iter().filter(|check| matches!(check.kind, lab::CheckKind::Api { .. }));
     executor.first_failing(cheap).is_none() && executor.passes_now(step)
 }
@@ -137,7 +137,7 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         && report.status == Status::Pass
         && let Err(why) = undo_and_redo(executor, step, &mut proofs)
     {
-        proofs.push(only_wrong(step, "reset", report.status, why));
+        proofs.push(problem_row(step, "reset", report.status, why));
     }
     let retried = report
         .checks
@@ -146,7 +146,7 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         .map(|check| (check.command.clone(), check.seen.clone()));
     for (command, refusal) in retried.chain(executor.retries.drain(..).map(|retry| (retry.asked, retry.seen))) {
         let what = format!("retried `{command}` after: {refusal}");
-        proofs.push(Proof { wrong: None, ..only_wrong(step, &what, Status::Skip, String::new()) });
+        proofs.push(Proof { wrong: None, ..problem_row(step, &what, Status::Skip, String::new()) });
     }
     for proof in &mut proofs {
         proof.wrong = proof.wrong.take().or_else(|| objection(proof));
@@ -163,12 +163,12 @@ fn whole_step(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
         (_, Some(check)) => Some(format!("{}: expected {}, seen {}", check.command, check.expected, check.seen)),
         (_, None) => Some(report.reason.clone().unwrap_or_else(|| "the step failed".to_owned())),
     };
-    let mut proof = only_wrong(step, "its commands and their output", report.status, String::new());
+    let mut proof = problem_row(step, "its commands and their output", report.status, String::new());
     proof.wrong = wrong;
     Some(proof)
 }
 
-fn only_wrong(step: &Step, what: &str, status: Status, why: String) -> Proof {
+fn problem_row(step: &Step, what: &str, status: Status, why: String) -> Proof {
     Proof {
         step: step.id.clone(),
         check: what.to_owned(),
@@ -217,15 +217,15 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     }
 }
 
-/// Polls a check until it stops passing or `longest` has elapsed, and returns its last status.
-fn until_it_fails(executor: &Executor<'_>, check: &Check, longest: Duration) -> Status {
+/// Polls a check until it stops passing or `timeout` has elapsed, and returns its last status.
+fn until_it_fails(executor: &Executor<'_>, check: &Check, timeout: Duration) -> Status {
     let began = Instant::now();
     loop {
         let status = executor.look(check).status;
-        if status != Status::Pass || began.elapsed() >= longest {
+        if status != Status::Pass || began.elapsed() >= timeout {
             return status;
         }
-        std::thread::sleep(BETWEEN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

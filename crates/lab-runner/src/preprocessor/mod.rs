@@ -28,7 +28,7 @@ impl Preprocessor for Swarmlab {
             if lab::has_steps(&chapter.content) {
                 match lab_of(&context.root, &context.config.book.src, chapter) {
                     Ok(lab) => chapter.content = render::chapter(&chapter.content, &lab),
-                    Err(said) => wrong.push(said),
+                    Err(message) => wrong.push(message),
                 }
             }
         });

@@ -123,10 +123,10 @@ fn checks(step: &Step) -> String {
         return String::new();
     }
     let item = |check: &Check| {
-        let patience = check
+        let timeout = check
             .eventually
             .map(|e| format!(" <span class=\"lab-within\">within {}</span>", lab::show_duration(e.timeout)));
-        format!("<li>{}{}</li>", inline(&check.words), patience.unwrap_or_default())
+        format!("<li>{}{}</li>", inline(&check.words), timeout.unwrap_or_default())
     };
     let items: String = step.checks.iter().map(item).collect();
     format!("<div class=\"lab-checks\"><span class=\"lab-checks-head\">What is checked</span><ul>{items}</ul></div>")

@@ -22,7 +22,7 @@ pub struct Live {
     brief: bool,
     spinner: Option<ProgressBar>,
     /// In tests, lines are collected here instead of printed.
-    kept: Option<Vec<String>>,
+    captured: Option<Vec<String>>,
 }
 
 impl Live {
@@ -30,8 +30,8 @@ impl Live {
     pub fn new(format: Format) -> Self {
         let to_stdout = matches!(format, Format::Pretty | Format::Plain);
         let terminal = if to_stdout { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
-        let moving = terminal && format != Format::Plain && io::stderr().is_terminal();
-        let spinner = moving.then(|| {
+        let animated = terminal && format != Format::Plain && io::stderr().is_terminal();
+        let spinner = animated.then(|| {
             let bar = ProgressBar::new_spinner();
             if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
                 bar.set_style(style);
@@ -40,7 +40,7 @@ impl Live {
             bar
         });
         let paint = if format == Format::Plain { Paint::never() } else { Paint::when(terminal) };
-        Self { to_stdout, paint, brief: false, spinner, kept: None }
+        Self { to_stdout, paint, brief: false, spinner, captured: None }
     }
 
     /// Switches to the output for learners, which details failing checks and gives passing ones a single line.
@@ -50,18 +50,18 @@ impl Live {
     }
 
     #[cfg(test)]
-    pub(super) fn kept() -> Self {
-        Self { to_stdout: true, paint: Paint::never(), brief: false, spinner: None, kept: Some(Vec::new()) }
+    pub(super) fn captured() -> Self {
+        Self { to_stdout: true, paint: Paint::never(), brief: false, spinner: None, captured: Some(Vec::new()) }
     }
 
     #[cfg(test)]
     pub(super) fn lines(&self) -> &[String] {
-        self.kept.as_deref().unwrap_or_default()
+        self.captured.as_deref().unwrap_or_default()
     }
 
     fn line(&mut self, line: &str) {
-        if let Some(kept) = &mut self.kept {
-            kept.push(line.to_owned());
+        if let Some(captured) = &mut self.captured {
+            captured.push(line.to_owned());
             return;
         }
         let print = || {
@@ -74,7 +74,7 @@ impl Live {
         }
     }
 
-    fn doing(&self, what: &str) {
+    fn set_activity(&self, what: &str) {
         if let Some(bar) = &self.spinner {
             bar.set_message(what.replace('\n', " "));
         }
@@ -105,14 +105,14 @@ impl Live {
                 let kind = if step.kind == lab::StepKind::Exercise { ", exercise" } else { "" };
                 self.line(&format!("\n  {title} ({}{kind})", step.id));
             }
-            Event::Command(node, line) => self.doing(&format!("{node}$ {line}")),
+            Event::Command(node, line) => self.set_activity(&format!("{node}$ {line}")),
             Event::CommandDone(done) => {
                 let command = done.command.replace('\n', "\n    > ");
                 let line = format!("    {} {command}", self.paint(&format!("{}$", done.node), "36"));
                 self.line(&line);
                 self.output(&done.output);
             }
-            Event::Check(words) => self.doing(&format!("waiting until: {words}")),
+            Event::Check(words) => self.set_activity(&format!("waiting until: {words}")),
             Event::CheckDone(check) => self.check(check),
             Event::StepDone(step) => self.step_done(step),
         }
@@ -130,9 +130,11 @@ impl Live {
 
     fn boot(&mut self, progress: &Progress) {
         match progress {
-            Progress::Sandbox { nodes } => self.doing(&format!("sandbox created; booting {}", count(*nodes, "node"))),
-            Progress::NodeReady { node } => self.doing(&format!("{node} is ready")),
-            Progress::Joined { node } => self.doing(&format!("{node} joined the swarm")),
+            Progress::Sandbox { nodes } => {
+                self.set_activity(&format!("sandbox created; booting {}", count(*nodes, "node")))
+            }
+            Progress::NodeReady { node } => self.set_activity(&format!("{node} is ready")),
+            Progress::Joined { node } => self.set_activity(&format!("{node} joined the swarm")),
             Progress::Done { elapsed: time } => {
                 let ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
                 self.line(&format!("  cluster up in {}", elapsed(ms)));
@@ -158,7 +160,7 @@ impl Live {
                 self.line(&format!("    {} {} {}", self.paint("retry", "33"), check.words, check.seen));
             }
             Status::Pass => {
-                let told = match check.kind.as_str() {
+                let text = match check.kind.as_str() {
                     "exit" | "recording" if self.brief => return,
                     _ if self.brief => check.words.clone(),
                     "exit" | "recording" => format!("{}: {}", check.kind, check.seen),
@@ -169,7 +171,7 @@ impl Live {
                         check.seen.replace('\n', "\\n")
                     ),
                 };
-                self.line(&format!("    {mark} {told}"));
+                self.line(&format!("    {mark} {text}"));
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => {
@@ -195,7 +197,7 @@ impl Live {
     }
 
     fn step_done(&mut self, step: &StepReport) {
-        self.doing("");
+        self.set_activity("");
         match (&step.reason, step.status) {
             (Some(reason), status) => {
                 let line = format!("    {} {reason}", self.mark(status));
@@ -218,21 +220,21 @@ impl Live {
         let of = |status: Status| report.steps.iter().filter(|s| s.status == status).count();
         let checks: usize =
             report.steps.iter().map(|s| s.checks.iter().filter(|c| c.status == Status::Pass).count()).sum();
-        let mut told = vec![format!("{} of {} passed", of(Status::Pass), count(report.steps.len(), "step"))];
+        let mut text = vec![format!("{} of {} passed", of(Status::Pass), count(report.steps.len(), "step"))];
         for (status, word) in [(Status::Fail, "failed"), (Status::Error, "with errors"), (Status::Skip, "skipped")] {
             if of(status) > 0 {
-                told.push(format!("{} {word}", of(status)));
+                text.push(format!("{} {word}", of(status)));
             }
         }
-        told.push(format!("{} passed", count(checks, "check")));
+        text.push(format!("{} passed", count(checks, "check")));
         if report.points.possible > 0 {
-            told.push(format!("{} of {} points", report.points.earned, report.points.possible));
+            text.push(format!("{} of {} points", report.points.earned, report.points.possible));
         }
         if let Some(trouble) = &report.trouble {
             self.line(&format!("\n  {} {trouble}", self.mark(Status::Error)));
         }
         let mark = self.mark(report.status);
-        self.line(&format!("\n{mark} {}: {} in {}\n", report.chapter, told.join(", "), elapsed(report.duration_ms)));
+        self.line(&format!("\n{mark} {}: {} in {}\n", report.chapter, text.join(", "), elapsed(report.duration_ms)));
     }
 
     /// Ends the live display without a summary.

@@ -60,7 +60,7 @@ fn exit_codes_distinguish_failures_from_errors() {
 fn failed_check_shows_the_query_and_the_expected_and_seen_values() {
     let reports = reports();
     let report = &reports.chapters[0];
-    let mut live = Live::kept();
+    let mut live = Live::captured();
     live.event(&Event::CheckDone(&report.steps[0].checks[0]));
     live.event(&Event::StepDone(&report.steps[1]));
     live.summary(report);

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use classroom::{Files, archive};
 
-use super::put;
+use super::write_files;
 use lab_runner::error::Failure;
 use lab_runner::folder;
 use versioned_file::replace;
@@ -54,8 +54,8 @@ pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> 
         }
     };
     add("grade.sh", include_str!("ci/grade.sh"))?;
-    put(&own, out)?;
-    put(&assignment, out)?;
+    write_files(&own, out)?;
+    write_files(&assignment, out)?;
     // `Files` is meant for students' files, which don't include `.gitignore`, so write it directly.
     fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(Failure::io("cannot write .gitignore"))?;
     let to = out.join("swarmlab");

@@ -32,18 +32,18 @@ use lab_runner::content::Content;
 use lab_runner::digest::key;
 use lab_runner::error::Failure;
 use lab_runner::folder;
-use lab_runner::replay::{Answer, Site, as_in, write};
+use lab_runner::replay::{Answer, Site, adapt_to_sheet, write};
 use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
-use replay_cache::Kept;
+use replay_cache::ReplayCache;
 
 /// Options for grading.
 #[derive(Debug)]
-pub struct Order {
+pub struct GradeOptions {
     /// The folder of submissions, or one submission.
     pub folder: PathBuf,
     /// The directory of the replay cache.
-    pub kept: PathBuf,
+    pub cache_dir: PathBuf,
     /// Whether `folder` is a single submission.
     pub one: bool,
     /// Grade only this student.
@@ -71,20 +71,20 @@ struct Task<'a> {
 }
 
 /// Grades a folder of submissions.
-pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Content) -> Result<Graded, Failure> {
+pub fn grade(class: &Class, options: &GradeOptions, engine: &dyn Engine, content: &Content) -> Result<Graded, Failure> {
     let Class { assignment, any, roster, notes } = class;
     let wrong = |found: Vec<Diagnostic>| Failure::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
-    let parcels = folder::parcels(&order.folder, order.one, order.student.as_deref())?;
-    let submissions = collect(assignment, any, roster, parcels.into_iter().map(folder::Waiting::read));
+    let unread = folder::list_submissions(&options.folder, options.one, options.student.as_deref())?;
+    let submissions = collect(assignment, any, roster, unread.into_iter().map(folder::UnreadSubmission::read));
     let counting: Vec<&Submission> = submissions.iter().filter(|submission| submission.counts).collect();
     let editions: Result<Vec<Edition>, _> =
         counting.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
     let editions = editions.map_err(wrong)?;
     let io = Failure::io("cannot create the replay cache");
-    let kept = Kept::open(order.kept.clone()).map_err(&io)?;
+    let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
     // Tasks are keyed so that identical answers are replayed once. Exercises late in a chapter take longest, so they go
     // first.
-    let mut labs = Labs::default();
+    let mut labs = LabHashes::default();
     let mut own: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
     let mut waiting: BTreeSet<String> = BTreeSet::new();
@@ -97,9 +97,9 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
             let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
             let answer = Answer { exercise, fixtures, commands, files: &submission.files };
             let key = labs.key(&answer);
-            let chosen = order.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
-                && order.exercise.as_ref().is_none_or(|id| exercise.id == *id);
-            let known = if order.again && chosen { None } else { kept.get(&key) };
+            let chosen = options.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
+                && options.exercise.as_ref().is_none_or(|id| exercise.id == *id);
+            let known = if options.again && chosen { None } else { cache.get(&key) };
             match known {
                 Some(replay) => drop(replays.insert(key.clone(), replay)),
                 None if chosen => drop(waiting.insert(key.clone())),
@@ -114,22 +114,22 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
         let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
-        let mut progress = Progress::new(todo.len(), order.jobs);
-        site.expect(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), order.jobs);
-        let mut unkept = None;
+        let mut progress = Progress::new(todo.len(), options.jobs);
+        site.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
+        let mut cache_error = None;
         let work = |task: &&Task<'_>| site.replay(&task.answer);
-        worker_pool::side_by_side(order.jobs, &todo, work, |task, (replay, took)| {
+        worker_pool::side_by_side(options.jobs, &todo, work, |task, (replay, took)| {
             progress.done(&task.answer.exercise.id, took);
             if replay.trouble.is_none()
-                && let Err(error) = kept.put(&task.key, &replay)
+                && let Err(error) = cache.put(&task.key, &replay)
             {
-                unkept = Some(error);
+                cache_error = Some(error);
             }
             replays.insert(task.key.clone(), replay);
         });
         progress.end();
-        if let Some(error) = unkept {
-            eprintln!("swarmlab: {}: cannot write to the replay cache: {error}", order.kept.display());
+        if let Some(error) = cache_error {
+            eprintln!("swarmlab: {}: cannot write to the replay cache: {error}", options.cache_dir.display());
         }
     }
     let variants = assignment.variants(roster);
@@ -137,7 +137,7 @@ pub fn grade(class: &Class, order: &Order, engine: &dyn Engine, content: &Conten
     for ((submission, edition), tasks) in counting.iter().zip(&editions).zip(&own) {
         let found = tasks.iter().filter_map(|task| {
             let replay = replays.get(&task.key)?.clone();
-            Some(as_in(replay, &task.answer.exercise.id, task.answer.commands))
+            Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
         });
         grades.push(assignment.grade(edition, &variants, submission, &found.collect::<Vec<_>>()));
     }
@@ -155,17 +155,17 @@ fn weight(exercise: &Exercise) -> usize {
 
 /// Caches the hash of each lab, so that it's computed only once.
 #[derive(Default)]
-struct Labs(Vec<(Arc<Lab>, String)>);
+struct LabHashes(Vec<(Arc<Lab>, String)>);
 
-impl Labs {
+impl LabHashes {
     /// Returns a cache key that covers everything an answer's replay depends on.
     fn key(&mut self, answer: &Answer<'_>) -> String {
         let Answer { exercise, fixtures, commands, files } = answer;
-        let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, word)| word.clone());
+        let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, hash)| hash.clone());
         let lab = known.unwrap_or_else(|| {
-            let word = key(&[format!("{:?}", exercise.lab).as_bytes()]);
-            self.0.push((Arc::clone(&exercise.lab), word.clone()));
-            word
+            let hash = key(&[format!("{:?}", exercise.lab).as_bytes()]);
+            self.0.push((Arc::clone(&exercise.lab), hash.clone()));
+            hash
         });
         // A check's line number doesn't affect its result.
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
@@ -203,7 +203,7 @@ fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
 }
 
 /// Writes the files of a handout or report under `folder`, creating it if necessary.
-pub fn put(files: &Files, folder: &Path) -> Result<(), Failure> {
+pub fn write_files(files: &Files, folder: &Path) -> Result<(), Failure> {
     write(files, folder).map_err(|error| Failure::usage(format!("{}: {error}", folder.display())))
 }
 

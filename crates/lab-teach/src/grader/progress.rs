@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use lab_runner::replay::Took;
+use lab_runner::replay::ReplayTiming;
 use lab_runner::report::count;
 use lab_runner::worker_pool::Jobs;
 
 /// The minimum interval between progress lines if there is no terminal.
-const PAUSE: Duration = Duration::from_secs(20);
+const PRINT_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Tracks and displays the progress of replays.
 pub struct Progress {
@@ -21,16 +21,16 @@ pub struct Progress {
     done: usize,
     jobs: Jobs,
     began: Instant,
-    told: Instant,
+    last_printed: Instant,
     /// The number of replays and their total duration, by exercise.
-    took: BTreeMap<String, (u32, Took)>,
+    took: BTreeMap<String, (u32, ReplayTiming)>,
 }
 
 impl Progress {
     /// Starts tracking `all` answers.
     pub fn new(all: usize, jobs: Jobs) -> Self {
-        let or_more = if jobs.most > jobs.always && all > jobs.always { " or more" } else { "" };
-        eprintln!("Replaying {}, {}{or_more} at a time.", count(all, "answer"), jobs.always.min(all));
+        let or_more = if jobs.max > jobs.base && all > jobs.base { " or more" } else { "" };
+        eprintln!("Replaying {}, {}{or_more} at a time.", count(all, "answer"), jobs.base.min(all));
         let bar = std::io::stderr().is_terminal().then(|| {
             let bar = ProgressBar::with_draw_target(u64::try_from(all).ok(), ProgressDrawTarget::stderr());
             if let Ok(style) = ProgressStyle::with_template("  {bar:30} {pos} of {len}  {wide_msg}") {
@@ -39,11 +39,11 @@ impl Progress {
             bar.enable_steady_tick(Duration::from_millis(200));
             bar
         });
-        Self { bar, all, done: 0, jobs, began: Instant::now(), told: Instant::now(), took: BTreeMap::new() }
+        Self { bar, all, done: 0, jobs, began: Instant::now(), last_printed: Instant::now(), took: BTreeMap::new() }
     }
 
     /// Records a finished replay of an answer to `exercise`.
-    pub fn done(&mut self, exercise: &str, took: Took) {
+    pub fn done(&mut self, exercise: &str, took: ReplayTiming) {
         self.done += 1;
         let (count, sum) = self.took.entry(exercise.to_owned()).or_default();
         (*count, sum.start, sum.all) = (*count + 1, sum.start + took.start, sum.all + took.all);
@@ -53,8 +53,8 @@ impl Progress {
                 bar.inc(1);
                 bar.set_message(left);
             }
-            None if self.told.elapsed() >= PAUSE => {
-                self.told = Instant::now();
+            None if self.last_printed.elapsed() >= PRINT_INTERVAL => {
+                self.last_printed = Instant::now();
                 eprintln!("  {} of {}, {left}", self.done, self.all);
             }
             None => {}
@@ -68,7 +68,7 @@ impl Progress {
         let each = sum / count.max(1);
         let rest = u32::try_from(self.all - self.done).unwrap_or(u32::MAX);
         let at_a_time = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
-        match (each * rest).div_f64(at_a_time.max(self.jobs.always as f64).max(1.0)).as_secs() {
+        match (each * rest).div_f64(at_a_time.max(self.jobs.base as f64).max(1.0)).as_secs() {
             0..=9 => "a few seconds left".to_owned(),
             seconds @ 10..=89 => format!("{} s left", seconds.div_ceil(10) * 10),
             seconds => format!("{} min left", seconds.div_ceil(60)),

@@ -7,7 +7,7 @@ use classroom::Files;
 use classroom::assignment::Edition;
 use lab::Diagnostic;
 
-use super::Labs;
+use super::LabHashes;
 use super::examples::{self, Outcome, Trial};
 use lab_cluster::engine::Engine;
 use lab_runner::assignment::Class;
@@ -44,7 +44,7 @@ pub fn prove(
     let editions: Result<Vec<Edition>, _> = variants.iter().map(|id| class.assignment.edition_of(id)).collect();
     let editions = editions.map_err(wrong)?;
     let mut leaks = Vec::new();
-    let (mut labs, mut seen, nothing) = (Labs::default(), BTreeSet::new(), Files::new());
+    let (mut labs, mut seen, nothing) = (LabHashes::default(), BTreeSet::new(), Files::new());
     let mut todo = Vec::new();
     for edition in &editions {
         leaks.extend(class.assignment.handout(edition, Some(&edition.student)).1);

@@ -12,7 +12,7 @@ use versioned_file::{FileFormat, replace};
 const FORMAT: FileFormat = FileFormat { name: "the cached replay", version: 1, max_bytes: 64 << 20 };
 
 /// A directory of cached replays.
-pub struct Kept {
+pub struct ReplayCache {
     folder: PathBuf,
 }
 
@@ -22,7 +22,7 @@ struct File<T> {
     replay: T,
 }
 
-impl Kept {
+impl ReplayCache {
     /// Opens the cache in `folder`, creating it if necessary.
     pub fn open(folder: PathBuf) -> io::Result<Self> {
         fs::create_dir_all(&folder)?;
@@ -59,15 +59,15 @@ mod tests {
     #[test]
     fn stores_replays_and_reports_damaged_files_without_overwriting_them() {
         let folder = tempfile::tempdir().unwrap();
-        let kept = Kept::open(folder.path().join("replays")).unwrap();
+        let cache = ReplayCache::open(folder.path().join("replays")).unwrap();
         let replay = Replay { exercise: "a".into(), commands: vec![], checks: vec![], trouble: None };
-        assert_eq!(kept.get("k"), None);
-        kept.put("k", &replay).unwrap();
-        assert_eq!(kept.get("k"), Some(replay.clone()));
-        fs::write(kept.path("k"), "{\"format_version\": 1, \"rep").unwrap();
-        assert_eq!(kept.get("k"), None);
-        let error = kept.put("k", &replay).unwrap_err().to_string();
+        assert_eq!(cache.get("k"), None);
+        cache.put("k", &replay).unwrap();
+        assert_eq!(cache.get("k"), Some(replay.clone()));
+        fs::write(cache.path("k"), "{\"format_version\": 1, \"rep").unwrap();
+        assert_eq!(cache.get("k"), None);
+        let error = cache.put("k", &replay).unwrap_err().to_string();
         assert!(error.contains("k.json is damaged"), "{error}");
-        assert_eq!(fs::read_to_string(kept.path("k")).unwrap(), "{\"format_version\": 1, \"rep");
+        assert_eq!(fs::read_to_string(cache.path("k")).unwrap(), "{\"format_version\": 1, \"rep");
     }
 }

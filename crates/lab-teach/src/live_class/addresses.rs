@@ -6,19 +6,19 @@ use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
 
 /// Name prefixes of the interfaces for containers and virtual machines, which students can't reach.
-const INSIDE: [&str; 8] = ["docker", "br-", "veth", "virbr", "vnet", "lxc", "podman", "cni"];
+const VIRTUAL_PREFIXES: [&str; 8] = ["docker", "br-", "veth", "virbr", "vnet", "lxc", "podman", "cni"];
 
 /// Returns this machine's IPv4 addresses, starting with that of the default route. The list is empty if the machine is
 /// offline.
-pub fn own() -> Vec<IpAddr> {
+pub fn local_addresses() -> Vec<IpAddr> {
     let mut all: Vec<IpAddr> = first().into_iter().collect();
     for interface in getifaddrs().into_iter().flatten() {
-        let inside = INSIDE.iter().any(|start| interface.interface_name.starts_with(start));
+        let is_virtual = VIRTUAL_PREFIXES.iter().any(|start| interface.interface_name.starts_with(start));
         let address =
             interface.address.as_ref().and_then(|address| address.as_sockaddr_in()).map(|address| address.ip());
         if let Some(address) = address.filter(|address| !address.is_loopback() && !address.is_link_local())
             && interface.flags.contains(InterfaceFlags::IFF_UP)
-            && !inside
+            && !is_virtual
             && !all.contains(&address.into())
         {
             all.push(address.into());

@@ -4,7 +4,7 @@
 //! page is protected by a key in its URL, and is also served without TLS on loopback to avoid a certificate warning.
 //!
 //! Anyone on the network can connect, so connections, request sizes and durations are limited. A client that uses up
-//! all connections delays others for at most `LIFE`, and students' machines retry automatically.
+//! all connections delays others for at most `MAX_CONNECTION_AGE`, and students' machines retry automatically.
 
 use std::io;
 use std::net::SocketAddr;
@@ -31,13 +31,13 @@ use lab_learner::session::student::now;
 use lab_runner::listener;
 
 /// The maximum number of concurrent connections: enough for a whole class at once and a few teacher pages.
-const CONNECTIONS: usize = 400;
+const MAX_CONNECTIONS: usize = 400;
 /// The timeout for each stage of a request: the first byte, the TLS handshake, the headers and the body.
-const GREETING: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum lifetime of a connection.
-const LIFE: Duration = Duration::from_secs(15);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(15);
 /// The first byte of a TLS connection, which is the type of a handshake record.
-const HANDSHAKE: u8 = 22;
+const TLS_HANDSHAKE: u8 = 22;
 
 /// The state of an open class, shared by all connections.
 pub struct Class {
@@ -49,7 +49,7 @@ pub struct Class {
     join: String,
 }
 
-type Answer = Response<Full<Bytes>>;
+type HttpResponse = Response<Full<Bytes>>;
 
 impl Class {
     /// Creates a class with this code. `key` protects the teacher's page, which displays `join`.
@@ -76,47 +76,47 @@ pub async fn serve(listener: TcpListener, tls: TlsAcceptor, class: Arc<Class>) {
     let one = |stream, from| {
         let (tls, class) = (tls.clone(), class.clone());
         // A client that disconnects or times out affects nobody else, so ignore the error.
-        async move { drop(timeout(LIFE, connection(stream, from, tls, class)).await) }
+        async move { drop(timeout(MAX_CONNECTION_AGE, connection(stream, from, tls, class)).await) }
     };
-    listener::connections(listener, CONNECTIONS, one).await;
+    listener::connections(listener, MAX_CONNECTIONS, one).await;
 }
 
 async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, class: Arc<Class>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let mut first = [0];
-    timeout(GREETING, stream.peek(&mut first)).await??;
-    if first == [HANDSHAKE] {
-        let stream = timeout(GREETING, tls.accept(stream)).await??;
-        return talk(stream, class, true).await;
+    timeout(READ_TIMEOUT, stream.peek(&mut first)).await??;
+    if first == [TLS_HANDSHAKE] {
+        let stream = timeout(READ_TIMEOUT, tls.accept(stream)).await??;
+        return serve_http(stream, class, true).await;
     }
     if from.ip().to_canonical().is_loopback() {
-        return talk(stream, class, false).await;
+        return serve_http(stream, class, false).await;
     }
     let words = "Use https:// to open this page from another machine.\n";
     let head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length:";
     stream.write_all(format!("{head} {}\r\n\r\n{words}", words.len()).as_bytes()).await
 }
 
-async fn talk(
+async fn serve_http(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     class: Arc<Class>,
-    sealed: bool,
+    is_tls: bool,
 ) -> io::Result<()> {
     let service = hyper::service::service_fn(move |request| {
         let class = class.clone();
-        async move { Ok::<_, std::convert::Infallible>(answer(&class, request, sealed).await) }
+        async move { Ok::<_, std::convert::Infallible>(answer(&class, request, is_tls).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     // Disable keep-alive, so that idle clients don't hold connections.
-    http.timer(TokioTimer::new()).header_read_timeout(GREETING).max_buf_size(16 << 10).keep_alive(false);
+    http.timer(TokioTimer::new()).header_read_timeout(READ_TIMEOUT).max_buf_size(16 << 10).keep_alive(false);
     http.serve_connection(TokioIo::new(stream), service).await.map_err(io::Error::other)
 }
 
-async fn answer(class: &Class, request: Request<Incoming>, sealed: bool) -> Answer {
+async fn answer(class: &Class, request: Request<Incoming>, is_tls: bool) -> HttpResponse {
     let path = request.uri().path().to_owned();
     let parts: Vec<&str> = path.trim_start_matches('/').split('/').collect();
     let mut answer = match parts.as_slice() {
-        ["class" | "student"] if sealed => student(class, request).await,
+        ["class" | "student"] if is_tls => student(class, request).await,
         [key, rest @ ..] if *key == class.key => teacher(class, &request, rest),
         _ => text(StatusCode::NOT_FOUND, "Page not found. Check that the address is complete.\n"),
     };
@@ -128,14 +128,14 @@ async fn answer(class: &Class, request: Request<Incoming>, sealed: bool) -> Answ
 }
 
 /// Handles a request from a student's machine.
-async fn student(class: &Class, request: Request<Incoming>) -> Answer {
+async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
     if !class.is_student(&request) {
         return text(StatusCode::FORBIDDEN, "the last part of the class code is wrong; check it for typos");
     }
     if request.method() == Method::GET {
         return json(&class.room().welcome());
     }
-    let Ok(Ok(body)) = timeout(GREETING, Limited::new(request.into_body(), limits::MESSAGE).collect()).await else {
+    let Ok(Ok(body)) = timeout(READ_TIMEOUT, Limited::new(request.into_body(), limits::MESSAGE).collect()).await else {
         return text(StatusCode::PAYLOAD_TOO_LARGE, "the request is too large or timed out");
     };
     match serde_json::from_slice::<Word>(&body.to_bytes()) {
@@ -151,7 +151,7 @@ async fn student(class: &Class, request: Request<Incoming>) -> Answer {
 }
 
 /// Handles a request for the teacher's page. The caller has already checked the key.
-fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> Answer {
+fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> HttpResponse {
     let mut room = class.room();
     room.look(now());
     match (request.method(), path) {
@@ -176,18 +176,18 @@ fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> Answer 
     }
 }
 
-fn json(value: &impl serde::Serialize) -> Answer {
+fn json(value: &impl serde::Serialize) -> HttpResponse {
     match serde_json::to_string(value) {
         Ok(body) => reply(StatusCode::OK, "application/json", body),
         Err(error) => text(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()),
     }
 }
 
-fn text(status: StatusCode, words: &str) -> Answer {
+fn text(status: StatusCode, words: &str) -> HttpResponse {
     reply(status, "text/plain; charset=utf-8", words.to_owned())
 }
 
-fn reply(status: StatusCode, kind: &'static str, body: String) -> Answer {
+fn reply(status: StatusCode, kind: &'static str, body: String) -> HttpResponse {
     let mut answer = Response::new(Full::new(Bytes::from(body)));
     *answer.status_mut() = status;
     answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));

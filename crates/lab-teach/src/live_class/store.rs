@@ -24,7 +24,7 @@ const FILE: &str = "class.json";
 
 /// The persistent state of a class.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct Kept {
+pub struct SavedClass {
     format_version: u32,
     /// The class's certificate and private key.
     pub identity: Identity,
@@ -39,7 +39,7 @@ pub struct Kept {
     pub room: Room,
 }
 
-impl Kept {
+impl SavedClass {
     /// Creates a class with a new certificate, code and page key.
     pub fn new(room: Room, listen: SocketAddr) -> Result<Self, Failure> {
         let identity = Identity::create().map_err(Failure::io("cannot create the class certificate"))?;
@@ -56,12 +56,12 @@ impl Kept {
 }
 
 /// The storage for the open class. It holds a lock, so only one class can be open at a time.
-pub struct Keeper {
+pub struct ClassStore {
     path: PathBuf,
-    _alone: Flock<File>,
+    _lock: Flock<File>,
 }
 
-impl Keeper {
+impl ClassStore {
     /// Opens the store. Fails if another class is open.
     pub fn open() -> Result<Self, Failure> {
         let folder = Session::class_dir()?;
@@ -69,25 +69,25 @@ impl Keeper {
         fs::create_dir_all(&folder).map_err(&io)?;
         let file =
             File::options().create(true).truncate(false).write(true).open(folder.join("class.lock")).map_err(&io)?;
-        let alone = Flock::lock(file, FlockArg::LockExclusiveNonblock);
+        let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock);
         let busy = |_| Failure::usage("a class is already open in another terminal; press Ctrl-C there to close it");
-        Ok(Self { path: folder.join(FILE), _alone: alone.map_err(busy)? })
+        Ok(Self { path: folder.join(FILE), _lock: lock.map_err(busy)? })
     }
 
     /// Loads the most recent class, unless it has expired. A damaged or newer file is an error, because opening a new
     /// class would overwrite it.
-    pub fn last(&self) -> Result<Option<Kept>, Failure> {
+    pub fn last(&self) -> Result<Option<SavedClass>, Failure> {
         let remedy = "move it away; `swarmlab class open` then opens a new class, which students have to join again";
         let read = || {
-            let Some(kept) = FORMAT.read::<Kept>(&self.path)? else { return Ok(None) };
-            kept.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
-            Ok((now().saturating_sub(kept.at) < LASTS).then_some(kept))
+            let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
+            saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
+            Ok((now().saturating_sub(saved.at) < LASTS).then_some(saved))
         };
         read().map_err(|error: versioned_file::FormatError| Failure::usage(error.with_remedy(remedy)))
     }
 
     /// Saves a class in a file that only its owner can read.
-    pub fn keep(&self, kept: &Kept) -> Result<(), Failure> {
-        versioned_file::write(&self.path, kept).map_err(Failure::io("cannot save the class"))
+    pub fn save(&self, saved: &SavedClass) -> Result<(), Failure> {
+        versioned_file::write(&self.path, saved).map_err(Failure::io("cannot save the class"))
     }
 }
